@@ -183,7 +183,7 @@ func (s *Server) pause(ctx context.Context, o operatorSession, t operate.Target,
 	}
 	evidence, err := operate.Confirmation{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.Await(ctx, resolved.Last())
 	holds, _ := o.CountHeld(ctx, t) // the pause stands without its count
-	warnings := append(evidence.Warnings(), resolved.Warning)
+	warnings := append(evidence.Warnings(), s.cfg.Scrub(resolved.Warning))
 	if !resolved.Proven {
 		warnings = append(warnings, s.nameCheck(o, evidence.Confirmed).Warning(ctx, resolved.Last()))
 	}
@@ -210,6 +210,9 @@ func (a actions) resume(ctx context.Context, o operatorSession, t operate.Target
 		changed, err = operate.Waits{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.EndAll(ctx, resolved, by)
 	}
 	warnings := []string{}
+	if resolved.Warning != "" {
+		warnings = append(warnings, a.cfg.Scrub(resolved.Warning))
+	}
 	if still := operate.CheckResumed(ctx, o.Outbox, o.inspect.Hub, t); still != nil {
 		warnings = append(warnings, a.cfg.Scrub(still.Error()))
 	}

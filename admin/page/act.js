@@ -110,7 +110,7 @@ function preview(plan, params) {
       ["Copies", Object.entries(plan.branches ?? {}).map(([branch, n]) => `${branch} (${number(n)})`).join(", ")],
       ["Former branches", plan.former_branches && `The copies for ${plan.former_branches.join(", ")} wait unless a route names their branch in "formerly"`],
       ["Without a route", plan.unrouted && `The copies for ${Object.keys(plan.unrouted).join(", ")} are left out`],
-      ["Not split yet", plan.unsplit && `${plural(plan.unsplit, "further event")} can still reach the branch`],
+      ["Not split yet", plan.unsplit && `${plural(plan.unsplit, "further event")} can still reach the branch or destination`],
       ["In flight", plan.maybe_in_flight && `${plural(plan.maybe_in_flight, "event")} may already be in flight, and can still arrive`],
       ["Left out", plan.payload_omitted && `${plural(plan.payload_omitted, "event")} without a stored payload`],
       ["Incomplete", missingPeriods(plan)],

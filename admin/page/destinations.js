@@ -8,7 +8,7 @@ import { badge, destinationName, field, folded, link, quiet, searchForm, table }
 
 /**
  * @typedef {{ broker?: string, name: string, host: string, schema?: string, state: string, cause?: string,
- *   pending_events: number, dead_events: number }} Endpoint
+ *   host_pause?: string, pending_events: number, dead_events: number }} Endpoint
  */
 /** @typedef {{ name: string, destinations?: Endpoint[], more_destinations?: number, destinations_partial?: boolean }} Database */
 /** @typedef {[title: string, cell: (e: Endpoint) => unknown, className?: string]} Column */
@@ -29,7 +29,7 @@ export function destinations(d) {
   /** @type {(e: Endpoint) => unknown[]} */
   const controls = (e) => [
     e.dead_events > 0 && actionButtons(["dead retry"], { ...scope(e), destination: e.name }, `dead letters of ${e.host}, ${e.name}`),
-    pauseButton(e.state === "paused" ? "resume" : "pause", { ...scope(e), kind: "destination", name: e.name }),
+    pauseButton(e.state === "paused" ? "resume" : "pause", { ...scope(e), kind: "destination", name: e.host_pause ?? e.name }),
   ];
   /** @type {Column[]} */
   const columns = [

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -29,29 +30,59 @@ func (r Reader) includeOtherCopies(ctx context.Context, f *Filter) error {
 	})
 }
 
-// countUnsplit counts the events that a cancellation for one branch cannot take yet.
+// countUnsplit counts the events that a cancellation for one branch or destination cannot take yet.
 func (pl Planner) countUnsplit(ctx context.Context, p *Plan) error {
-	if p.filter.Branch == "" {
+	var reaches func(Event) (bool, error)
+	switch {
+	case p.filter.Destination != "":
+		directory := pl.reader.Directory(ctx)
+		if !directory.hasBranches() {
+			return nil
+		}
+		reaches = func(e Event) (bool, error) { return pl.copyReaches(ctx, directory, e, p.filter) }
+	case p.filter.Branch != "":
+		branches, err := pl.reader.Branches(ctx)
+		if err != nil {
+			return err
+		}
+		reaches = func(e Event) (bool, error) {
+			return slices.Contains(branches, Branch{e.Topic, p.filter.Branch, true}), nil
+		}
+	default:
 		return nil
 	}
-	branches, err := pl.reader.Branches(ctx)
-	if err != nil {
-		return err
-	}
 	f := p.filter
-	f.Branch = ""
+	f.Branch, f.Destination = "", ""
 	for _, state := range p.states() {
+		var failed error
 		err := pl.reader.walk(ctx, Search{State: state, Filter: f, Limit: pageRows}, func(e Event) bool {
-			if e.Branch == "" && slices.Contains(branches, Branch{e.Topic, p.filter.Branch, true}) {
+			if e.Branch != "" {
+				return true
+			}
+			var counts bool
+			if counts, failed = reaches(e); counts {
 				p.Unsplit++
 			}
-			return true
+			return failed == nil
 		})
-		if err != nil {
+		if err = cmp.Or(err, failed); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// copyReaches reports whether a future copy of an event may have the branch and the destination of a filter.
+func (pl Planner) copyReaches(ctx context.Context, d *Directory, e Event, f Filter) (bool, error) {
+	for _, e.Branch = range d.futureBranches(e.Topic) {
+		if f.Branch != "" && f.Branch != e.Branch {
+			continue
+		}
+		if err := pl.reader.locate(ctx, d, &e); err != nil || f.selectsDestination(e) {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 // eachItem visits the frozen set of an operation.

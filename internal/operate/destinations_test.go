@@ -117,14 +117,19 @@ func TestDestination_IsPausedAndResumedByEachName(t *testing.T) {
 		w.writeHooks(1)
 		names := []string{nameA, "customers/" + nameA, "customers/" + storedA, urlA}
 		for _, paused := range names {
-			for _, resumed := range append(names, "shared.example") {
+			broker, _ := destination.Split(paused)
+			for _, resumed := range names {
 				r := ok(w.ResolvePause(ctx, at(paused)))(w)
 				ok(w.PauseAll(ctx, r, ann))(w)
-				w.equal("pause of "+paused, w.pauses(), "[customers/"+storedA+"]")
+				w.equal("pause of "+paused, w.pauses(), "["+destination.Join(broker, storedA)+"]")
 				w.equal("shown", strings.TrimPrefix(r.Shown.Name, "customers/")+" "+r.Host, nameA+" shared.example")
 				w.equal("held", ok(w.CountHeld(ctx, at(paused)))(w), "1 waiting event")
 				w.equal("another URL of the host", ok(w.ResumeAll(ctx, ok(w.ResolveResume(ctx, at(urlB)))(w), ann))(w), "false")
 				ok(w.ResumeAll(ctx, ok(w.ResolveResume(ctx, at(resumed)))(w), ann))(w)
+				if only, _ := destination.Split(resumed); only != "" && broker == "" {
+					w.equal("the pause of all brokers after the resume of one", w.pauses(), "["+storedA+"]")
+					w.resume(paused)
+				}
 				w.equal("after the resume of "+resumed, w.pauses(), "[]")
 			}
 		}

@@ -27,6 +27,9 @@ type Directory struct {
 	hasOlder bool
 	schema   string
 	byTopic  map[string][]*destination.Route
+	branches map[string][]string // by topic
+	// cut says that a relay has more routes than it announces, and that the caller has none.
+	cut bool
 }
 
 // WebhookKind is the kind that relays announce for a webhook broker.
@@ -41,7 +44,7 @@ func (o *Outbox) UseRoutes(routes []destination.Route) {
 
 // Directory reads the relays' announcements.
 func (r Reader) Directory(ctx context.Context) *Directory {
-	d := &Directory{configured: r.routes, schema: r.backend.Traits().Schema, byTopic: map[string][]*destination.Route{}}
+	d := &Directory{configured: r.routes, schema: r.backend.Traits().Schema, byTopic: map[string][]*destination.Route{}, branches: map[string][]string{}}
 	leases, _ := r.inForce(ctx) // a role that may not read the leases still has the other sources
 	for _, l := range leases {
 		fleet := l.report().Fleet
@@ -50,6 +53,7 @@ func (r Reader) Directory(ctx context.Context) *Directory {
 		}
 		for _, a := range fleet.Addresses {
 			d.announced = append(d.announced, destination.Announced(a))
+			d.cut = d.cut || a.Cut && len(d.configured) == 0
 		}
 	}
 	return d
@@ -64,7 +68,7 @@ func (d *Directory) knowsRoutes() bool { return len(d.configured)+len(d.announce
 // HasURLs reports whether some destinations are known to be URLs that routes or events may choose.
 func (d *Directory) HasURLs() bool {
 	if d.knowsRoutes() {
-		return d.anyRoute((*destination.Route).HasURLs)
+		return d.cut || d.anyRoute((*destination.Route).HasURLs)
 	}
 	return slices.ContainsFunc(d.older, func(r selfreport.Route) bool { return r.Kind == WebhookKind })
 }
@@ -76,6 +80,8 @@ func (d *Directory) Caveat() string {
 	case len(d.configured) > 0:
 	case len(d.announced) == 0:
 		return "no relay tells its routes, so the only https URL among an event's headers counts as its destination" + remedy
+	case d.cut:
+		return "the relays have more routes than they can tell, whose events are left out" + remedy
 	case d.anyRoute(func(r *destination.Route) bool { return r.Broker != "" && r.Template == nil }):
 		return "the relays cannot tell the destinations of some routes, whose events are left out" + remedy
 	}
@@ -109,6 +115,28 @@ func (d *Directory) routesOf(topic, branch string) []*destination.Route {
 
 func (d *Directory) takes(topicPattern, schemaPattern, topic string) bool {
 	return relay.MatchTopic(topicPattern, topic) && relay.MatchTopic(cmp.Or(schemaPattern, "*"), d.schema)
+}
+
+func (d *Directory) hasBranches() bool {
+	return d.anyRoute(func(r *destination.Route) bool { return len(r.Branches) > 0 && r.Branches[0] != "" })
+}
+
+// futureBranches returns the branches among which the events of a topic are yet to be split.
+func (d *Directory) futureBranches(topic string) []string {
+	if d.BrokerOf(topic, "") != "" { // its rows are sent as they are
+		return nil
+	}
+	names, known := d.branches[topic]
+	if known {
+		return names
+	}
+	for _, r := range slices.Concat(d.configured, d.announced) {
+		if len(r.Branches) > 0 && d.takes(r.Topic, r.Schema, topic) {
+			names = append(names, r.Branches[0])
+		}
+	}
+	d.branches[topic] = names
+	return names
 }
 
 // BrokerOf returns the name of the broker that gets the rows of a topic and a branch, or "" if that is not known.

@@ -1,13 +1,15 @@
 package operate
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/relay"
 )
 
 // # Pausing a destination by any of its names
@@ -30,10 +32,18 @@ type Resolution struct {
 	Proven bool
 	// Warning says what the pauses may not hold, or is "".
 	Warning string
+
+	// host is set if the other pauses are part of that of a host.
+	host Target
 }
 
-// searchedEvents bounds the events of one state that are read to resolve a name or to count.
-const searchedEvents = 50_000
+const (
+	// searchedEvents bounds the events of one state that are read to resolve a name or to count, and searchTime the time.
+	searchedEvents = 50_000
+	searchTime     = 5 * time.Second
+	// namedPauses bounds the pauses that a warning names.
+	namedPauses = 5
+)
 
 func destinationTarget(name string) Target { return Target{Kind: "destination", Name: name} }
 
@@ -53,9 +63,29 @@ func newResolution(t Target) Resolution {
 	return r
 }
 
+// searchLimit returns how many events of one state a search may read.
+func searchLimit(t Traits) int {
+	if t.Adopted {
+		return surveyedAdoptedRows
+	}
+	return searchedEvents
+}
+
+// searchContext ends a search early enough for the caller to do its work without the result.
+func searchContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	limit := searchTime
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	return context.WithTimeout(ctx, limit)
+}
+
 // urlsNamed returns the distinct URLs that a text means among the first events of some states.
-// Unless the text is a host, there is at most one.
+// Unless the text is a host, there is at most one. After an error, it returns those found until then.
 func (r Reader) urlsNamed(ctx context.Context, text string, states ...State) (found []destination.Destination, isHost bool, _ error) {
+	ctx, cancel := searchContext(ctx)
+	defer cancel()
+	limit := searchLimit(r.backend.Traits())
 	for _, state := range states {
 		read := 0
 		err := r.walkKept(ctx, Search{State: state, Limit: 100, Newest: state != Pending, located: true}, func(e Event) bool {
@@ -64,67 +94,106 @@ func (r Reader) urlsNamed(ctx context.Context, text string, states ...State) (fo
 				isHost = destination.Destination{Broker: d.Broker, Host: d.Host}.Is(text)
 			}
 			read++
-			return read < searchedEvents && (found == nil || isHost)
+			return read < limit && (found == nil || isHost)
 		})
 		if err != nil || found != nil && !isHost {
-			return found, false, err
+			return found, isHost, err
 		}
 	}
 	return found, isHost, nil
 }
 
-// ResolvePause finds the pauses that hold a target.
+// ResolvePause finds the pauses that hold a target. Its only error is a [Refusal]: a search that
+// fails is a warning, because the pause may be urgent.
 func (r Reader) ResolvePause(ctx context.Context, t Target) (Resolution, error) {
 	res := newResolution(t)
 	if t.Kind != "destination" {
 		return res, nil
 	}
 	dir := r.Directory(ctx)
-	if dir.knowsRoutes() && !dir.HasURLs() {
-		return res, nil
+	if host := dir.hostBeforePath(t.Name); host != "" {
+		return newResolution(destinationTarget(host)), Refuse("write the whole URL with https://, or only its host; if this is no URL, put BROKER/ before it",
+			"no broker is known to be called %q, and a URL needs its scheme", host)
 	}
-	found, isHost, err := r.urlsNamed(ctx, t.Name, Pending, Scheduled, Dead)
-	if err != nil {
-		return res, fmt.Errorf("find %s: %w", res.Shown, err)
+	var found []destination.Destination
+	var isHost bool
+	if dir.HasURLs() || !dir.knowsRoutes() {
+		var err error
+		if found, isHost, err = r.urlsNamed(ctx, t.Name, Pending, Scheduled, Dead); err != nil {
+			res.warn("the events could not be searched for this name, so it was not checked: %v", err)
+		}
 	}
 	broker, rest := destination.Split(t.Name)
 	res.Proven = found != nil && dir.knowsRoutes()
 	switch {
 	case isHost:
-		res.Pauses = []Target{destinationTarget(destination.Join(broker, strings.ToLower(rest)))}
+		host := destinationTarget(destination.Join(broker, strings.ToLower(rest)))
+		res.Pauses = []Target{host}
 		if dir.hasOlder {
+			res.host = host
 			for _, d := range found {
-				res.Pauses = append(res.Pauses, destinationTarget(destination.Join(d.Broker, d.Stored)))
+				res.add(destinationTarget(destination.Join(broker, d.Stored)))
 			}
-			res.Warning = "a relay of an earlier release holds only those URLs of the host that have undelivered events now"
+			res.warn("a relay of an earlier release holds only those URLs of the host that were found among the undelivered events")
 		}
 	case found != nil:
-		d := found[0]
+		d, others := found[0], []Target(nil)
+		if res.Shown != t { // another route may have its own name for the URL
+			others = dir.pausesOfURL(broker, rest)
+		}
+		stored := destinationTarget(destination.Join(broker, d.Stored))
 		res.Shown, res.Host = destinationTarget(destination.Join(broker, d.Name)), d.Host
-		res.Pauses = []Target{destinationTarget(destination.Join(cmp.Or(d.Broker, broker), d.Stored))}
+		res.Pauses = append(slices.DeleteFunc(others, func(p Target) bool { return p == stored }), stored)
 	case res.Shown != t:
-		res.Pauses = dir.pausesOfURL(broker, rest)
-		res.Shown = destinationTarget(dir.ShownName(res.Pauses[0].Name))
+		if dir.HasURLs() || !dir.knowsRoutes() {
+			res.Pauses = dir.pausesOfURL(broker, rest)
+			res.Shown = destinationTarget(dir.ShownName(res.Pauses[0].Name))
+		}
+	case dir.mayBeAlias(rest):
+		res.add(dir.lowerCased(t))
+		if dir.hasOlder {
+			res.warn("if %q is a host or a hash from the logs, a relay of an earlier release ignores this pause, although it confirms it; pause the URL or the topic", rest)
+		}
 	}
 	return res, nil
 }
 
-// pausesOfURL returns the pauses for a URL that has no event to tell whether a route or an event chooses it.
-func (d *Directory) pausesOfURL(broker, url string) (all []Target) {
-	ofRoute := destinationTarget(destination.Join(broker, destination.OfRouteURL(url)))
-	if d.isFixed(destination.OfRouteURL(url)) {
-		return []Target{ofRoute}
+func (r *Resolution) add(pause Target) {
+	if !slices.Contains(r.Pauses, pause) {
+		r.Pauses = append(r.Pauses, pause)
 	}
+}
+
+func (r *Resolution) warn(format string, args ...any) {
+	if r.Warning != "" {
+		r.Warning += "; "
+	}
+	r.Warning += fmt.Sprintf(format, args...)
+}
+
+// partOf is the reason of a URL's pause that the pause of its host has made.
+func partOf(host Target) string { return fmt.Sprintf("part of the pause of %q", host.Name) }
+
+// pausesOfURL returns the pauses for a URL, which a route or an event may choose.
+func (d *Directory) pausesOfURL(broker, url string) (all []Target) {
 	spellsURLs := func(r *destination.Route) bool {
 		return r.Broker != "" && r.Template == nil || r.Varies() && destination.IsURL(r.Template.String())
 	}
-	if d.anyRoute(spellsURLs) {
-		all = append(all, ofRoute)
+	takesURLs := func(r *destination.Route) bool {
+		return r.Webhook && r.Varies() && !destination.IsURL(r.Template.String())
 	}
-	return append(all, destinationTarget(destination.Join(broker, destination.OfEventURL(url))))
+	fixed := d.isFixed(destination.OfRouteURL(url))
+	if fixed || d.cut || d.anyRoute(spellsURLs) {
+		all = append(all, destinationTarget(destination.Join(broker, destination.OfRouteURL(url))))
+	}
+	if !fixed || d.cut || d.anyRoute(takesURLs) {
+		all = append(all, destinationTarget(destination.Join(broker, destination.OfEventURL(url))))
+	}
+	return all
 }
 
-// ResolveResume finds the pauses and the waits that a target names.
+// ResolveResume finds the pauses and the waits that a target names. It leaves the pauses that were
+// made for more or for less than the target, and warns of them.
 func (r Reader) ResolveResume(ctx context.Context, t Target) (Resolution, error) {
 	res := newResolution(t)
 	if t.Kind != "destination" {
@@ -135,29 +204,61 @@ func (r Reader) ResolveResume(ctx context.Context, t Target) (Resolution, error)
 		return res, err
 	}
 	var found []destination.Destination
-	if dir := r.Directory(ctx); dir.HasURLs() || !dir.knowsRoutes() {
+	dir := r.Directory(ctx)
+	if dir.HasURLs() || !dir.knowsRoutes() {
 		if found, _, err = r.urlsNamed(ctx, t.Name, Pending, Dead, Delivered); err != nil {
-			return res, fmt.Errorf("find %s: %w", res.Shown, err)
+			res.warn("the events could not be searched, so a pause under another name may remain: %v", err)
 		}
 	}
 	for _, d := range found {
 		res.Waits = append(res.Waits, destinationTarget(d.FullName()))
 	}
+	broker, _ := destination.Split(t.Name)
 	if len(found) == 1 && res.Shown != t {
-		broker, _ := destination.Split(t.Name)
 		res.Shown = destinationTarget(destination.Join(broker, found[0].Name))
 	}
+	if res.Host != "" { // the pause of its host also holds a URL without events
+		found = append(found, destination.Destination{Broker: broker, Host: res.Host})
+	}
+	var left []string
 	for _, c := range Pauses(controls) {
 		p := TargetOf(c)
-		_, name := destination.Split(p.Name)
-		ofURL := func(d destination.Destination) bool {
-			return d.Is(p.Name) && (name == d.Stored || name == destination.Hash(d.Stored))
-		}
-		if !slices.Contains(res.Pauses, p) && (t.means(p) || p.Kind == t.Kind && slices.ContainsFunc(found, ofURL)) {
-			res.Pauses = append(res.Pauses, p)
+		holds := func(d destination.Destination) bool { return d.Is(p.Name) }
+		switch {
+		case p.Kind != t.Kind || slices.Contains(res.Pauses, p):
+		case dir.lowerCased(t).lifts(c, found):
+			res.add(p)
+		case t.means(p) || slices.ContainsFunc(found, holds):
+			left = append(left, strconv.Quote(dir.ShownName(p.Name)))
 		}
 	}
+	if len(left) > namedPauses {
+		left = append(left[:namedPauses], fmt.Sprintf("and %d more", len(left)-namedPauses))
+	}
+	if left != nil {
+		res.warn("other pauses still hold events of this destination; resume each by its name: %s", strings.Join(left, ", "))
+	}
 	return res, nil
+}
+
+// lifts reports whether resuming a target removes the pause of a destination. found are the URLs that the target means.
+func (t Target) lifts(c relay.Control, found []destination.Destination) bool {
+	broker, typed := destination.Split(t.Name)
+	pausedBroker, name := destination.Split(c.Name)
+	switch {
+	case c.Name == t.Name || c.Reason == partOf(t):
+		return true
+	case broker != "" && broker != pausedBroker: // the pause holds other brokers too
+		return false
+	}
+	if _, ofURL := destination.CutWebhookName(name); ofURL {
+		return destination.Destination{Stored: name}.Is(typed)
+	}
+	isHashOf := func(d destination.Destination) bool {
+		return name == destination.Hash(d.Stored) && destination.Destination{Stored: d.Stored}.Is(typed)
+	}
+	hashesURL := destination.IsURL(typed) && name == destination.Printable(typed)
+	return hashesURL || t.means(TargetOf(c)) || slices.ContainsFunc(found, isHashOf)
 }
 
 // means reports whether an operator's target names a stored pause, as far as the two names tell.
@@ -196,20 +297,24 @@ func (r Reader) CountHeld(ctx context.Context, t Target) (*HeldCount, error) {
 	if r.hub != "" && r.hub == r.backend.Traits().Schema {
 		return nil, nil //nolint:nilnil // no count is no failure
 	}
-	s := Search{State: Pending, Filter: Filter{Topic: t.Name, Branch: t.Branch}, Limit: pageRows}
+	ctx, cancel := searchContext(ctx)
+	defer cancel()
+	limit := searchLimit(r.backend.Traits())
+	s := Search{State: Pending, Filter: Filter{Topic: t.Name, Branch: t.Branch}, Limit: min(limit+1, pageRows)}
 	if t.Kind == "destination" {
 		s.Filter, s.located = Filter{}, true
 	}
 	count, read := &HeldCount{}, 0
 	err := r.walk(ctx, s, func(e Event) bool {
-		if read++; read > searchedEvents {
+		if read++; read > limit {
 			count.AtLeast = true
 		} else if !s.located || e.Destination.Is(t.Name) {
 			count.Events++
 		}
 		return !count.AtLeast
 	})
-	if err != nil || s.located && count.Events == 0 && r.Directory(ctx).Caveat() != "" {
+	inexact := count.AtLeast || s.located && r.Directory(ctx).Caveat() != ""
+	if err != nil || inexact && count.Events == 0 {
 		return nil, err
 	}
 	return count, nil
@@ -217,7 +322,12 @@ func (r Reader) CountHeld(ctx context.Context, t Target) (*HeldCount, error) {
 
 // PauseAll writes the pauses of a resolution, and reports whether any was new.
 func (j Journal) PauseAll(ctx context.Context, r Resolution, by Actor) (changed bool, err error) {
-	return changeEach(ctx, r.Pauses, by, j.Pause)
+	return changeEach(ctx, r.Pauses, by, func(ctx context.Context, t Target, by Actor) (bool, error) {
+		if r.host != (Target{}) && t != r.host {
+			by.Reason = partOf(r.host)
+		}
+		return j.Pause(ctx, t, by)
+	})
 }
 
 // ResumeAll removes the pauses of a resolution, and reports whether there was any.

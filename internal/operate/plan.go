@@ -97,7 +97,7 @@ type Plan struct {
 	FormerBranches []string `json:"former_branches,omitempty"`
 	// Unrouted counts, by branch, the copies that such an action leaves out because no route takes them.
 	Unrouted map[string]int64 `json:"unrouted,omitempty"`
-	// Unsplit counts the events that a [Cancel] for one branch leaves, because they have no copies yet.
+	// Unsplit counts the events that a [Cancel] for one branch or destination leaves, because they have no copies yet.
 	Unsplit int64 `json:"unsplit,omitempty"`
 	// Omitted counts the events that are left out because their payload is gone.
 	Omitted int64 `json:"payload_omitted,omitempty"`

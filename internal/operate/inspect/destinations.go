@@ -16,6 +16,8 @@ type Endpoint struct {
 	Schema string `json:"schema,omitempty"` // of a pattern
 	// State is paused, down, failing or dead.
 	State string `json:"state"`
+	// HostPause is the name under which its host is paused, if it is.
+	HostPause string `json:"host_pause,omitempty"`
 }
 
 // listedEndpoints bounds [Status].Destinations, and surveyedSchemas the schemas of a pattern that are read for it.
@@ -66,7 +68,7 @@ func (s *Status) AddSurvey(schema string, v operate.Survey) {
 		listed.Cause = cmp.Or(e.Cause, down[e.Name])
 		switch {
 		case paused.hold(e.Destination):
-			listed.State = "paused"
+			listed.State, listed.HostPause = "paused", paused.ofHost(e.Destination)
 		case down[e.Name] != "":
 			listed.State = "down"
 		case e.Failed > 0:
@@ -118,6 +120,18 @@ func (names pausedNames) hold(d destination.Destination) bool {
 	return slices.ContainsFunc(append(d.Aliases(), d.Name, d.Stored), func(name string) bool {
 		return names[name] || names[destination.Join(d.Broker, name)]
 	})
+}
+
+// ofHost returns the name under which the host of a destination is paused, or "".
+func (names pausedNames) ofHost(d destination.Destination) string {
+	for _, alias := range d.Aliases() {
+		for _, name := range []string{alias, destination.Join(d.Broker, alias)} {
+			if names[name] && alias != destination.Hash(d.Stored) {
+				return name
+			}
+		}
+	}
+	return ""
 }
 
 // withHost quotes the name of a destination, and adds its host if that is known.

@@ -54,7 +54,11 @@ func (o Outbox) destinationPauses(ctx context.Context, e *Event, paused []relay.
 		}
 		switch held, known := holds(c.Name, *e, directory); {
 		case held:
-			reasons = append(reasons, pauseReason(c, operate.Target{Kind: c.Kind, Name: directory.ShownName(c.Name)}, e.Destination.Host))
+			host := ""
+			if known {
+				host = e.Destination.Host
+			}
+			reasons = append(reasons, pauseReason(c, operate.Target{Kind: c.Kind, Name: directory.ShownName(c.Name)}, host))
 		case !known:
 			doubtful++
 		}
@@ -71,8 +75,9 @@ func (o Outbox) destinationPauses(ctx context.Context, e *Event, paused []relay.
 // holds reports whether the pause of a destination holds an event, and whether that is certain.
 // Without a route, it assumes the default, which names a destination after its topic.
 func holds(pause string, e Event, directory *operate.Directory) (held, known bool) {
-	if e.Destination != (destination.Destination{}) {
-		return e.Destination.Is(pause), true
+	// A destination without a broker is only inferred from the headers, so it rules out no pause.
+	if held = e.Destination.Is(pause); held || e.Destination.Broker != "" {
+		return held, true
 	}
 	broker, name := destination.Split(pause)
 	own := directory.BrokerOf(e.Topic, e.Branch)

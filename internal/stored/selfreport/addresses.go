@@ -17,6 +17,8 @@ type Address struct {
 	EventURL string `json:"event_url,omitempty"`
 	// Plain says that names are shown without hashing, although they vary within a topic.
 	Plain bool `json:"plain,omitempty"`
+	// Cut marks a last address, which stands for all those that did not fit. It takes every topic and names nothing.
+	Cut bool `json:"cut,omitempty"`
 }
 
 // addressBytes bounds the JSON of the addresses. A report that is shortened keeps them.
@@ -24,12 +26,12 @@ const addressBytes = 4 << 10
 
 // FirstAddresses returns as many of the addresses as an announcement can hold.
 func FirstAddresses(all []Address) []Address {
-	size := 0
+	size := len(`{"topic":"*","cut":true},`)
 	for i, a := range all {
 		text, _ := json.Marshal(a) // it has only texts and booleans
 		size += len(text) + len(",")
 		if size > addressBytes {
-			return all[:i]
+			return append(all[:i:i], Address{Topic: "*", Cut: true})
 		}
 	}
 	return all

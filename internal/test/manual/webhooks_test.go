@@ -176,10 +176,11 @@ func TestWebhooks(t *testing.T) {
 	})
 
 	// An event that was written before its customer left is not sent.
-	c.run("postrider pause --destination " + shared + "/initech#" + c.psql("SELECT split_part(url, '#', 2) FROM endpoints WHERE customer = 'initech'"))
+	leaving := shared + "/initech#" + c.psql("SELECT split_part(url, '#', 2) FROM endpoints WHERE customer = 'initech'")
+	c.run("postrider pause --destination " + leaving)
 	c.app("flask pay initech o-2; flask unsubscribe initech")
 	c.awaitRows(1, "outbox", "held IS NOT NULL OR key LIKE '%o-2'")
-	c.run("postrider resume --destination localhost")
+	c.run("postrider resume --destination " + leaving)
 	c.awaitRows(1, "outbox_dead", "cause LIKE '%removed the endpoint%'")
 	c.followUpTo("")
 

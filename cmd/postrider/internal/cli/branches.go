@@ -127,8 +127,11 @@ func branchNotes(p *operate.Plan, f operate.Filter) (notes []string) {
 			english.Plural(int(p.Unrouted[branch]), "copy is", "copies are"), branch))
 	}
 	if p.Unsplit > 0 {
-		notes = append(notes, fmt.Sprintf("%s not split yet; if the branch still takes new events, pause it and repeat the command, or leave out --branch",
-			english.Plural(int(p.Unsplit), "further event is", "further events are")))
+		remedy := "if the branch still takes new events, pause it and repeat the command, or leave out --branch"
+		if f.Destination != "" {
+			remedy = "to keep the copies from the destination, pause it and repeat the command when a relay has made them"
+		}
+		notes = append(notes, fmt.Sprintf("%s not split yet; %s", english.Plural(int(p.Unsplit), "further event is", "further events are"), remedy))
 	}
 	switch {
 	case f.Branch == "" || p.Total == 0:

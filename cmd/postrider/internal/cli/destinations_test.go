@@ -59,7 +59,8 @@ routes: [{destination: "{header.endpoint}"}]`, server.URL(), server.CAFile()))
 			t.Errorf("%s was sent while its host was paused", got.URI)
 		}
 	}
-	contains(t, must(t, d.env(), "resume", "--destination", "127.0.0.1"), "is resumed")
+	contains(t, exits(t, exitFine, d.env(), "resume", "--destination", "127.0.0.1").shown(), "is resumed", "other pauses still hold", "default/"+name)
+	contains(t, must(t, d.env(), "resume", "--destination", name), "is resumed")
 	if paused := d.texts(t, "SELECT name FROM outbox_control WHERE kind = 'destination'"); len(paused) > 0 {
 		t.Errorf("still paused: %q", paused)
 	}
@@ -108,6 +109,16 @@ routes:
 	contains(t, must(t, d.env(), "resume", "--destination", "celery"), "is resumed")
 	contains(t, must(t, configured, "resume", "--destination", "default/bullmq"), "is resumed")
 	testutil.Eventually(t, "the delivery of all queues", func() bool { return pending() == "" })
+}
+
+func TestPause_RefusesAURLWithoutItsScheme(t *testing.T) {
+	t.Parallel()
+	d := newFileDB(t).migrated(t)
+	r := program(t, d.env(), "pause", "--destination", "acme.example/hooks/hidden", "--json")
+	contains(t, r.shown(), "needs its scheme")
+	if stored := d.texts(t, "SELECT name FROM outbox_control"); len(stored) > 0 || strings.Contains(r.out+r.errors, "hidden") {
+		t.Errorf("stored %q, and printed %s%s", stored, r.out, r.errors)
+	}
 }
 
 func TestStatus_SuggestsNoCancellationOfOtherDestinations(t *testing.T) {

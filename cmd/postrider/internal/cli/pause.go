@@ -90,11 +90,14 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 	if err := c.conn.checkBranch(cmd.Context(), databases, cfg, c.topic, c.branch); err != nil {
 		return err
 	}
-	changes := []pauseChange{}
+	changes, shown := []pauseChange{}, operate.Printable(target)
 	err = eachDatabase(c.term, databases, func(d config.Database) error {
 		return c.conn.withOutbox(cmd.Context(), d, func(o operate.Outbox) error {
 			configure(&o, cfg, d)
 			change, err := setPause(cmd.Context(), o, target, c.by(), c.verb == "pause", c.dryRun)
+			if len(changes) == 0 {
+				shown = change.resolved.Shown
+			}
 			if change.resolved.Warning != "" {
 				c.warn(d.Name + ": " + change.resolved.Warning)
 			}
@@ -118,10 +121,7 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 	if c.verb == "pause" && !c.dryRun { // every database has its pause before any is waited for
 		err = cmp.Or(err, c.confirm(cmd.Context(), databases, cfg.Relay, changes))
 	}
-	target = operate.Printable(target)
-	if len(changes) > 0 {
-		target = changes[0].resolved.Shown
-	}
+	target = shown
 	nameIsProven := slices.ContainsFunc(changes, func(change pauseChange) bool { return change.resolved.Proven })
 	if c.verb == "pause" && len(changes) == len(databases) && !nameIsProven {
 		c.checkName(cmd.Context(), databases, cfg, changes[0].resolved.Last(), slices.ContainsFunc(changes, func(change pauseChange) bool { return change.Confirmed }))
