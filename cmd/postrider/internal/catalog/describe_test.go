@@ -27,6 +27,8 @@ func TestDescribe_Fields(t *testing.T) {
 		"the key as a name":   {[]event{{key: "alice", payload: `{"alice":1,"s":""}`}}, "s:string, *:number"},
 		"a value as a name":   {slices.Repeat(events(`{"owner":"alice","shares":{"alice":1,"bob":2}}`), 9), "owner:string, shares:object, shares.*:number"},
 		"a discriminator":     {slices.Repeat(events(`{"type":"card","card":{"n":1}}`), 2), "card:object, card.n:number, type:string"},
+		"values at the top":   {events(`{"owner":"alice","alice":{}}`, `{"owner":"bob","bob":{}}`), "owner:string, *:object"},
+		"a value seen once":   {events(`{"in":{"owner":"alice","alice":{}}}`), "in:object, in.owner:string, in.*:object"},
 		"too small to tell":   {events(`{"by":{"alice":1,"bob":2}}`), "by:object"},
 	} {
 		if got := outline(catalogOf(t, c.events).Describe()[Kind{"orders", "order.placed", 0}]); got != c.want {

@@ -92,7 +92,10 @@ func fieldNames(s *shape, top bool) (fields []string, undecided bool) {
 	for _, name := range slices.Sorted(maps.Keys(s.members)) {
 		m := s.members[name]
 		optional := m.values < s.objects
-		if m.namedAsKey || optional && onlyConstant {
+		// A name that is also a value is a field only if it stays from one object to the next.
+		echoed := m.namedAsText && (optional || s.objects == 1)
+		isValue := m.namedAsKey || echoed
+		if isValue || optional && onlyConstant {
 			continue
 		}
 		fields = append(fields, name)

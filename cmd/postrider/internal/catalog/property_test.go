@@ -75,9 +75,19 @@ func (w writer) record(depth int) func(key, header string) any {
 func application(seed uint64, n int) (all []event) {
 	w := writer{rand.New(rand.NewPCG(seed, 0))}
 	format, topics := w.record(0), w.IntN(4)
-	for range n {
+	for i := range n {
 		key, header := w.word(), w.word()
-		payload, _ := json.Marshal(format(key, header))
+		object := format(key, header).(map[string]any)
+		if seed%3 == 0 {
+			// So few users recur as often as optional fields do.
+			user := "zq" + letters(i%(2+int(seed%4)))
+			owned := []map[string]any{object, {}}[seed%2]
+			owned["owner"], owned[user] = user, map[string]any{}
+			if seed%2 == 1 {
+				object["grant"] = owned
+			}
+		}
+		payload, _ := json.Marshal(object)
 		topic := []string{"orders", "orders." + key, fmt.Sprint("tenant-7777", w.IntN(99), ".orders"), "orders." + w.word()}[topics]
 		all = append(all, event{topic: topic, typ: "placed", key: key, headers: fmt.Sprintf(`{"tenant":%q}`, header), payload: string(payload)})
 	}
