@@ -10,10 +10,10 @@ import (
 
 // The bounds of a reading.
 const (
-	// A kind's sample has its newest events, up to this number and size.
+	// A kind's sample has its newest events of each state, up to this number and size.
 	sampleEvents = 500
 	sampleBytes  = 4 << 20
-	// Once all samples together have reached either total, a kind gets only leanEvents.
+	// Once all samples together have reached either total, a kind gets only leanEvents of each state.
 	totalEvents = 50_000
 	totalBytes  = 64 << 20
 	leanEvents  = 10
@@ -48,7 +48,7 @@ type Source interface {
 func Read(ctx context.Context, source Source) (*Catalog, error) {
 	r := reading{
 		source: source, catalog: &Catalog{samples: map[Kind]*sample{}},
-		taken: map[identity]bool{}, used: map[Kind]amount{}, topics: map[string]int{},
+		taken: map[identity]bool{}, known: map[Kind]bool{}, topics: map[string]int{},
 	}
 	// In this order, an event that a relay moves meanwhile is found in its next state.
 	for _, state := range []operate.State{operate.Scheduled, operate.Pending, operate.Dead, operate.Delivered} {
@@ -83,13 +83,17 @@ type reading struct {
 	source  Source
 	catalog *Catalog
 	taken   map[identity]bool
-	used    map[Kind]amount
-	total   amount
+	known   map[Kind]bool
+	// used is what each kind has taken from the present state, so that old dead or scheduled
+	// events cannot crowd out the delivered ones.
+	used  map[Kind]amount
+	total amount
 	// topics counts the kinds of each type.
 	topics map[string]int
 }
 
 func (r *reading) readState(ctx context.Context, state operate.State) error {
+	r.used = map[Kind]amount{}
 	var last *operate.Ref
 	var except []operate.Kind
 	excepted := map[operate.Kind]bool{}
@@ -177,14 +181,13 @@ func (r *reading) readPayloads(ctx context.Context, batch []operate.Event) error
 
 // wants reports whether an event belongs in the sample, and notes what the catalog will lack.
 func (r *reading) wants(k Kind, e operate.Event) bool {
-	_, known := r.used[k]
 	switch {
 	case e.Omitted:
 		r.catalog.note(`some events are left out because their payloads were erased, or not kept under "history: head"`)
 		return false
-	case known:
+	case r.known[k]:
 		return !r.full(k) && !r.taken[identityOf(k, e)]
-	case len(r.used) == maxKinds || r.topics[k.Type] == maxTopics:
+	case len(r.known) == maxKinds || r.topics[k.Type] == maxTopics:
 		r.catalog.note(fmt.Sprintf("some events are left out because there are over %d kinds, or %d of one type", maxKinds, maxTopics))
 		return false
 	}
@@ -200,7 +203,8 @@ func (r *reading) full(k Kind) bool {
 }
 
 func (r *reading) count(k Kind, more amount) {
-	if _, known := r.used[k]; !known {
+	if !r.known[k] {
+		r.known[k] = true
 		r.topics[k.Type]++
 	}
 	r.used[k] = r.used[k].plus(more)

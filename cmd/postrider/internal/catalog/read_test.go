@@ -61,3 +61,30 @@ func (d *delivering) Contents(ctx context.Context, refs []operate.Ref) (map[oper
 func TestRead_FindsAnEventThatIsDeliveredMeanwhile(t *testing.T) {
 	contains(t, shown(read(t, &delivering{history{events: events(`{"id":1}`)}})), "1 event (application/json): id:number")
 }
+
+// stuck has old events in one more state. They come first in its history.
+type stuck struct {
+	history
+	state operate.State
+	old   int64
+}
+
+func (s *stuck) OlderEvents(ctx context.Context, state operate.State, last *operate.Ref, except []operate.Kind) ([]operate.Event, bool, error) {
+	switch state {
+	case s.state:
+		return (&history{events: s.events[:s.old]}).OlderEvents(ctx, operate.Delivered, last, except)
+	case operate.Delivered:
+		page, _, err := s.history.OlderEvents(ctx, state, last, except)
+		return slices.DeleteFunc(page, func(e operate.Event) bool { return e.Ref.ID.Int() < s.old }), false, err
+	default:
+		return nil, false, nil
+	}
+}
+
+func TestRead_OldEventsLeaveRoomForDeliveredOnes(t *testing.T) {
+	const old = 10 * sampleEvents
+	all := append(slices.Repeat(events(`{"id":1}`), old), events(`{"id":"1"}`)...)
+	for _, state := range []operate.State{operate.Scheduled, operate.Pending, operate.Dead} {
+		contains(t, shown(read(t, &stuck{history{events: all}, state, old})), "501 events", "id:string or number")
+	}
+}
