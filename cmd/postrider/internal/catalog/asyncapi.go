@@ -102,7 +102,11 @@ func freeID[V any](taken map[string]V, name string) string {
 // which every check would pass.
 func Parse(text []byte) (Description, error) {
 	var doc document
-	if err := json.Unmarshal(text, &doc); err != nil {
+	err := json.Unmarshal(text, &doc)
+	if _, foreign := errors.AsType[*json.UnmarshalTypeError](err); foreign {
+		return nil, errors.New("the file was not written by this command")
+	}
+	if err != nil {
 		return nil, fmt.Errorf("not a catalog in JSON: %w", err)
 	}
 	if !strings.HasPrefix(doc.AsyncAPI, "3.") {

@@ -66,6 +66,13 @@ func (c *Catalog) Check(earlier Description) (findings []Finding, compared int) 
 	return findings, len(checked)
 }
 
+// Overlaps reports whether the sample has any topic and type of an earlier description, at any version.
+func (c *Catalog) Overlaps(earlier Description) bool {
+	samples, _ := c.folded(earlier)
+	known := earlier.versions()
+	return slices.ContainsFunc(sortedKinds(samples), func(k Kind) bool { return known[k.unversioned()] != nil })
+}
+
 // comparison collects the findings of one kind.
 type comparison struct {
 	kind     Kind
@@ -143,19 +150,30 @@ func (c *comparison) members(at path, was *schema, now *shape, another Verdict) 
 			c.report(New, "%s was added", at.member(name))
 		}
 	}
+	if was.Additional != nil {
+		c.hiddenMembers(at, was, now, another)
+	} else if now.rest != nil || !coversNew(fields, was, now) {
+		c.report(New, "%s has new members whose names may be data", at)
+	}
+}
+
+// hiddenMembers compares the members that the earlier schema has as "*".
+func (c *comparison) hiddenMembers(at path, was *schema, now *shape, another Verdict) {
 	others := now.without(was.Properties)
 	switch {
+	case len(was.Properties) > 0: // they cannot be told from new fields
+		c.report(Unchecked, "%s has members whose names and types are not compared", at)
+		return
 	case others == nil:
-	case was.Additional == nil:
-		if now.rest != nil || !coversNew(fields, was, now) {
-			c.report(New, "%s has new members whose names may be data", at)
-		}
-	case len(was.Properties) == 0:
-		if now.rest == nil { // without ids, these members may be optional fields
-			another = Changed
-		}
-		c.field(at.member("*"), was.Additional, others, another)
+		c.report(Unchecked, "%s was empty in every event", at)
+		return
+	case len(now.members) > 0: // these names are no ids, and so may be renamed fields
+		c.report(Unchecked, "%s has members whose names the file hides", at)
 	}
+	if now.rest == nil { // without ids, these members may be optional fields
+		another = Changed
+	}
+	c.field(at.member("*"), was.Additional, others, another)
 }
 
 // coversNew reports whether fields has every member that the earlier schema lacks.

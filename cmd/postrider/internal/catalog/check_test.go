@@ -36,11 +36,35 @@ func TestCheck_Fields(t *testing.T) {
 	}
 }
 
+func TestCheck_ReportsHiddenMembers(t *testing.T) {
+	const (
+		notice = `{"channel":"email","user":{"name":"a","email":"b"}}`
+		beside = `{"id":1,"line_17":2}`
+	)
+	for _, c := range []struct{ payload, from, to, want string }{
+		{notice, `"email":`, `"mail":`, "unchecked: user has members whose names the file hides"},
+		{notice, `"name":"a","email":"b"`, ``, "unchecked: user was empty in every event"},
+		{beside, `,"line_17":2`, ``, "unchecked: (payload) has members whose names and types are not compared"},
+		{beside, `:2`, `:"2"`, "unchecked: (payload) has members whose names and types are not compared"},
+	} {
+		changed := strings.Replace(c.payload, c.from, c.to, 1)
+		if got := check(t, events(c.payload, c.payload), events(changed, changed)); got != c.want {
+			t.Errorf("%s:\n got %s\nwant %s", changed, got, c.want)
+		}
+	}
+}
+
 func TestCheck_Kinds(t *testing.T) {
 	const old, renamed = `{"id":1}`, `{"order":1}`
 	var tenants []event
 	for name := range strings.FieldsSeq("acme globex initech umbrella hooli") {
 		tenants = append(tenants, event{topic: name + ".orders", typ: "placed", payload: old})
+	}
+	untypedTenants := func(payload string) (all []event) {
+		for i := range manyUntypedTopics {
+			all = append(all, event{topic: letters(i) + ".orders", payload: payload})
+		}
+		return all
 	}
 	for name, c := range map[string]struct {
 		before, after []event
@@ -55,6 +79,13 @@ func TestCheck_Kinds(t *testing.T) {
 		"other payloads":  {otherPayloads, otherPayloads, ""},
 		"one more tenant": {tenants, []event{{topic: "wayne.orders", typ: "placed", payload: `{}`}}, "breaking: id is gone"},
 		"one event":       {events(`{"to":{"city":"a"}}`, `{"to":{"city":"b"}}`), events(`{"to":{"city":"a"}}`), ""},
+		"other JSON":      {events(old), []event{{contentType: "application/vnd.shop+json", payload: old}}, "new: the payload can now be application/vnd.shop+json"},
+		"untyped tenants": {untypedTenants(old), untypedTenants(renamed), "breaking: id is gone; new: order was added"},
+		"a topic beside an id": {
+			[]event{{topic: "orders.17", payload: old}},
+			[]event{{topic: "orders.18", payload: old}, {topic: "orders.refunds", payload: renamed}},
+			"new: the file lacks this type",
+		},
 		"hidden members": {
 			events(`{"to":{"city":"a"}}`), events(`{"to":{}}`),
 			"unchecked: to, in the file: members hidden: the sample is too small to tell fields from data",
@@ -76,6 +107,7 @@ func TestParse_RefusesWhatWouldPassEveryCheck(t *testing.T) {
 		string(fileOf(t, nil)):   "describes no event",
 		message(`{"$ref":"#/"}`): "lacks its content type",
 		message(`{"contentType":"application/json","payload":{"type":["object"],"properties":{"a":null}}}`): "without a JSON type",
+		message(`{"contentType":"application/json","payload":{"type":"object"}}`):                           "the file was not written by this command",
 		message(`{"contentType":"application/json","payload":{"type":["object"],"required":["a"]}}`):        "does not describe",
 	} {
 		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {

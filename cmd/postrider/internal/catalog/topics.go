@@ -117,7 +117,12 @@ func (c *Catalog) folded(earlier Description) (samples map[Kind]*sample, unsure 
 	samples, unsure = map[Kind]*sample{}, map[Kind]bool{}
 	for _, k := range sortedKinds(c.samples) {
 		name, choices := k, append([]Kind{k}, k.wider()...)
-		if i := slices.IndexFunc(choices, func(k Kind) bool { return known[k.unversioned()] != nil }); i >= 0 {
+		described := func(choice Kind) bool {
+			// Without a type, a word in the place of an id may name another event, as in orders.refunds.
+			sameEvent := choice == k || k.Type != "" || patterns[choice]
+			return sameEvent && known[choice.unversioned()] != nil
+		}
+		if i := slices.IndexFunc(choices, described); i >= 0 {
 			name = choices[i]
 		} else if i := slices.IndexFunc(choices, func(k Kind) bool { return patterns[k] }); i >= 0 {
 			name = choices[i]

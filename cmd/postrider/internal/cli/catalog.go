@@ -97,9 +97,9 @@ func (c *catalogCommand) printTables(d catalog.Description) {
 }
 
 func (c *catalogCommand) check(seen *catalog.Catalog, earlier catalog.Description) error {
+	const useTestDatabase = "use the database of the test run, whose tests must commit their events and keep them"
 	if seen.Empty() {
-		return relay.Hint(errors.New("the outbox has no event to check"),
-			"use the database of the test run, whose tests must commit their events and keep them")
+		return relay.Hint(errors.New("the outbox has no event to check"), useTestDatabase)
 	}
 	findings, compared := seen.Check(earlier)
 	breaking := 0
@@ -108,6 +108,10 @@ func (c *catalogCommand) check(seen *catalog.Catalog, earlier catalog.Descriptio
 			breaking++
 		}
 		fmt.Fprintln(c.term.stdout, oneLine(fmt.Sprintf("%s: %s: %s", f.Verdict, f.Kind, f.Text)))
+	}
+	if !seen.Overlaps(earlier) {
+		return relay.Hint(errors.New("the outbox has no event of any type in the file"),
+			useTestDatabase+"; if every type was replaced, write the file again")
 	}
 	if breaking > 0 {
 		return relay.Hint(errors.New(english.Plural(breaking, "breaking change", "")),

@@ -106,6 +106,10 @@ func TestCatalog_RefusesACheckThatWouldProveNothing(t *testing.T) {
 	writeLines(t, other, "orders", `{"payload": 1}`)
 	good := putFile(t, dir, "good.json", "\ufeff"+must(t, other, "catalog", "--format", "asyncapi"))
 	contains(t, exits(t, exitFailed, env, "catalog", "--against", good).errors, "the outbox has no event to check")
+	writeLines(t, env, "invoices", `{"payload": 1}`)
+	contains(t, exits(t, exitFailed, env, "catalog", "--against", good).errors, "the outbox has no event of any type in the file")
+	writeLines(t, env, "orders", `{"schema_version": 2, "payload": 1}`)
+	contains(t, must(t, env, "catalog", "--against", good), "the version was raised")
 	for want, args := range map[string][]string{
 		"describes no event":  {"--against", noEvents},
 		"no such file":        {"--against", ""},
