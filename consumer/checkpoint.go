@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/inbox/inboxdb"
-	"github.com/postrider/postrider/internal/inbox/sourcelog"
+	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/sourcelog"
 )
 
 // # Checkpoints

@@ -13,8 +13,8 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/memory"
-	"github.com/postrider/postrider/internal/inbox/inboxdb"
-	"github.com/postrider/postrider/internal/inbox/sourcelog"
+	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"

@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/postrider/postrider/internal/inbox/inboxdb"
+	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
 )

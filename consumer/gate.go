@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/postrider/postrider/internal/inbox/sourcelog"
+	"github.com/postrider/postrider/internal/sourcelog"
 )
 
 // # Lost events come first

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/internal/inbox/sourcelog"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/internal/inbox/inboxdb"
-	"github.com/postrider/postrider/internal/inbox/sourcelog"
+	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"

@@ -3,7 +3,7 @@ package consumer
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/inbox/sourcelog"
+	"github.com/postrider/postrider/internal/sourcelog"
 )
 
 func TestTrail_IsBoundedBehindAnUnfinishedMessage(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/postrider/postrider/internal/inbox/inboxdb"
-	"github.com/postrider/postrider/internal/inbox/sourcelog"
+	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/postrider/postrider/internal/inbox/sourcelog"
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 )

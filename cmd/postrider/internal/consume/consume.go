@@ -19,9 +19,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/inbox/sourcelog"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/sourcelog"
 )
 
 // Config says what a consumer stores where.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/inbox/sourcelog"
+	"github.com/postrider/postrider/internal/sourcelog"
 )
 
 // agedLog has one partition for each timestamp.

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/inbox/sourcelog"
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"

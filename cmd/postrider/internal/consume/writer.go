@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/inbox/sourcelog"
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/relay"
 )
 

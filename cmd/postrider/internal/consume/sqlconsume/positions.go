@@ -4,8 +4,8 @@ import (
 	"context"
 	"database/sql"
 
-	"github.com/postrider/postrider/internal/inbox/inboxdb"
-	"github.com/postrider/postrider/internal/inbox/sourcelog"
+	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 )
 
