@@ -150,7 +150,7 @@ func TestSecretURL_IsExemptFromAllowPrivateAndEventsAreNot(t *testing.T) {
 	testutil.Must(t, os.WriteFile(tokenFile, []byte("lookup-token\n"), 0o600))
 	b, err := New(Config{URL: server.URL, SecretURL: server.URL, SecretTokenFile: tokenFile})
 	testutil.Must(t, err)
-	defer b.Close(t.Context()) //nolint:errcheck // it cannot fail
+	defer b.Close(t.Context())
 
 	status.Store(http.StatusOK)
 	err = b.Publish(t.Context(), []relay.Event{{Identity: "1", Topic: "t", Destination: server.URL}})[0]
