@@ -9,7 +9,7 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
 	github.com/nats-io/nkeys v0.4.17
-	github.com/postrider/postrider/outbox v0.0.0-20270101054208-45b75af94789
+	github.com/postrider/postrider/outbox v0.0.0-20270102052801-a01b28883c4c
 	go.uber.org/goleak v1.3.0
 	modernc.org/libc v1.80.2
 	modernc.org/sqlite v1.62.0

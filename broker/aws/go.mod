@@ -12,7 +12,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.2
 	github.com/aws/smithy-go v1.31.2
 	github.com/postrider/postrider v0.0.0-20270101221821-3d1015cd8e2c
-	github.com/postrider/postrider/outbox v0.0.0-20270101054208-45b75af94789
+	github.com/postrider/postrider/outbox v0.0.0-20270102052801-a01b28883c4c
 )
 
 require github.com/aws/aws-sdk-go-v2/aws/protocol/eventstream v1.7.27 // indirect

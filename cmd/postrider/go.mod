@@ -23,7 +23,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20270101221821-3d1015cd8e2c
 	github.com/postrider/postrider/broker/aws v0.0.0-20270101221834-258d63b8ea93
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270101221834-258d63b8ea93
-	github.com/postrider/postrider/outbox v0.0.0-20270101054208-45b75af94789
+	github.com/postrider/postrider/outbox v0.0.0-20270102052801-a01b28883c4c
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.72.0
