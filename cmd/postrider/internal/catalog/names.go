@@ -6,14 +6,19 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 )
 
 // A member's name is either a field, which a programmer chose, or data, such as a user's id. JSON
 // does not say which. Some names are data by their spelling. The others are judged by how they
 // occur in the sample, where fields repeat and the names of a map come and go.
 
+// maxFieldLength is the most characters in a field's name, after a prefix such as "@". A pattern with
+// this bound would take megabytes to compile, at the start of every command.
+const maxFieldLength = 64
+
 var (
-	fieldSpelling = regexp.MustCompile(`^[@$_]{0,2}\pL[\pL\pM\pN_.:-]{0,63}$`)
+	fieldSpelling = regexp.MustCompile(`^[@$_]{0,2}\pL[\pL\pM\pN_.:-]*$`)
 	// idSpelling finds a long number, a number at the end, and the digits of a random token. It spares
 	// names such as sha256, iso3166, address_line_1 and last_30_days.
 	idSpelling = regexp.MustCompile(`\d{5}|[_.:-]\d{3}|[_.:-]\d\d$|\d\pL+\d+\pL+\d`)
@@ -26,7 +31,11 @@ func isID(text string) bool {
 
 // isData also takes "$ref" for data, because AsyncAPI's parser fails on a property of that name.
 func isData(name string) bool {
-	return !fieldSpelling.MatchString(name) || isID(name) || name == "$ref"
+	return !isSpeltAsField(name) || isID(name) || name == "$ref"
+}
+
+func isSpeltAsField(name string) bool {
+	return utf8.RuneCountInString(strings.TrimLeft(name, "@$_")) <= maxFieldLength && fieldSpelling.MatchString(name)
 }
 
 func hasDigit(text string) bool { return strings.ContainsFunc(text, unicode.IsDigit) }
