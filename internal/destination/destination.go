@@ -55,7 +55,8 @@ func (d Destination) Is(text string) bool {
 		return false
 	}
 	broker, rest := Split(text)
-	return d.has(text) || broker != "" && (d.Broker == broker || d.Broker == "") && d.has(rest)
+	namesItsBroker := broker != "" && (d.Broker == broker || d.Broker == "")
+	return d.has(text) || namesItsBroker && d.has(rest)
 }
 
 func (d Destination) has(text string) bool {

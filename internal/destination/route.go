@@ -64,7 +64,8 @@ func (r *Route) HasURLs() bool {
 		return false
 	}
 	_, fixed := CutWebhookName(r.Template.String()) // as a relay announces it
-	return fixed || IsURL(r.Template.String()) || r.Varies() && r.Template.String() != consumedTopic
+	chosenByEvents := r.Varies() && r.Template.String() != consumedTopic
+	return fixed || IsURL(r.Template.String()) || chosenByEvents
 }
 
 // NeedsHeaders reports whether a destination depends on the headers of its event.

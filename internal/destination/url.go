@@ -63,7 +63,9 @@ func EscapeURLToken(token string) string {
 func plain(token string) bool {
 	for i := range len(token) {
 		c := token[i]
-		if (c < '0' || c > '9') && (c|0x20 < 'a' || c|0x20 > 'z') && c != '-' && c != '_' {
+		digit, letter := '0' <= c && c <= '9', 'a' <= c|0x20 && c|0x20 <= 'z'
+		mark := c == '-' || c == '_'
+		if !digit && !letter && !mark {
 			return false
 		}
 	}

@@ -190,7 +190,8 @@ func (d *Directory) ShownName(stored string) string {
 		return stored
 	}
 	ofBroker := func(r *destination.Route) bool { return broker == "" || r.Broker == broker }
-	hashed := d.anyRoute(func(r *destination.Route) bool { return ofBroker(r) && r.Hashes() }) || !d.knowsRoutes() && host == ""
+	presumedHashed := !d.knowsRoutes() && host == ""
+	hashed := presumedHashed || d.anyRoute(func(r *destination.Route) bool { return ofBroker(r) && r.Hashes() })
 	if !hashed || d.isFixed(name) {
 		return stored
 	}

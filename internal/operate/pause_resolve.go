@@ -177,7 +177,8 @@ func partOf(host Target) string { return fmt.Sprintf("part of the pause of %q", 
 // pausesOfURL returns the pauses for a URL, which a route or an event may choose.
 func (d *Directory) pausesOfURL(broker, url string) (all []Target) {
 	spellsURLs := func(r *destination.Route) bool {
-		return r.Broker != "" && r.Template == nil || r.Varies() && destination.IsURL(r.Template.String())
+		unknownTemplate := r.Broker != "" && r.Template == nil
+		return unknownTemplate || r.Varies() && destination.IsURL(r.Template.String())
 	}
 	takesURLs := func(r *destination.Route) bool {
 		return r.Webhook && r.Varies() && !destination.IsURL(r.Template.String())

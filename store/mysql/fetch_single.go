@@ -123,7 +123,8 @@ func (f *fetch) readSingleRow(v row, answer *singleAnswer, take func(row) error)
 	plan, event := f.short.single, v[columnEvent:]
 	ready, closed := integer(v[columnState]) == 0, integer(v[columnClosed]) != 0
 	answer.rows++
-	if plan.scope == allStates && !ready || closed && !plan.looksUp {
+	closedWithoutLookUp := closed && !plan.looksUp
+	if plan.scope == allStates && !ready || closedWithoutLookUp {
 		answer.waiting = true
 	}
 	if plan.inFlight.of(integer(event[0])) == markProbed {

@@ -153,7 +153,8 @@ func brokerDown(outages []outage) Concern {
 		}
 		c.Text, c.Resume = c.Text+askedWait(subject, longest.Outage), longest.FullName()
 	}
-	if len(destinations) == 1 && (c.Shared || first.host != "") && c.Database != "" {
+	selectsByDestination := len(destinations) == 1 && (c.Shared || first.host != "")
+	if selectsByDestination && c.Database != "" {
 		c.State, c.Destination = "pending", first.FullName()
 	}
 	if len(topics) == 1 && len(first.Topics) == 1 && c.Database != "" {

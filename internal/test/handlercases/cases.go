@@ -211,7 +211,8 @@ func (w *world) check(c testCase) {
 	}
 	for id, e := range w.events {
 		s, calls := w.state(id), int(e.calls.Load())
-		if s.place != e.Ends || s.attempts != e.Attempts || e.Always == "" && calls != len(e.Calls) {
+		wrongCalls := e.Always == "" && calls != len(e.Calls)
+		if s.place != e.Ends || s.attempts != e.Attempts || wrongCalls {
 			w.t.Errorf("%+v after %d calls, want %+v", s, calls, e.script)
 		}
 	}
