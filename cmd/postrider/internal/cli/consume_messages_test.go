@@ -59,5 +59,5 @@ func TestConsume_AFailureNamesTheOriginalTopic(t *testing.T) {
 	in.publish(t, "refunds", "1")
 	r := startConsumer(t, newFileDB(t).env(), "billing", in.url, h.url+"/{destination}")
 	r.waitFor(t, "answered 404")
-	contains(t, r.errors.String(), "destination="+in.stream+".refunds", `topic \"`+in.stream+`.refunds\"`)
+	contains(t, r.errors.String(), "destination="+in.stream+`.refunds error="webhook: answered 404`)
 }
