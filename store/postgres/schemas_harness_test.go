@@ -145,11 +145,11 @@ func troubleOf(s *Schemas, of *setup) relay.SchemaTrouble {
 	return relay.SchemaTrouble{}
 }
 
-func relayOver(t testing.TB, s relay.Store, b relay.Broker) *relay.Relay {
+func relayOver(t testing.TB, s relay.Store, b relay.Broker, formerly ...string) *relay.Relay {
 	t.Helper()
 	r, err := relay.New(relay.Config{
 		Databases: []relay.Database{{Name: "db", Store: s}}, Brokers: map[string]relay.Broker{"default": b},
-		Routes: []relay.Route{{}}, Active: relay.AllLanes.Len(),
+		Routes: []relay.Route{{Formerly: formerly}}, Active: relay.AllLanes.Len(),
 	})
 	must(t, err)
 	return r

@@ -39,7 +39,7 @@ func TestSchemas_APlainRouteRemovesTheRecordOfAnIdleSchema(t *testing.T) {
 	record("a", "b")
 	lists(s, topic, "a,b")
 
-	_, err := relayOver(t, e.open(t), memory.NewBroker(memory.ServerConfig{})).Drain(t.Context())
+	_, err := relayOver(t, e.open(t), memory.NewBroker(memory.ServerConfig{}), "a", "b").Drain(t.Context())
 	if err != nil || a.Fenced(t) {
 		t.Fatalf("fenced %v, %v", a.Fenced(t), err)
 	}
