@@ -165,8 +165,10 @@ func TestRollout_AnUnfitRelayStaysSoWithoutItsWitness(t *testing.T) {
 type sixth struct{ *memory.Store }
 
 func (s sixth) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
-	return s.Store.Renew(ctx, f, announcing(lines, func(r *selfreport.Report) { r.Fleet.Proven, r.Fleet.Refused = nil, nil }))
+	return s.Store.Renew(ctx, f, announcing(lines, func(r *selfreport.Report) { r.Fleet.Proven, r.Fleet.Suspected, r.Fleet.Refused = nil, nil, nil }))
 }
+
+func (w *world) sixth(c *relay.Config) { c.Databases[0].Store = sixth{w.db.Connect()} }
 
 func TestRollout_ARefusalOnTrialCountsAgainstTheRelay(t *testing.T) {
 	t.Parallel()
@@ -190,7 +192,7 @@ func TestRollout_ARefusalOnTrialCountsAgainstTheRelay(t *testing.T) {
 					}
 					old := w.node(nil, both, func(c *relay.Config) {
 						if peer == "sixth" {
-							c.Databases[0].Store = sixth{w.db.Connect()}
+							w.sixth(c)
 						}
 					})
 					written := w.steady(keys(20), time.Second)
@@ -238,18 +240,42 @@ func TestRollout_AReloadedRouteIsOnTrialToo(t *testing.T) {
 	})
 }
 
+func refusingPoison(refusal error) memory.ServerConfig {
+	return memory.ServerConfig{Verdict: func(e relay.Event) error {
+		if string(e.Payload) == "poison" {
+			return refusal
+		}
+		return nil
+	}}
+}
+
+// staysReady fails unless the relay is ready for a minute.
+func (n *node) staysReady() {
+	n.t.Helper()
+	for range 60 {
+		if time.Sleep(time.Second); !n.ready() {
+			n.t.Fatal(n.relay.Ready())
+		}
+	}
+}
+
+// wantPoisonCounted fails if a poison event waits and has used no attempt.
+func (w *world) wantPoisonCounted() {
+	w.t.Helper()
+	for _, row := range w.db.Pending() {
+		if string(row.Payload) == "poison" && row.Attempts == 0 {
+			w.t.Errorf("the refusal of key %q has not counted", row.Key.Key)
+		}
+	}
+}
+
 func TestRollout_APoisonEventKeepsNoGoodRelayOut(t *testing.T) {
 	t.Parallel()
 	for name, refusal := range map[string]error{"rejected": relay.Rejected(errRefused), "permanent": relay.Permanent(errRefused)} {
 		for _, others := range []string{"flow", "are rare", "have no relay left"} {
 			t.Run(name+", other events "+others, func(t *testing.T) {
 				inBubble(t, func(t *testing.T) {
-					w := newWorld(t, memory.ServerConfig{Verdict: func(e relay.Event) error {
-						if string(e.Payload) == "poison" {
-							return refusal
-						}
-						return nil
-					}})
+					w := newWorld(t, refusingPoison(refusal))
 					old := w.node(nil)
 					w.put("orders", "first", "healthy")
 					time.Sleep(time.Second)
@@ -266,18 +292,120 @@ func TestRollout_APoisonEventKeepsNoGoodRelayOut(t *testing.T) {
 						old.stop()
 					}
 					time.Sleep(3 * defaultLease / 2)
-					for range 60 {
-						if time.Sleep(time.Second); !added.ready() {
-							t.Fatal(added.relay.Ready())
-						}
-					}
-					for _, row := range w.db.Pending() {
-						if string(row.Payload) == "poison" && row.Attempts == 0 {
-							t.Errorf("the refusal of key %q has not counted", row.Key.Key)
-						}
-					}
+					added.staysReady()
+					w.wantPoisonCounted()
 				})
 			})
 		}
 	}
+}
+
+func TestRollout_ABurstOfPoisonKeepsNoGoodRelayOut(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, refusingPoison(relay.Permanent(errRefused)))
+		w.node(nil)
+		w.put("orders", "first", "healthy")
+		time.Sleep(time.Second)
+		added := w.node(nil)
+		w.wantLanes(defaultLease, 128, 128)
+		for _, key := range keys(800) {
+			w.put("orders", key, "poison")
+		}
+		w.until(time.Second, "a refusal", func() bool { return added.in.Calls("Publish") > 0 })
+		time.Sleep(3 * defaultLease / 2)
+		added.staysReady()
+		w.wantPoisonCounted()
+	})
+}
+
+// failFirst starts a relay beside one of some release, and lets it fail with its first events, which
+// are of the topic "audit". After that, "orders" flow.
+func (w *world) failFirst(release func(*relay.Config), audit relay.Route, payload string, events int) (old, added *node) {
+	old = w.node(nil, release, routed(relay.Route{Topic: "audit"}, relay.Route{Topic: "orders"}))
+	w.put("orders", "first", "healthy")
+	time.Sleep(time.Second)
+	added = w.node(nil, routed(audit, relay.Route{Topic: "orders"}))
+	w.wantLanes(defaultLease, 128, 128)
+	for _, key := range keys(events) {
+		w.put("audit", key, payload)
+	}
+	time.Sleep(100 * time.Millisecond)
+	w.steady(keys(8), time.Second)
+	w.until(time.Second, "a suspicion", func() bool { return strings.Contains(fmt.Sprint(added.relay.Ready()), `route "audit"`) })
+	return old, added
+}
+
+func TestRollout_PoisonOfARareRouteKeepsNoGoodRelayOut(t *testing.T) {
+	t.Parallel()
+	rejected, permanent := relay.Rejected(errRefused), relay.Permanent(errRefused)
+	for name, c := range map[string]struct {
+		sixth       bool
+		refusal     error
+		destination string // by default, it is that of "orders" too
+		events      int
+	}{
+		"this release":                           {false, permanent, "", 4},
+		"the sixth, rejected":                    {true, rejected, "", 4},
+		"the sixth, permanent":                   {true, permanent, "", 4},
+		"the sixth, a burst":                     {true, permanent, "", 160},
+		"the sixth, at a destination of its own": {true, permanent, "audit", 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w, release := newWorld(t, refusingPoison(c.refusal)), func(*relay.Config) {}
+				if c.sixth {
+					release = w.sixth
+				}
+				old, added := w.failFirst(release, relay.Route{Topic: "audit", Destination: c.destination}, "poison", c.events)
+				w.until(10*defaultLease, "readiness", added.ready)
+				added.staysReady()
+				old.stop()
+				w.put("audit", "later", "poison")
+				added.staysReady()
+				w.wantPoisonCounted()
+			})
+		})
+	}
+}
+
+func TestRollout_AGoodRouteDoesNotExcuseAWrongOneInAnUpgrade(t *testing.T) {
+	t.Parallel()
+	for name, lull := range map[string]time.Duration{"at once": 0, "after a lull": 12 * defaultLease} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				_, added := w.failFirst(w.sixth, relay.Route{Topic: "audit", Destination: "{header.tenant}"}, "healthy", 4)
+				time.Sleep(lull)
+				for round := range 40 {
+					for _, key := range keys(8) {
+						w.put("audit", key, "healthy")
+					}
+					if round == 0 {
+						w.until(3*time.Second, "a doubt", func() bool { return !added.ready() })
+					}
+					added.neverReady(3 * time.Second)
+				}
+				w.wantNoAttempt()
+				if waiting := len(w.db.Pending()); waiting > 40 {
+					t.Errorf("%d events wait", waiting)
+				}
+			})
+		})
+	}
+}
+
+func TestRollout_AWrongSecretUsesNoAttemptOfAnUntriedRoute(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w, routes := newWorld(t, memory.ServerConfig{}), routed(relay.Route{Topic: "audit", Destination: "audit"}, relay.Route{Topic: "orders"})
+		old := w.node(nil, routes)
+		w.steady(keys(8), time.Second)
+		time.Sleep(time.Second)
+		added := w.node(failsWhile(switchedOn(), "Publish", relay.Rejected(errRefused)), routes)
+		added.neverReady(2 * defaultLease)
+		old.stop()
+		time.Sleep(handover)
+		w.put("audit", "k", "healthy")
+		added.neverReady(2 * defaultLease)
+		w.wantNoAttempt()
+	})
 }

@@ -36,10 +36,12 @@ type Announcement struct {
 	Reaches map[string]bool `json:"reaches,omitempty"`
 	// Delivers lists, with the [BrokerMark], the brokers that have just accepted an event of this relay.
 	Delivers []string `json:"delivers,omitempty"`
-	// Proven names the first routes by which this relay has ever delivered, and Refused the last events
-	// whose refusal has used an attempt here. Both are hashes, for a relay that is on trial.
-	Proven  []string `json:"proven,omitempty"`
-	Refused []string `json:"refused,omitempty"`
+	// Proven names the first routes by which this relay has ever delivered. Suspected lists events that
+	// it has had refused on trial, and Refused those of the others' lists whose refusal has used an
+	// attempt here. All are hashes.
+	Proven    []string `json:"proven,omitempty"`
+	Suspected []string `json:"suspected,omitempty"`
+	Refused   []string `json:"refused,omitempty"`
 	// Failed says how this relay has failed to send where another one succeeded.
 	Failed string `json:"failed,omitempty"`
 	// Lacks lists the first stored topics that this relay is known to need a route for: those of a

@@ -60,7 +60,10 @@ func New(cfg Settings, checks *BrokerChecks, doubts *Doubts, trial *Trial) *Read
 func (r *Readiness) OnTrial() bool { return r.onTrial }
 
 // Unreachable returns what the next renewal lists as out of this relay's reach.
-func (r *Readiness) Unreachable(now time.Time) []string { return r.reach.unreachable(now) }
+func (r *Readiness) Unreachable(now time.Time) []string {
+	all := slices.Concat(r.reach.unreachable(now), r.trial.unreachable(now))
+	return all[:min(len(all), lanes.MaxUnreachable)]
+}
 
 // FailingLanes returns those whose events wait for a destination on that list.
 func (r *Readiness) FailingLanes() driver.Lanes { return r.reach.failing }

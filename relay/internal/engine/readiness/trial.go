@@ -29,6 +29,7 @@ import (
 //	─────────► suspected ─────────────────────────────────────────► refusals count against events
 //
 // A suspicion also ends with the last relay that has delivered by the route, unless it is firm by then.
+// The sixth release does not say what it has had refused, so beside it a suspicion can be excused.
 type Trial struct {
 	lease    time.Duration
 	balancer *membership.Balancer
@@ -38,7 +39,7 @@ type Trial struct {
 	proven     map[*routing.Route]bool // an event was accepted; a reload that changes a route makes another
 	brokers    map[string]bool         // the same, by the broker's name
 	suspicions map[*routing.Route]*suspicion
-	counted    []string // the last events whose refusal has counted here
+	counted    refusals // the events whose refusal has counted here
 	poison     []string // the last events that were refused here and for another relay too
 }
 
@@ -50,13 +51,21 @@ type suspicion struct {
 	events  map[string]*destinations.Destination // the first ones, until another relay has them refused
 	// firm says that poison is no likely cause: there were many events, or others have had time for them.
 	firm bool
+	// yieldsUntil is a lease after the last refusal. Until then, the lanes are left to the witness.
+	yieldsUntil time.Time
+	// excused says that the witness cannot answer, and that for a lease the broker has taken other events
+	// and the route has been quiet. The relay is ready, but the route's refusals still use no attempts.
+	excused  bool
+	troubled time.Time // when that lease began
 }
 
 const (
 	// firmEvents refusals make a suspicion firm. It remembers no more.
 	firmEvents = 8
-	// keptRefusals bounds the lists of refused events.
-	keptRefusals = 32
+	// keptPoison bounds the list of poison events.
+	keptPoison = 32
+	// askedEvents bounds [selfreport.Announcement].Suspected. The others follow as these are answered.
+	askedEvents = 256
 )
 
 // NewTrial returns the trial of one run.
@@ -80,21 +89,33 @@ func (t *Trial) Refused(route *routing.Route, d *destinations.Destination, row *
 	event := naming.HashKey(row.EventID.String() + row.Topic)
 	failsAsBefore := row.Attempts > 0 && row.LastError == errclass.CauseOf(refusal)
 	s, witness := t.suspicions[route], t.witness(route)
-	onTrial := s != nil || witness != ""
+	inherits := s == nil && witness == "" && t.suspectsBroker(route.Broker)
+	onTrial := s != nil || witness != "" || inherits
 	if !onTrial || failsAsBefore || slices.Contains(t.poison, event) {
-		t.counted = appendRecent(t.counted, event)
+		t.counted.add(event, time.Now(), 2*t.lease)
 		return refusal
 	}
 	if s == nil {
-		s = &suspicion{since: time.Now(), witness: witness, events: map[string]*destinations.Destination{}}
+		s = &suspicion{since: time.Now(), witness: witness, firm: inherits, events: map[string]*destinations.Destination{}}
 		t.suspicions[route] = s
 	}
-	s.cause = refusal
+	s.cause, s.yieldsUntil, s.excused = refusal, time.Now().Add(t.lease), false
 	if len(s.events) < firmEvents {
 		s.events[event] = d
+		s.firm = s.firm || len(s.events) == firmEvents
 	}
-	s.firm = s.firm || len(s.events) == firmEvents
 	return errclass.Unavailable(errclass.Hint(errors.New(errclass.CauseOf(refusal)), trialHint))
+}
+
+// suspectsBroker reports whether a broker has accepted nothing here, and a route of it is firmly suspected.
+// Its other routes are then on trial without a witness, because they have the same secret.
+func (t *Trial) suspectsBroker(broker string) bool {
+	for route, s := range t.suspicions {
+		if s.firm && route.Broker == broker {
+			return !t.brokers[broker]
+		}
+	}
+	return false
 }
 
 const trialHint = "another relay has delivered such events and this one never has, so compare their routes and secrets"
@@ -103,7 +124,7 @@ func appendRecent(events []string, event string) []string {
 	if slices.Contains(events, event) {
 		return events
 	}
-	return append(events[max(len(events)+1-keptRefusals, 0):], event)
+	return append(events[max(len(events)+1-keptPoison, 0):], event)
 }
 
 // witness returns the instance that puts a route on trial, or "". The sixth release says only to which
@@ -140,9 +161,27 @@ func (t *Trial) announce(a *selfreport.Announcement) {
 	}
 	maps.DeleteFunc(t.proven, func(route *routing.Route, _ bool) bool { return !inUse[route] })
 	maps.DeleteFunc(t.suspicions, func(route *routing.Route, _ *suspicion) bool { return !inUse[route] })
-	if len(t.balancer.Others()) > 0 {
-		a.Refused = t.counted
+	for _, s := range t.suspicions {
+		a.Suspected = slices.AppendSeq(a.Suspected, maps.Keys(s.events))
 	}
+	a.Suspected = a.Suspected[:min(len(a.Suspected), askedEvents)]
+	for _, p := range t.balancer.Others() {
+		if p.Says != nil {
+			a.Refused = append(a.Refused, t.counted.among(p.Says.Suspected)...)
+		}
+	}
+}
+
+// unreachable names the routes whose refused events the witness should try. Their destination does not
+// move the lanes if it takes the events of another route.
+func (t *Trial) unreachable(now time.Time) (names []string) {
+	for route, s := range t.suspicions {
+		if now.Before(s.yieldsUntil) {
+			names = append(names, routeEntry(route))
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // heard ends the suspicions that a renewal has removed, and returns the brokers of their routes.
@@ -150,8 +189,16 @@ func (t *Trial) heard(now time.Time) (cleared []string) {
 	others := t.balancer.Others()
 	for route, s := range t.suspicions {
 		s.witness = cmp.Or(t.witness(route), s.witness)
-		tested := slices.ContainsFunc(others, func(p membership.Peer) bool { return p.Instance == s.witness && !p.StandsBy() })
-		s.firm = s.firm || tested && now.Sub(s.since) > t.lease
+		i := slices.IndexFunc(others, func(p membership.Peer) bool { return p.Instance == s.witness && !p.StandsBy() })
+		tested := i >= 0
+		if !t.brokers[route.Broker] || s.keepsEventsAway(now) {
+			s.troubled = now
+		}
+		if tested {
+			s.excused = !answersSuspects(others[i]) && now.Sub(s.troubled) > t.lease
+			s.firm = s.firm || now.Sub(s.since) > t.lease
+		}
+		s.firm = s.firm && !s.excused
 		for event, d := range s.events {
 			poison := slices.ContainsFunc(others, func(p membership.Peer) bool { return p.Says != nil && slices.Contains(p.Says.Refused, event) })
 			if poison {
@@ -170,6 +217,14 @@ func (t *Trial) heard(now time.Time) (cleared []string) {
 	return cleared
 }
 
+// answersSuspects reports whether a witness says which events it has had refused.
+func answersSuspects(p membership.Peer) bool { return p.Says != nil && len(p.Says.Proven) > 0 }
+
+// keepsEventsAway reports whether the route may be quiet only because of the refusals.
+func (s *suspicion) keepsEventsAway(now time.Time) bool {
+	return now.Before(s.yieldsUntil) || slices.ContainsFunc(slices.Collect(maps.Values(s.events)), (*destinations.Destination).IsDown)
+}
+
 // resume ends the outage of a destination once nothing that it has refused speaks against this relay.
 func (t *Trial) resume(s *suspicion, d *destinations.Destination, now time.Time) {
 	if !d.IsClosed() && !slices.Contains(slices.Collect(maps.Values(s.events)), d) {
@@ -181,6 +236,9 @@ func (t *Trial) resume(s *suspicion, d *destinations.Destination, now time.Time)
 // doubts returns a doubt for each route that is suspected.
 func (t *Trial) doubts() (found []doubt) {
 	for route, s := range t.suspicions {
+		if s.excused {
+			continue
+		}
 		err := fmt.Errorf("broker %q has accepted no event of this relay's route %q, and some have failed: %s", route.Broker, route.Topic, errclass.SafeError(s.cause))
 		found = append(found, doubt{proven: s.firm, err: err})
 	}
