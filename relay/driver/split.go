@@ -49,6 +49,9 @@ type Splitter interface {
 	// is empty or has a name that the record lacks, and the outbox has copies of the topic for
 	// names outside branches, it changes nothing and returns those names. It excludes Split on the
 	// same topic, so that no such copy can appear after it has looked.
+	//
+	// A retired branch has a second entry, NAME:retired. It is stored and compared like a name, but
+	// a record that gains only such entries waits for no copies.
 	SetBranches(ctx context.Context, topic string, branches []string) (waiting []string, err error)
 
 	// WaitingBranches returns, in ascending order, the names for which the outbox has ready or held

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -141,7 +142,7 @@ func (t *tables) told(ctx context.Context) []relay.Control {
 
 func (t *tables) setBranches(topic string, branches []string) (waiting []string) {
 	recorded := t.branches(topic)
-	if len(branches) == 0 || slices.ContainsFunc(branches, func(name string) bool { return !slices.Contains(recorded, name) }) {
+	if branchrecord.NeedsDrain(recorded, branches) {
 		if waiting := t.copiesOutside(topic, branches); len(waiting) > 0 {
 			return waiting
 		}

@@ -164,6 +164,27 @@ func TestBranches_CopiesOfAMissingBranchWaitAndAreReported(t *testing.T) {
 	}
 }
 
+// The record "a,c" is also what an earlier release has stored for a retired branch c.
+func TestBranches_ARetirementAndItsEndWaitForNoRemovedBranch(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.db.Pause(relay.BranchRecord("orders", []string{"a", "c"}))
+		w.db.Insert(relay.Row{Key: relay.Key{Topic: relay.CopyTopic("orders", "b"), Key: "k"}})
+		for i, c := range []relay.Branch{retired("c"), branchTo("c")} {
+			routes := branched(branchTo("a"), c)
+			w.put("orders", "k", fmt.Sprint(i))
+			for _, m := range w.preview(relay.PreviewOptions{}, routes) {
+				if m.Branch != "b" && m.Outcome != relay.OutcomeSend {
+					t.Errorf("retired %t: %+v", c.Retired, m)
+				}
+			}
+			w.drainWith(routes)
+		}
+		w.wantAt("a", "0", "1")
+		w.wantAt("c", "1")
+	})
+}
+
 func TestBranches_AReloadDrainsARemovedBranchOrIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})

@@ -1,6 +1,6 @@
 // Package branchrecord is the text of the record of a topic's branches: a sorted list of entries with
 // commas between them. Each branch has its name as an entry, and a retired one has a second entry
-// that says so. Stores and earlier releases take that for one more branch, which gets no copies.
+// that says so. Earlier releases take that for one more branch, which gets no copies.
 package branchrecord
 
 import (
@@ -25,4 +25,12 @@ func Names(record string) []string {
 func Active(record string) []string {
 	entries := strings.Split(record, ",")
 	return slices.DeleteFunc(Names(record), func(name string) bool { return slices.Contains(entries, Retired(name)) })
+}
+
+// NeedsDrain reports whether a change of a record's entries must wait for the copies of other branches:
+// if it removes the record or adds a branch. A retirement adds none.
+func NeedsDrain(recorded, wanted []string) bool {
+	return len(wanted) == 0 || slices.ContainsFunc(wanted, func(entry string) bool {
+		return !strings.HasSuffix(entry, retiredMark) && !slices.Contains(recorded, entry)
+	})
 }

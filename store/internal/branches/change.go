@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -45,7 +46,7 @@ func Plan(wanted Wanted, records []relay.Control, stored []string) Change {
 	for _, topic := range slices.Sorted(maps.Keys(wanted)) {
 		names, recorded := wanted[topic], strings.FieldsFunc(reasons[topic], func(r rune) bool { return r == ',' })
 		result := ability.RecordResult{WithCopies: Others(topic, nil, copies[topic])}
-		if needsDrain(recorded, names) {
+		if branchrecord.NeedsDrain(recorded, names) {
 			result.Waiting = Others(topic, names, copies[topic])
 		}
 		c.Results[topic] = result
@@ -71,11 +72,6 @@ func (c *Change) write(topic string, recorded, names []string) {
 			c.Guards = append(c.Guards, guard.Name)
 		}
 	}
-}
-
-// needsDrain reports whether a change of a record must wait for the copies of other branches.
-func needsDrain(recorded, branches []string) bool {
-	return len(branches) == 0 || slices.ContainsFunc(branches, func(name string) bool { return !slices.Contains(recorded, name) })
 }
 
 func reasonsOf(records []relay.Control) map[string]string {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/branches"
@@ -240,8 +241,7 @@ func (v *previewer) awaitFormerBranches(report driver.Report) {
 		if rt == nil || rt.Record == v.records[name] || slices.Contains(rt.Names, branch) {
 			continue
 		}
-		adds := slices.ContainsFunc(rt.Entries, func(name string) bool { return !slices.Contains(recorded, name) })
-		if len(rt.Names) > 0 && !adds && rt.BeforeMerge(recorded) == nil {
+		if !branchrecord.NeedsDrain(recorded, rt.Entries) && rt.BeforeMerge(recorded) == nil {
 			continue
 		}
 		for i, stored := range v.sources {

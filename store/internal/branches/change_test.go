@@ -1,0 +1,26 @@
+package branches
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/relay"
+)
+
+func TestPlan_WaitsForOtherCopiesOnlyIfABranchIsGainedOrNoneIsLeft(t *testing.T) {
+	for _, c := range []struct{ recorded, wanted, waitsFor string }{
+		{"a c", "a c c:retired", ""},
+		{"a c c:retired", "a c", ""},
+		{"a c c:retired", "a", ""},
+		{"a", "a c", "b"},
+		{"a", "a c c:retired", "b"},
+		{"a c:retired", "a c c:retired", "b"},
+		{"a a:retired", "", "b"},
+	} {
+		records := []relay.Control{relay.BranchRecord("t", strings.Fields(c.recorded))}
+		change := Plan(Wanted{"t": strings.Fields(c.wanted)}, records, []string{relay.CopyTopic("t", "b")})
+		if got := strings.Join(change.Results["t"].Waiting, " "); got != c.waitsFor || change.Waits != (got != "") {
+			t.Errorf("from %q to %q: %+v, want a wait for %q", c.recorded, c.wanted, change, c.waitsFor)
+		}
+	}
+}
