@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -151,6 +152,12 @@ func branchReasons(e Event, branches operate.Branches, relays []Relay, owner str
 	recorded := branches.Recorded(e.Topic)
 	i := slices.IndexFunc(relays, func(r Relay) bool { return !r.expired && (r.Instance == owner || r.competes()) })
 	if i >= 0 && e.Branch == "" {
+		for topic, branch := range relays[i].missingBranches() {
+			if topic == e.Topic {
+				cause, hint := selfreport.ExplainLack(topic, branch)
+				return []Reason{{Code: "no_route", Text: cause, Hint: hint, Relay: relays[i].Instance}}
+			}
+		}
 		if reasons = formerBranchReasons(e.Topic, recorded, relays[i]); reasons != nil {
 			return reasons // the record is outdated, so it does not tell where the event will go
 		}

@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
@@ -15,7 +16,8 @@ func (s *Status) undeliverable() (all []Concern) {
 		if !r.delivers() {
 			continue
 		}
-		for _, c := range slices.Concat(s.lackedBranches(r), s.lackedRoutes(r), s.failedTrial(r)) {
+		stuck, _ := s.lackedBranches(r)
+		for _, c := range slices.Concat(stuck, s.lackedRoutes(r), s.failedTrial(r)) {
 			if !slices.Contains(all, c) {
 				all = append(all, c)
 			}
@@ -24,20 +26,46 @@ func (s *Status) undeliverable() (all []Concern) {
 	return all
 }
 
-// lackedBranches is about topics whose record has a branch that a relay's routes lack.
-func (s *Status) lackedBranches(r Relay) (all []Concern) {
-	if r.report.Fleet == nil {
-		return nil
-	}
-	for _, stored := range r.report.Fleet.Lacks {
-		topic, branch := relay.CutBranch(stored)
+// lackedBranches is about topics whose record has a branch that a relay's routes lack. That is only
+// a note while no event of the topic waits.
+func (s *Status) lackedBranches(r Relay) (stuck, notes []Concern) {
+	for topic, branch := range r.missingBranches() {
+		cause, hint := selfreport.ExplainLack(topic, branch)
+		c := Concern{Kind: "note", Text: capital(cause), Hint: capital(hint) + "."}
 		waits := func(t relay.TopicReport) bool { return t.Topic == topic && t.Branch == "" && t.PendingEvents > 0 }
-		if branch != "" && (s.Estimated || slices.ContainsFunc(s.Topics, waits)) {
-			cause, hint := selfreport.ExplainLack(topic, branch)
-			all = append(all, Concern{Kind: "stuck", Text: capital(cause), Hint: capital(hint) + ".", State: "pending", Topic: topic})
+		if s.Estimated || slices.ContainsFunc(s.Topics, waits) {
+			c.Kind, c.State, c.Topic = "stuck", "pending", topic
+			stuck = append(stuck, c)
+		} else {
+			notes = append(notes, c)
+		}
+	}
+	return stuck, notes
+}
+
+// idleLacks is about lacked branches that keep a relay unready, although no event waits yet.
+func (s *Status) idleLacks() (all []Concern) {
+	for _, r := range s.Relays {
+		if r.delivers() {
+			_, notes := s.lackedBranches(r)
+			all = append(all, notes...)
 		}
 	}
 	return all
+}
+
+// missingBranches yields the topics and the branches that the relay announces it lacks.
+func (r Relay) missingBranches() iter.Seq2[string, string] {
+	return func(yield func(topic, branch string) bool) {
+		if r.report.Fleet == nil {
+			return
+		}
+		for _, stored := range r.report.Fleet.Lacks {
+			if topic, branch := relay.CutBranch(stored); branch != "" && !yield(topic, branch) {
+				return
+			}
+		}
+	}
 }
 
 // lackedRoutes is about topics for which no live relay has a route.

@@ -8,6 +8,28 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
+func TestStatus_NotesALackedBranchWhileNothingWaits(t *testing.T) {
+	lacking := Relay{report: selfreport.Report{Fleet: &selfreport.Announcement{Lacks: []string{relay.CopyTopic("orders", "b")}}}}
+	s := branchedStatus("a b", lacking)
+	if got := concernsOf(s); !strings.HasPrefix(got, `note: No route has the branch "b" of topic "orders"`) || len(s.Unassigned()) > 0 {
+		t.Errorf("the concerns %q and the failures %+v", got, s.Unassigned())
+	}
+}
+
+func TestWhy_NamesALackedBranch(t *testing.T) {
+	lacking := Relay{report: selfreport.Report{Fleet: &selfreport.Announcement{Lacks: []string{relay.CopyTopic("orders", "b")}}}}
+	s := branchedStatus("a b", lacking)
+	got := branchReasons(Event{Topic: "orders"}, s.Branches, s.Relays, "one")
+	if len(got) != 1 || got[0].Code != "no_route" || !strings.Contains(got[0].Text, `the branch "b"`) || !strings.Contains(got[0].Hint, "formerly: b") {
+		t.Errorf("%+v", got)
+	}
+	for _, e := range []Event{{Topic: "bills"}, {Topic: "orders", Branch: "a"}} {
+		if got := branchReasons(e, s.Branches, s.Relays, "one"); got != nil {
+			t.Errorf("%+v for %+v", got, e)
+		}
+	}
+}
+
 func TestStatus_FailsWhileNoLiveRelayCanDeliver(t *testing.T) {
 	outage := []selfreport.Outage{downFor("orders")}
 	for want, report := range map[string]selfreport.Report{
