@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -47,4 +48,33 @@ func TestSchemas_APlainRouteRemovesTheRecordOfAnIdleSchema(t *testing.T) {
 	record() // s has missed the removal, so its relay would repeat it
 	e.rest(t, other)
 	lists(s)
+}
+
+// Otherwise the next event of a tenant would wait, long after the branch was retired and removed.
+func TestSchemas_ARetirementReachesIdleSchemas(t *testing.T) {
+	t.Parallel()
+	e := newEstate(t, newDatabase(t, databaseOption{}))
+	var tenants []*setup
+	for i := range checksPerFetch + 1 {
+		tenants = append(tenants, e.tenant(t, fmt.Sprint("t", i)))
+	}
+	s := e.open(t)
+	for _, tenant := range tenants {
+		_, err := s.SetBranches(t.Context(), relay.SchemaPrefix(tenant.names.Schema)+"t", []string{"a", "b"})
+		must(t, err)
+	}
+	e.rest(t, s)
+
+	r, err := relay.New(relay.Config{
+		Databases: []relay.Database{{Name: "db", Store: e.open(t)}},
+		Brokers:   map[string]relay.Broker{"default": memory.NewBroker(memory.ServerConfig{})},
+		Routes:    []relay.Route{{Branches: []relay.Branch{{Name: "a"}, {Name: "b", Retired: true}}}},
+	})
+	must(t, err)
+	keepRunning(t, r)
+	for _, tenant := range tenants {
+		eventually(t, "the retirement in "+tenant.names.Schema, func() bool {
+			return tenant.Count(t, `SELECT count(*) FROM {{control}} WHERE reason = 'a,b,b:retired'`) == 1
+		})
+	}
 }
