@@ -32,6 +32,8 @@ type Database struct {
 	Adopted *Adopted
 	// Branched says that a route with branches takes events of the outbox.
 	Branched bool
+	// More are the caller's own checks, which come last.
+	More []Check
 	// DiskBudget is in bytes; 0 is none.
 	DiskBudget int64
 	// MaxAge is the age from which a pending event or an open transaction is a finding.
@@ -138,7 +140,7 @@ func Examine(ctx context.Context, d Database) Checkup {
 		}
 		checks = append(checks, ofServer...)
 	}
-	for _, c := range checks {
+	for _, c := range append(checks, d.More...) {
 		if e.opened || !c.OfTables {
 			e.run(ctx, c)
 		}

@@ -27,6 +27,16 @@ func Active(record string) []string {
 	return slices.DeleteFunc(Names(record), func(name string) bool { return slices.Contains(entries, Retired(name)) })
 }
 
+// Lacked returns a branch that takes new events by a record and that a route does not name, or "".
+func Lacked(record string, named func(branch string) bool) string {
+	for _, name := range Active(record) {
+		if !named(name) {
+			return name
+		}
+	}
+	return ""
+}
+
 // NeedsDrain reports whether a change of a record's entries must wait for the copies of other branches:
 // if it removes the record or adds a branch. A retirement adds none.
 func NeedsDrain(recorded, wanted []string) bool {

@@ -57,6 +57,28 @@ func TestRelay_NamesAnIndexThatRefusesCopies(t *testing.T) {
 	must(t, d.env(), "doctor") // without branches, the index does no harm
 }
 
+func TestDoctor_NamesABranchThatTheRoutesLack(t *testing.T) {
+	t.Parallel()
+	d := newFileDB(t).migrated(t)
+	env, dir := branchedFile(t, d)
+	must(t, env, "write", "--topic", "orders", "--payload", "{}")
+	must(t, env, "relay", "--once")
+	route := func(text string) {
+		putFile(t, dir, "postrider.yaml", fmt.Sprintf("brokers: [{name: a, url: \"file:%s/a.jsonl\"}]\nroutes: [%s]\n", dir, text))
+	}
+	for _, outdated := range []string{"{topic: orders, branches: [{name: all}]}", "{formerly: all}"} {
+		route(outdated)
+		contains(t, fails(t, env, "doctor"), "action (routes)", `the branch "paid" of topic "orders"`, `"formerly: paid"`)
+	}
+	for _, good := range []string{"{topic: bills}", "{branches: [{name: all, formerly: paid}]}", "{branches: [{name: all}, {name: paid, retired: true}]}"} {
+		route(good)
+		must(t, env, "doctor")
+	}
+	must(t, env, "relay", "--once")
+	route("{branches: [{name: all}]}")
+	must(t, env, "doctor")
+}
+
 func TestRelay_DropsWithoutABroker(t *testing.T) {
 	t.Parallel()
 	env := append(newFileDB(t).migrated(t).env(), "POSTRIDER_ROUTES__0__DROP=true")

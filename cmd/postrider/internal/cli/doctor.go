@@ -308,6 +308,10 @@ func examineDatabase(ctx context.Context, conn connector, cfg *config.Config, d 
 	}
 	defer store.Close() //nolint:errcheck // likewise
 	patient := doctor.Database{Checker: db.Checker(), Store: store, DiskBudget: int64(d.DiskBudget), MaxAge: maxAge, Branched: cfg.HasBranches(d)}
+	if _, splits := store.(relay.Splitter); splits && len(cfg.Routes) > 0 {
+		routes := routesCheck{conn: conn, database: d, outbox: db.outbox(), routed: routedBy(cfg, d)}
+		patient.More = []doctor.Check{{Name: "routes", Run: routes.run, OfTables: true}}
+	}
 	if d.Columns != nil {
 		patient.Adopted = &doctor.Adopted{Table: d.Table, Faults: func(ctx context.Context) (doctor.Findings, error) { return faultsOf(ctx, d, db) }}
 	}

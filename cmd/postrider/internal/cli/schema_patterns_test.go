@@ -62,7 +62,9 @@ routes: [{database: shop, schema: "*_a", destination: "{schema}.{topic}"}, {sche
 	contains(t, program(t, relayer, "doctor", "--only", "shop/tenant_a", "--topic", "orders").shown(), `topic "orders"`)
 	d.exec(t, `DELETE FROM postrider.outbox_control; UPDATE postrider.outbox_lane SET owner = NULL; DELETE FROM postrider.outbox_relay; ALTER TABLE tenant_c.outbox DROP attempts`)
 	contains(t, fails(t, relayer, "status"), "pending 2+", "schema tenant_c")
-	contains(t, fails(t, relayer, "doctor"), `schema "tenant_c"`, "rights, indexes")
+	d.exec(t, `INSERT INTO tenant_b.outbox_control (kind, name, reason) VALUES ('branches', 'bills', 'old')`)
+	contains(t, fails(t, relayer, "doctor"), `schema "tenant_c"`, "rights, indexes", `the branch "old" of topic "tenant_b/bills"`)
+	d.exec(t, `DELETE FROM tenant_b.outbox_control`)
 	contains(t, fails(t, relayer, "why", "--key", "k"), `of "shop/tenant_a"`)
 	contains(t, fails(t, relayer, "relay", "--once"), `"tenant_a.orders"`, `"outbox-schema":"tenant_b"`, "schema tenant_c")
 

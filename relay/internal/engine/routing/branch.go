@@ -180,12 +180,7 @@ func (f *Fork) BeforeMerge(recorded []string) []string {
 
 // Lacks returns a branch that takes new events by a topic's record and that the route does not name, or "".
 func (f *Fork) Lacks(record string) string {
-	for _, name := range branchrecord.Active(record) {
-		if f.Takers[name] == nil {
-			return name
-		}
-	}
-	return ""
+	return branchrecord.Lacked(record, func(name string) bool { return f.Takers[name] != nil })
 }
 
 // LackedBranch returns the error of a relay whose route for a topic lacks a recorded branch.
