@@ -580,6 +580,12 @@ def test_the_copy_in_a_spawned_worker_is_installed_too(app, written):
     written().assert_one(topic="tasks")
 
 
+def test_install_takes_a_proxy_such_as_current_app(app, written):
+    install(celery.local.Proxy(lambda: app), topic="tasks")
+    app.send_task("add", (1, 2))
+    written().assert_one(topic="tasks")
+
+
 def test_install_refuses_what_it_cannot_use(app, monkeypatch):
     for wrong in {"app": add}, {"outbox": connection}, {"databases": "default"}, {"begin": direct()}:
         with pytest.raises(TypeError, match="hint"):

@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 from weakref import WeakSet
 
+from celery.local import Proxy
+
 from .._errors import NoTransactionError
 from .._event import Event
 from .._warn import warn
@@ -37,6 +39,8 @@ installed: "WeakSet[Any]" = WeakSet()
 
 
 def record(app: Any, options: Options) -> None:
+    if isinstance(app, Proxy):  # such as celery.current_app, which can have no weak reference
+        app = app._get_current_object()
     app._postrider = _by_name[app.main] = options
     installed.add(app)
     if (fixup := f"{__name__}:{mark_copy.__name__}") not in app.fixups:
