@@ -399,7 +399,7 @@ func TestRollout_AWrongSecretUsesNoAttemptOfAnUntriedRoute(t *testing.T) {
 		w, routes := newWorld(t, memory.ServerConfig{}), routed(relay.Route{Topic: "audit", Destination: "audit"}, relay.Route{Topic: "orders"})
 		old := w.node(nil, routes)
 		w.steady(keys(8), time.Second)
-		time.Sleep(time.Second)
+		time.Sleep(defaultLease) // until a renewal says that it delivers
 		added := w.node(failsWhile(switchedOn(), "Publish", relay.Rejected(errRefused)), routes)
 		added.neverReady(2 * defaultLease)
 		old.stop()
