@@ -22,10 +22,6 @@ var costExceptions = []costtest.Exception{
 		Calls: []string{"SetBranches", "SetBranches none", "WaitingBranches"}, Counts: costtest.Rows, With: costtest.WaitingTopics,
 		Reason: "under the database's collation, the copies of a topic are no range of the index, so it lists the topics",
 	},
-	{
-		Calls: []string{"Fetch", "Fetch peek", "Fetch without a topic"}, Counts: costtest.Rows, With: costtest.OpenMarks,
-		Reason: "its one statement looks up the key of each row, but passes about 20 uncommitted marks with one page",
-	},
 }
 
 var informedChoices = []costtest.Exception{

@@ -31,7 +31,7 @@ import (
 // Names without a schema are looked for in the outbox's schema and then by the
 // role's own search_path, as in psql.
 func (s *Store) Resolve(ctx context.Context, query string, ids []relay.RowID, row func(relay.RowID, []byte) error) (server string, err error) {
-	list := int8Array(len(ids), func(i int) int64 { return ids[i].Int() })
+	list := idArray(ids)
 	return writtenOutbox(ctx, s.db, list).Resolve(query, row, func(query string, row written.Row) (string, error) {
 		return s.resolve(ctx, query, list, &resolved{row: row})
 	})

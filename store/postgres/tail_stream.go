@@ -202,8 +202,11 @@ func lookUp(ctx context.Context, db *client, rows []logged) (lookedUp, error) {
 		fetchStatusRow
 		Snapshot string
 	}
-	ids := int8Array(len(rows), func(i int) int64 { return rows[i].ID.Int() })
-	err := db.poll(ctx, lookUpSettings, statement{sql: db.sql.controlsFor(ctx, db.sql.lookUp), params: []param{ids}, row: func(v [][]byte) error {
+	ids := make([]relay.RowID, len(rows))
+	for i := range rows {
+		ids[i] = rows[i].ID
+	}
+	st := statement{sql: db.sql.controlsFor(ctx, db.sql.lookUp), params: []param{idArray(ids)}, row: func(v [][]byte) error {
 		if v[0] == nil {
 			out.now = timestamp(v[6])
 			return json.Unmarshal(v[5], &status)
@@ -213,7 +216,8 @@ func lookUp(ctx context.Context, db *client, rows []logged) (lookedUp, error) {
 		copy(state.digest[:], v[7])
 		out.rows[relay.IntID(int8Value(v[0]))] = state
 		return nil
-	}})
+	}}
+	err := db.poll(ctx, lookUpSettings, db.cfg.oncePerBusyKey(st, keyLookUp, ids))
 	if err != nil {
 		return out, err
 	}

@@ -30,6 +30,20 @@ var keyCases = []testcase{
 			t.Errorf("after marking: closed %d, rows %d", len(f.Closed), len(f.Rows))
 		}
 	}},
+	{"a key is closed or open however many of its rows are in flight", func(t *testing.T, d *desk) {
+		const busy = 100
+		d.mark(t, d.write(t, event("t", "a", 0))[0], relay.HeldRetry, time.Hour)
+		inFlight := d.write(t, slices.Concat(events("t", "a", busy), events("t", "A", busy), events("u", "a", busy))...)
+		rows := d.write(t, event("t", "a", busy+1), event("t", "A", busy+1), event("u", "a", busy+1))
+		for _, peek := range []bool{false, true} {
+			f := d.fetch(t, relay.FetchQuery{Skip: ids(inFlight), Peek: peek})
+			same(t, "rows of t", ofTopic(f.Rows, "t"), rows[1:2])
+			same(t, "rows of u", ofTopic(f.Rows, "u"), rows[2:])
+			if got := ids(f.Closed); !slices.Equal(got, ids(rows[:1])) {
+				t.Errorf("closed %v, want %v", got, ids(rows[:1]))
+			}
+		}
+	}},
 	{"rows with an empty key are never of a closed key", func(t *testing.T, d *desk) {
 		rows := d.write(t, events("t", "", 3)...)
 		d.mark(t, rows[0], relay.HeldBlocked, 0)

@@ -25,7 +25,6 @@ const (
 	Scheduled
 	Dead
 	Delivered
-	OpenMarks // marks that a settlement has not committed
 
 	// Undelivered is everything that adds rows to the table of the outbox.
 	Undelivered = Backlog | WaitingTopics | Held | Scheduled

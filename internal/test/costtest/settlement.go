@@ -33,17 +33,13 @@ func MarkBehindSQL(db *sql.DB, dialect outbox.Dialect, names outbox.Names) func(
 
 // RunOpenSettlement is the case of [Run] in which a settlement has marked the first rows of busy keys
 // and has not committed. A fetch may pass those marks, but not once for each of its rows.
-func RunOpenSettlement(t *testing.T, o Outbox, exceptions ...Exception) {
+func RunOpenSettlement(t *testing.T, o Outbox) {
 	o.Write(t, []outbox.Event{{Topic: workTopic, Key: "failing", Payload: []byte("1")}})
 	o.settle(t, retrying(o.ready(t, 1))) // a store may look up no key while nothing is held
 	small, large := o.fetchBesideMarks(t, 1), o.fetchBesideMarks(t, factor)
 	for call, work := range large {
 		counts := fmt.Sprintf("%s: rows or pages %d to %d", call, small[call], work)
-		limit := 2 * factor * small[call]
-		if mayGrow(call, OpenMarks, exceptions)&Rows != 0 {
-			limit *= factor
-		}
-		if work > limit {
+		if work > 2*factor*small[call] {
 			t.Errorf("%s; GROWS WITH ROWS TIMES MARKS", counts)
 		} else {
 			t.Log(counts)

@@ -70,7 +70,7 @@ func Run(t *testing.T, open func(t *testing.T) Outbox, exceptions ...Exception) 
 			compare(t, open(t), g.growth, exceptions)
 		})
 	}
-	t.Run("open settlement", func(t *testing.T) { RunOpenSettlement(t, open(t), exceptions...) })
+	t.Run("open settlement", func(t *testing.T) { RunOpenSettlement(t, open(t)) })
 }
 
 // repeats is how often the script is played again while a count looks too high. The lowest count

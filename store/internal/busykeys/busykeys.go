@@ -1,0 +1,36 @@
+// Package busykeys lets a fetch find the keys that have many rows in flight.
+//
+// A fetch looks up for each row whether its key has a held row. That look-up passes every mark of
+// the key that a settlement has not yet committed, so a busy key would cost its rows times its marks.
+//
+// Only rows in flight are marked. So the statement reads the keys of a sample of them, looks up each
+// key once that the sample has twice, and spares the rows of the open ones their own look-ups. All of
+// that has one snapshot, so the sample affects only the cost.
+package busykeys
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"github.com/postrider/postrider/relay"
+)
+
+const (
+	// fewRows have too few marks to be worth a longer statement.
+	fewRows = 256
+	// stride is the number of rows of which one is sampled. A key with fewRows is then missed in
+	// fewer than one of 300 fetches.
+	stride = 32
+)
+
+// Sample returns some of the rows, or nil if they are few. The same rows give the same sample.
+func Sample(rows []relay.RowID) (sample []relay.RowID) {
+	if len(rows) < fewRows {
+		return nil
+	}
+	random := rand.NewPCG(rows[0].Lo, uint64(len(rows))) // a fixed offset would miss keys that take turns
+	for some := range slices.Chunk(rows, stride) {
+		sample = append(sample, some[random.Uint64()%uint64(len(some))])
+	}
+	return sample
+}
