@@ -198,7 +198,7 @@ func (fe *fetcher) pending(ctx context.Context, db sqldialect.Querier, f *floor,
 
 func (fe *fetcher) selectPending(way query.Scan, now time.Time, q relay.FetchQuery, without []string, e query.Projection) *dialect.Stmt {
 	st := fe.table.Dialect.NewStmt()
-	st.Add("SELECT ", fe.reader.Columns(fe.holds.Lookup(fe.holds.Note()), e), ", ", fe.holds.IsClosed(), way.From, fe.table.AndValid())
+	st.Add("SELECT ", fe.reader.Columns(fe.holds.Lookup(fe.holds.Note()), e), ", ", fe.holds.IsClosed(st, q.Skip), way.From, fe.table.AndValid())
 	fe.times.AddDue(st, now)
 	st.Add(" AND ", query.Likely(fe.holds.Lookup("h.held")+" IS NULL"))
 	if len(q.Skip) > 0 {

@@ -34,6 +34,7 @@ type Features struct {
 	RowSecurity      bool // policies can hide rows
 	ServerEncoding   bool // a database that has no lanes may refuse text that is not ASCII
 	Lateral          bool // LATERAL and OFFSET 0 keep a join a look-up for each row
+	ScansUncommitted bool // a scan of an index passes the entries of open transactions
 	TypedConstants   bool // a quoted constant gets the type of its column
 	OrderedUUIDs     bool // UUIDs are ordered by their bytes
 	LocksLists       bool // a SELECT of a list of ids locks only those rows

@@ -33,7 +33,7 @@ type mysql struct{ *sqldialect.Dialect }
 
 func mysqlDialect() Dialect {
 	return Dialect{sqldialect.MySQL, mysql{sqldialect.MySQL}, &Features{
-		ZeroDates: true, AutoTimestamps: true, Rebuilds: true, LongestOldID: 64,
+		ZeroDates: true, AutoTimestamps: true, Rebuilds: true, ScansUncommitted: true, LongestOldID: 64,
 		LocalDefault: serverLocalDefault,
 		Incarnation:  "SELECT CAST(UNIX_TIMESTAMP(create_time) AS CHAR) FROM information_schema.tables WHERE table_schema = COALESCE(NULLIF(?, ''), DATABASE()) AND table_name = ?",
 		LocalOffset:  "SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', @@global.time_zone))",

@@ -24,7 +24,7 @@ type postgres struct{ *sqldialect.Dialect }
 
 func postgresDialect() Dialect {
 	return Dialect{sqldialect.Postgres, postgres{sqldialect.Postgres}, &Features{
-		LargeObjects: true, JSONPathFunction: true, DropsPartitions: true, RowSecurity: true, ServerEncoding: true,
+		LargeObjects: true, JSONPathFunction: true, DropsPartitions: true, RowSecurity: true, ServerEncoding: true, ScansUncommitted: true,
 		Lateral: true, TypedConstants: true, OrderedUUIDs: true, LocksLists: true, CompressedSizes: true, CostlySavepoints: true,
 		LocalDefault:  serverLocalDefault,
 		LocalOffset:   "SELECT CAST(extract(timezone FROM now()) AS bigint)",

@@ -2,9 +2,12 @@ package query
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
+	"github.com/postrider/postrider/store/internal/busykeys"
 )
 
 // Holds relates the unsent rows t to Postrider's table of held rows h, which keeps their
@@ -81,11 +84,26 @@ func (h *Holds) Holding() string {
 	return "h.source = " + h.table.Dialect.Literal(h.table.Source) + " AND h.held IS NOT NULL AND h.held <> 'sent'"
 }
 
-// IsClosed returns SQL that is 1 if an earlier row of the key is held: one look-up in the index of
-// keys, and one in the adopted table to see that the row is still there.
-func (h *Holds) IsClosed() string {
-	return "CASE WHEN " + h.table.Key() + " <> '' AND (EXISTS (SELECT 1 FROM " + h.table.HoldTable + " h WHERE " + h.Holding() +
-		" AND h.topic = " + h.table.Topic() + " AND h.key = " + h.table.Key() + " AND " + h.Alive() + ") OR " + h.ReplayHeld(h.table.Topic(), h.table.Key()) + ") THEN 1 ELSE 0 END"
+// IsClosed returns SQL that is 1 if an earlier row of the key is held. An open key with many of the
+// rows in flight is looked up only once (see package busykeys).
+func (h *Holds) IsClosed(st *dialect.Stmt, inFlight []relay.RowID) string {
+	topic, key := h.table.Topic(), h.table.Key()
+	sample := busykeys.Sample(inFlight)
+	if sample == nil || !h.table.Dialect.ScansUncommitted {
+		return h.isClosed(topic, key)
+	}
+	limit := " LIMIT " + strconv.Itoa(len(sample)) // it cuts nothing off, but makes the server compute a subquery once
+	busy := "SELECT " + topic + " AS busy_topic, " + key + " AS busy_key FROM " + h.table.Name + " t WHERE " + h.table.ID.In(st, sample) +
+		" GROUP BY 1, 2 HAVING count(*) > 1" + limit
+	open := "SELECT * FROM (" + busy + ") b WHERE " + h.isClosed("b.busy_topic", "b.busy_key") + " = 0" + limit
+	return "CASE WHEN (" + topic + ", " + key + ") IN (SELECT * FROM (" + open + ") b) THEN 0 ELSE " + h.isClosed(topic, key) + " END"
+}
+
+// isClosed makes one look-up in the index of keys, and one in the adopted table to see that the
+// held row is still there.
+func (h *Holds) isClosed(topic, key string) string {
+	return "CASE WHEN " + key + " <> '' AND (EXISTS (SELECT 1 FROM " + h.table.HoldTable + " h WHERE " + h.Holding() +
+		" AND h.topic = " + topic + " AND h.key = " + key + " AND " + h.Alive() + ") OR " + h.ReplayHeld(topic, key) + ") THEN 1 ELSE 0 END"
 }
 
 // ReplayHeld returns the condition that a replayed event of a key is held.
