@@ -1,45 +1,35 @@
 // Package shutdown tells an adapter's running calls that the adapter was closed.
 package shutdown
 
-import (
-	"context"
-	"sync"
-)
+import "context"
 
 // Signal is raised once, by the adapter's Close. It is safe for concurrent use.
 type Signal struct {
-	done chan struct{}
-	once sync.Once
+	open  context.Context //nolint:containedctx // a call can wait for a context without a goroutine
+	raise context.CancelFunc
 }
 
 // New returns a signal that is not raised.
-func New() Signal { return Signal{done: make(chan struct{})} }
+func New() (s Signal) {
+	s.open, s.raise = context.WithCancel(context.Background())
+	return s
+}
 
 // Raise raises the signal. Further calls do nothing.
-func (s *Signal) Raise() { s.once.Do(func() { close(s.done) }) }
+func (s *Signal) Raise() { s.raise() }
 
 // Done returns a channel that Raise closes.
-func (s *Signal) Done() <-chan struct{} { return s.done }
+func (s *Signal) Done() <-chan struct{} { return s.open.Done() }
 
 // Raised reports whether Raise was called.
-func (s *Signal) Raised() bool {
-	select {
-	case <-s.done:
-		return true
-	default:
-		return false
-	}
-}
+func (s *Signal) Raised() bool { return s.open.Err() != nil }
 
 // Bind returns a child of ctx that Raise cancels with cause, which may be nil.
 func (s *Signal) Bind(ctx context.Context, cause error) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	go func() {
-		select {
-		case <-s.done:
-			cancel(cause)
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, func() { cancel(nil) }
+	unbind := context.AfterFunc(s.open, func() { cancel(cause) })
+	return ctx, func() {
+		unbind()
+		cancel(nil)
+	}
 }
