@@ -29,11 +29,12 @@ type secretLookup struct {
 	closed *shutdown.Signal
 	// connections may reach private addresses, so no event's request must use them.
 	connections connections
-	turns       chan struct{} // has an element for each request in flight
 
 	mu      sync.Mutex
 	answers map[string]*secretAnswer // by the endpoint's URL
 	swept   time.Time
+	queue   []string // the URLs whose requests have not begun
+	workers int
 }
 
 // secretAnswer is the result of one request. Its other fields are set before done is closed.
@@ -57,7 +58,7 @@ const (
 var errRemoved = errors.New("not sent: secret_url answered 410 Gone, so the application has removed the endpoint")
 
 func newSecretLookup(cfg *Config, closed *shutdown.Signal) *secretLookup {
-	return &secretLookup{cfg: cfg, closed: closed, turns: make(chan struct{}, lookupsAtOnce), answers: map[string]*secretAnswer{}}
+	return &secretLookup{cfg: cfg, closed: closed, answers: map[string]*secretAnswer{}}
 }
 
 func (c *Config) validateLookup() error {
@@ -115,21 +116,42 @@ func (l *secretLookup) answerFor(endpointURL string) *secretAnswer {
 	}
 	a := &secretAnswer{done: make(chan struct{})}
 	l.answers[endpointURL] = a
-	go l.fill(a, endpointURL)
+	l.queue = append(l.queue, endpointURL)
+	if l.workers < lookupsAtOnce {
+		l.workers++
+		go l.work()
+	}
 	return a
 }
 
-func (l *secretLookup) fill(a *secretAnswer, endpointURL string) {
-	defer close(a.done)
-	l.turns <- struct{}{}
+// work makes the queued requests until none is left.
+func (l *secretLookup) work() {
 	ctx, cancel := l.closed.Bind(context.Background(), nil)
-	a.secrets, a.err = l.ask(ctx, endpointURL)
-	cancel()
-	<-l.turns
+	defer cancel()
+	for endpointURL, ok := l.next(); ok; endpointURL, ok = l.next() {
+		l.fill(ctx, endpointURL)
+	}
+}
 
+// next takes the first URL of the queue. If there is none, the worker counts as ended.
+func (l *secretLookup) next() (endpointURL string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a.expires = time.Now().Add(secretLifetime)
+	if len(l.queue) == 0 {
+		l.workers--
+		return "", false
+	}
+	endpointURL, l.queue = l.queue[0], l.queue[1:]
+	return endpointURL, true
+}
+
+func (l *secretLookup) fill(ctx context.Context, endpointURL string) {
+	secrets, err := l.ask(ctx, endpointURL)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	a := l.answers[endpointURL]
+	a.secrets, a.err, a.expires = secrets, err, time.Now().Add(secretLifetime)
+	close(a.done)
 	if relay.IsUnavailable(a.err) { // the relay spaces its probes
 		delete(l.answers, endpointURL)
 	}

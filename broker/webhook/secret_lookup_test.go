@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -98,6 +99,31 @@ func TestSecretURL_SignsWithTheEndpointsOwnSecrets(t *testing.T) {
 		send(endpointA, oldSecret, newSecret)
 		if n := len(b.lookup.answers); n != 1 {
 			t.Errorf("%d answers are kept, want only the fresh one", n)
+		}
+	})
+}
+
+func TestSecretURL_ABurstIsLookedUpAFewAtATime(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const endpoints = 10 * lookupsAtOnce
+		b, app, _ := lookingUp(t)
+		app.set(func(string) (int, string) { return 200, oldSecret })
+		for range 2 { // the second burst needs new workers
+			var answers []*secretAnswer
+			for n := range endpoints {
+				answers = append(answers, b.lookup.answerFor(fmt.Sprint(endpointA, n)))
+			}
+			synctest.Wait()
+			atOnce := app.asked.Load()
+			for _, a := range answers {
+				<-a.done
+				testutil.Must(t, a.err)
+			}
+			if all := app.asked.Swap(0); atOnce != lookupsAtOnce || all != endpoints {
+				t.Errorf("%d look-ups at once, and %d for %d endpoints", atOnce, all, endpoints)
+			}
+			time.Sleep(secretLifetime)
 		}
 	})
 }
