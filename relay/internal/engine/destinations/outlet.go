@@ -96,15 +96,16 @@ func (r *Rotation) Next(o *Outlet) *Destination {
 
 // Round visits each outlet that has waiting destinations. Each round begins with another outlet.
 func (r *Rotation) Round(visit func(*Outlet)) {
-	for i := 0; i < len(r.outlets); i++ {
+	kept := 0
+	for i := 0; i < len(r.outlets); i++ { // a visit may add outlets
 		o := r.outlets[i]
 		visit(o)
-		if len(o.waiting) == 0 {
-			o.inRotation = false
-			r.outlets = slices.Delete(r.outlets, i, i+1)
-			i--
+		if o.inRotation = len(o.waiting) > 0; o.inRotation {
+			r.outlets[kept] = o
+			kept++
 		}
 	}
+	r.outlets = slices.Delete(r.outlets, kept, len(r.outlets))
 	if len(r.outlets) > 1 {
 		r.outlets = append(r.outlets[1:], r.outlets[0])
 	}
