@@ -7,12 +7,10 @@ import (
 	"html"
 	"io"
 	"net/http"
-	"net/http/httptrace"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -36,13 +34,10 @@ func (c *call) post(ctx context.Context, t *target, e *relay.Event) error {
 		return err
 	}
 	defer payload.end()
-	var sent atomic.Bool
-	if c.Broker.cfg.SuspectUnanswered {
-		r = r.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }}))
-	}
-	answer, err := c.client.RoundTrip(r)
+	answer, sent, err := roundTrip(c.client, r)
 	if err != nil {
-		if err = c.failure(ctx, t, err); sent.Load() && !errors.Is(ctx.Err(), context.Canceled) {
+		suspect := sent && c.Broker.cfg.SuspectUnanswered
+		if err = c.failure(ctx, t, err); suspect && !errors.Is(ctx.Err(), context.Canceled) {
 			return relay.Ambiguous(fmt.Errorf("%w: %w", errUnanswered, err))
 		}
 		return err

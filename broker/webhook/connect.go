@@ -103,7 +103,7 @@ func (c *Config) transport(roots *x509.CertPool) *http.Transport {
 		t.Proxy, t.OnProxyConnectResponse = http.ProxyURL(proxy), endpoint.ProxyRefusal
 		dialer.Control = nil // it would judge the proxy's address
 	}
-	t.DialContext = dialer.DialContext
+	t.DialContext = dialForHandover(dialer)
 	return t
 }
 

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -41,15 +42,11 @@ func BenchmarkWebhookCustomers(b *testing.B) {
 		b.ReportMetric(max(calm.peakMiB, troubled.peakMiB), "peak-MiB")
 		b.ReportMetric(float64(strings.Count(troubled.status, "\n")), "status-lines")
 		b.Logf("%.0f and %.0f events/s, %.0f and %.0f MiB\n%s", calm.rate, troubled.rate, calm.peakMiB, troubled.peakMiB, troubled.status)
-		if n := calm.duplicates + troubled.duplicates; n > 0 {
-			b.Errorf("healthy endpoints got %d duplicates", n)
-		}
 	}
 }
 
 type customersResult struct {
 	rate, peakMiB float64
-	duplicates    int
 	status        string
 }
 
@@ -174,6 +171,11 @@ routes: [{topic: webhooks, destination: "{header.endpoint}", retry: {first: 5m},
 	peakKiB, _ := strconv.Atoi(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindStringSubmatch(string(process))[1])
 	customers.mu.Lock()
 	defer customers.mu.Unlock()
-	result.status, result.peakMiB, result.duplicates = string(status), float64(peakKiB)/1024, customers.duplicates
+	if customers.duplicates > 0 {
+		causes := regexp.MustCompile(`error=".*"`).FindAllString(log.String(), -1)
+		slices.Sort(causes)
+		b.Errorf("healthy endpoints got %d duplicates; the relay logged %s", customers.duplicates, slices.Compact(causes))
+	}
+	result.status, result.peakMiB = string(status), float64(peakKiB)/1024
 	return result
 }
