@@ -42,7 +42,7 @@ func newReconcileCommand(a *app) *cobra.Command {
 	c.addFlags(cmd, "`NAME` of a \"postrider consume\", or of a consumer in the inbox (required)")
 	flags.StringArrayVar(&c.options.Topics, "topic", nil, "check this `TOPIC`; * matches any text (repeatable)")
 	flags.StringVar(&c.options.Branch, "branch", "", "check the events of this branch, also under its former and later names")
-	flags.StringVar(&c.selected.filter.Type, "type", "", "check this event type")
+	flags.StringVar(&c.selected.filter.Type, "type", "", "check this event type; * matches any text")
 	flags.StringVar(&c.selected.since, "since", "", "leave out events that were delivered or dead-lettered before this `time`: 2026-01-31T15:04:05Z, 2026-01-31, or 90m for 90 minutes ago")
 	flags.StringVar(&c.selected.until, "until", "", "leave out events that were written at or after this `time`")
 	flags.Var(&c.grace, "grace", "how long a delivered event counts as in flight")

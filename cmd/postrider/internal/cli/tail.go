@@ -33,7 +33,7 @@ func newTailCommand(a *app) *cobra.Command {
 	flags.StringVar(&c.selected.filter.Topic, "topic", "", "show only this topic; * matches any text")
 	flags.StringVar(&c.selected.filter.Branch, "branch", "", "show only the deliveries of this branch")
 	flags.StringVar(&c.selected.filter.Key, "key", "", "show only this ordering key")
-	flags.StringVar(&c.selected.filter.Type, "type", "", "show only this event type")
+	flags.StringVar(&c.selected.filter.Type, "type", "", "show only this event type; * matches any text")
 	flags.StringVar(&c.selected.since, "since", "", "start at this `time` instead of now, such as 10m for ten minutes ago")
 	flags.UintVar(&c.limit, "limit", 0, "exit after this `number` of deliveries (default: run until Ctrl-C)")
 	flags.BoolVar(&c.payload, "payload", false, "also print payloads and headers")

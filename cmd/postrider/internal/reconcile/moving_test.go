@@ -171,3 +171,21 @@ func TestCheck_IgnoresAPruneOfOtherEvents(t *testing.T) {
 	f.act(f.producer.Outbox, operate.Prune, operate.Filter{Topic: "*.eu", Until: f.now.Add(-time.Minute)})
 	f.expect(Counts{Applied: 1}, "history_pruned")
 }
+
+func TestCheck_TakesTheTypesOfAPruneAndACheckAsPatterns(t *testing.T) {
+	for pruned, checked := range map[string]string{"order.*": "order.paid", "order.paid": "order.*", "*.paid": "order.*"} {
+		t.Run(pruned, func(t *testing.T) {
+			f := newFixture(t).established()
+			f.deliver("orders", 2*time.Hour, 1)
+			f.deliver("orders", time.Hour, 2, 3)
+			f.apply(time.Hour, 2, 3)
+			f.exec("UPDATE "+ofProducer+"_delivered SET type = 'order.paid' WHERE event_id IN (?, ?)", id(1), id(2))
+			f.exec("UPDATE "+ofProducer+"_delivered SET type = 'bill.sent' WHERE event_id = ?", id(3))
+			f.act(f.producer.Outbox, operate.Prune, operate.Filter{Type: pruned, Until: f.now.Add(-90 * time.Minute)})
+			f.Type = checked
+			f.expect(Counts{Applied: 1}, "history_pruned")
+			f.Type = "bill.sent"
+			f.expect(Counts{Applied: 1})
+		})
+	}
+}

@@ -258,7 +258,7 @@ func (c *check) mayOverlap(op operate.Operation) bool {
 	topic, branch, eventType := cmp.Or(op.Selected("topic"), "*"), op.Selected("branch"), op.Selected("type")
 	sameBranch := func(r operate.Routing) bool { return r.Selects(c.Branch, branch) }
 	switch {
-	case eventType != "" && c.Type != "" && eventType != c.Type:
+	case eventType != "" && c.Type != "" && !patternsOverlap(eventType, c.Type):
 		return false
 	case branch != "" && c.Branch != "" && branch != c.Branch && !c.scope.names.Any(topic, sameBranch):
 		return false
@@ -266,7 +266,7 @@ func (c *check) mayOverlap(op operate.Operation) bool {
 	return len(c.Topics) == 0 || slices.ContainsFunc(c.Topics, func(pattern string) bool { return patternsOverlap(pattern, topic) })
 }
 
-// patternsOverlap reports whether some topic matches both patterns.
+// patternsOverlap reports whether some name matches both patterns.
 func patternsOverlap(p, q string) bool {
 	if !strings.Contains(p, "*") || !strings.Contains(q, "*") {
 		return relay.MatchTopic(p, q) || relay.MatchTopic(q, p)
