@@ -51,8 +51,9 @@ upload() {
 	versions=$(jq -r '[.] | flatten[] | strings' answer)
 	if echo "$versions" | grep -qxF "$version"; then
 		echo "$name@$version is published already"
-	# Only the verbose log says why npm does not trust the workflow.
-	elif npm publish --registry "$destination" --access public --tag "$(channel $versions)" --loglevel verbose "$1" >log 2>&1; then
+	# Only the verbose log says why npm does not trust the workflow. npm asks for a second factor only
+	# if its standard output is a terminal.
+	elif npm publish --registry "$destination" --access public --tag "$(channel $versions)" --loglevel verbose "$1" 2>log; then
 		echo "$name@$version is uploaded"
 	elif grep -qE 'previously (staged|published)' log; then
 		echo "$name@$version was uploaded by an earlier run"
