@@ -12,6 +12,7 @@ version=${VERSION:-$(next_version)} platforms=${PLATFORMS:-all} own=$(go env GOH
 case " $platforms " in *" $own "*) ;; *) echo "rehearsal: add this machine's $own to PLATFORMS" >&2; exit 1 ;; esac
 
 tools=$cache/rehearsal
+[ -d "$tools/python" ] || { echo 'rehearsal: its tools are missing; run "scripts/deps.sh rehearsal"' >&2; exit 1; }
 PATH=$tools/python/bin:$tools/npm/node_modules/.bin:$cache/tools/crane/bin:$cache/tools/kubernetes-helm/bin:$PATH
 export NPM_CONFIG_UPDATE_NOTIFIER=false NPM_CONFIG_AUDIT=false NO_COLOR=1 MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}"
 # The new projects have their own Maven, whose repository keeps only the artifacts of others.
