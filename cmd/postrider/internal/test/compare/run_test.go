@@ -195,18 +195,19 @@ func (r *run) steadyLoad(warm, measured time.Duration) report.Figures {
 		got[report.FetchTime] = 1000 * (after.fetchSeconds - before.fetchSeconds) / (after.fetches - before.fetches)
 	}
 
-	var ms []float64
-	for e, committing := range sent {
+	var trips []trip
+	for e, t := range sent {
 		r.await("the consumer", func() bool {
 			at, ok := received.Load(e)
-			if ok {
-				ms = append(ms, 1000*at.(time.Time).Sub(committing).Seconds())
-			}
+			t.received, _ = at.(time.Time)
 			return ok
 		})
+		trips = append(trips, t)
 	}
-	slices.Sort(ms)
-	got[report.P50], got[report.P99] = ms[len(ms)/2], ms[len(ms)*99/100]
+	slices.SortFunc(trips, byLatency)
+	slowest := trips[len(trips)*99/100:]
+	got[report.P50], got[report.P99] = trips[len(trips)/2].milliseconds(), slowest[0].milliseconds()
+	r.t.Logf("the slowest 1%% %s", describeTrips(slowest))
 	return got
 }
 
@@ -227,12 +228,12 @@ func (r *run) warmUp(d time.Duration) {
 }
 
 // arrive starts transactions at random times, whether or not the earlier ones have ended. It
-// returns when each event's COMMIT was sent.
-func (r *run) arrive(d time.Duration) map[event]time.Time {
+// returns when each event's COMMIT was sent and answered.
+func (r *run) arrive(d time.Duration) map[event]trip {
 	var (
 		group  errgroup.Group
 		mu     sync.Mutex
-		sent   = map[event]time.Time{}
+		sent   = map[event]trip{}
 		random = rand.New(rand.NewPCG(2, 2))
 		began  = time.Now()
 	)
@@ -240,9 +241,10 @@ func (r *run) arrive(d time.Duration) map[event]time.Time {
 		time.Sleep(time.Until(began.Add(at)))
 		group.Go(func() error {
 			e, committing, err := r.transact(true)
+			t := trip{committing: committing, committed: time.Now()}
 			mu.Lock()
 			defer mu.Unlock()
-			sent[e] = committing
+			sent[e] = t
 			return err
 		})
 	}
