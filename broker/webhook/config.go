@@ -44,8 +44,8 @@ type Config struct {
 	SecretDir string
 	// SecretURL is where the application answers with the secrets of each endpoint. The relay posts
 	// the endpoint's whole URL there. 200 has the secrets, 410 makes the event a dead letter, and
-	// after any other answer it waits. It must use HTTPS except on loopback. TLS, Proxy and
-	// AllowPrivate do not apply to it. Default: none.
+	// after any other answer it waits. It must use HTTPS except on loopback. The settings for TLS,
+	// a proxy and private addresses do not apply to it. Default: none.
 	SecretURL string
 	// SecretTokenFile holds the bearer token for SecretURL. It is read again for each request.
 	SecretTokenFile string
