@@ -3,9 +3,9 @@
 // A fetch looks up for each row whether its key has a held row. That look-up passes every mark of
 // the key that a settlement has not yet committed, so a busy key would cost its rows times its marks.
 //
-// Only rows in flight are marked. So the statement reads the keys of a sample of them, looks up each
-// key once that the sample has twice, and spares the rows of the open ones their own look-ups. All of
-// that has one snapshot, so the sample affects only the cost.
+// Only rows in flight are marked. So the statement reads a sample of them, and makes one look-up for
+// each key that occurs there at least twice. If such a key has no held row, its rows skip their own
+// look-ups. All of that has one snapshot, so the sample affects only the cost.
 package busykeys
 
 import (
@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// fewRows have too few marks to be worth a longer statement.
+	// Below fewRows in flight, the marks are too few to be worth the longer statement.
 	fewRows = 256
 	// stride is the number of rows of which one is sampled. A key with fewRows is then missed in
 	// fewer than one of 300 fetches.

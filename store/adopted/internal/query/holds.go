@@ -2,7 +2,6 @@ package query
 
 import (
 	"context"
-	"strconv"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
@@ -89,14 +88,20 @@ func (h *Holds) Holding() string {
 func (h *Holds) IsClosed(st *dialect.Stmt, inFlight []relay.RowID) string {
 	topic, key := h.table.Topic(), h.table.Key()
 	sample := busykeys.Sample(inFlight)
-	if sample == nil || !h.table.Dialect.ScansUncommitted {
+	if sample == nil || !h.worthSampling() {
 		return h.isClosed(topic, key)
 	}
-	limit := " LIMIT " + strconv.Itoa(len(sample)) // it cuts nothing off, but makes the server compute a subquery once
+	const limit = " LIMIT 1000000" // it makes the server compute a subquery once
 	busy := "SELECT " + topic + " AS busy_topic, " + key + " AS busy_key FROM " + h.table.Name + " t WHERE " + h.table.ID.In(st, sample) +
 		" GROUP BY 1, 2 HAVING count(*) > 1" + limit
 	open := "SELECT * FROM (" + busy + ") b WHERE " + h.isClosed("b.busy_topic", "b.busy_key") + " = 0" + limit
 	return "CASE WHEN (" + topic + ", " + key + ") IN (SELECT * FROM (" + open + ") b) THEN 0 ELSE " + h.isClosed(topic, key) + " END"
+}
+
+// worthSampling reports whether a look-up can pass uncommitted holds, and a row is cheap to find by its id alone.
+func (h *Holds) worthSampling() bool {
+	foundByID := h.table.ID.Indexed() && h.table.ID.Created == nil
+	return h.table.Dialect.ScansUncommitted && h.table.Mapping.Key != "" && foundByID
 }
 
 // isClosed makes one look-up in the index of keys, and one in the adopted table to see that the
