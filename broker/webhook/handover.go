@@ -23,7 +23,7 @@ import (
 // longestHandover bounds that wait, because a request with a malformed answer in turn waits for Close.
 const longestHandover = time.Second
 
-// handoverConn is a connection whose Close waits in that way.
+// handoverConn is a connection whose Close waits for an answer that has begun.
 type handoverConn struct {
 	net.Conn
 	// answered is the last request that has got a byte of its answer. It is done when the request
@@ -39,6 +39,17 @@ func dialForHandover(d *net.Dialer) func(ctx context.Context, network, address s
 		}
 		return &handoverConn{Conn: conn}, nil
 	}
+}
+
+func (c *handoverConn) Read(p []byte) (int, error)  { return c.unlessBroken(c.Conn.Read(p)) }
+func (c *handoverConn) Write(p []byte) (int, error) { return c.unlessBroken(c.Conn.Write(p)) }
+
+// unlessBroken passes a result on, and expects no answer after an error.
+func (c *handoverConn) unlessBroken(n int, err error) (int, error) {
+	if err != nil {
+		c.answered.Store(nil)
+	}
+	return n, err
 }
 
 func (c *handoverConn) Close() error {

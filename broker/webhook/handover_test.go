@@ -1,11 +1,14 @@
 package webhook
 
 import (
+	"context"
 	"crypto/x509"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httptrace"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -43,4 +46,32 @@ func TestPublish_AnAnswerOutlivesItsPooledConnection(t *testing.T) {
 			testutil.Must(t, err)
 		})
 	}
+}
+
+func TestHandover_CloseWaitsOnlyWhileAnAnswerMayCome(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		for name, c := range map[string]struct {
+			before  func(*handoverConn)
+			returns time.Duration // the request
+			want    time.Duration
+		}{
+			"an answer":          {func(*handoverConn) {}, time.Millisecond, time.Millisecond},
+			"a malformed answer": {func(*handoverConn) {}, time.Hour, longestHandover},
+			"a failed read":      {func(c *handoverConn) { _, _ = c.Read(make([]byte, 1)) }, time.Hour, 0},
+			"a failed write":     {func(c *handoverConn) { _, _ = c.Write(make([]byte, 1)) }, time.Hour, 0},
+		} {
+			near, far := net.Pipe()
+			testutil.Must(t, far.Close())
+			request, cancel := context.WithTimeout(t.Context(), c.returns)
+			conn, began := &handoverConn{Conn: near}, time.Now()
+			conn.answered.Store(&request)
+			c.before(conn)
+			testutil.Must(t, conn.Close())
+			cancel()
+			if took := time.Since(began); took != c.want {
+				t.Errorf("after %s, Close took %v, want %v", name, took, c.want)
+			}
+		}
+	})
 }
