@@ -2,6 +2,7 @@ package adopted
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -38,6 +39,44 @@ func TestFetch_AnotherIdColumnThanBefore(t *testing.T) {
 		}
 		if n := d.count(t, "SELECT count(*) FROM "+d.table("postrider_hold")); n != 1 {
 			t.Errorf("%d rows are held", n)
+		}
+	})
+}
+
+// The usual collations of MySQL and MariaDB ignore case and trailing spaces, and keys do not.
+func TestFetch_TellsKeysApartThatTheirColumnsDoNot(t *testing.T) {
+	t.Parallel()
+	everyKindWith(t, "mariadb", func(t *testing.T, d *database) {
+		d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, topic VARCHAR(9), k VARCHAR(9), payload TEXT, sent INTEGER DEFAULT 0)`, "SELECT, UPDATE")
+		d.exec(t, "INSERT INTO "+d.table("events")+` (id, topic, k, payload) VALUES (1, 't', 'a', 'held'), (2, 't', 'b', 'held'),
+			(3, 't', 'A', 'upper'), (4, 't', 'a', 'behind'), (5, 't', 'b', 'behind'), (6, 't', 'b ', 'space'), (7, 'T', 'b', 'topic')`)
+		s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "topic", Key: "k", Payload: "payload", Sent: Sent{Column: "sent", As: SentFlag}}})
+		held := fetch(t, s, relay.FetchQuery{}).Rows[:2]
+		_, err := s.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: held[0].Ref, Held: relay.HeldBlocked}, {Ref: held[1].Ref, Held: relay.HeldBlocked}}})
+		must(t, err)
+		if f := fetch(t, s, relay.FetchQuery{}); !slices.Equal(payloads(f.Rows), []string{"upper", "space", "topic"}) || len(f.Closed) != 2 {
+			t.Errorf("rows %v, and %d of closed keys", payloads(f.Rows), len(f.Closed))
+		}
+	})
+}
+
+func TestFetch_BusyKeysFromAJSONPathUnderAConstantTopic(t *testing.T) {
+	t.Parallel()
+	everyKind(t, func(t *testing.T, d *database) {
+		const inFlight = 400
+		var values []string
+		var skip []relay.RowID
+		for id := range int64(inFlight + 2) {
+			values, skip = append(values, fmt.Sprintf(`(%d, '{"k":"%c"}')`, id+1, "aA"[id%2])), append(skip, relay.IntID(id+1))
+		}
+		d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload TEXT, sent INTEGER DEFAULT 0)`, "SELECT, UPDATE")
+		d.exec(t, "INSERT INTO "+d.table("events")+" (id, payload) VALUES "+strings.Join(values, ", "))
+		s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Key: "payload->k", Payload: "payload", Sent: Sent{Column: "sent", As: SentFlag}}})
+		first := fetch(t, s, relay.FetchQuery{Rows: 1}).Rows[0]
+		_, err := s.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: first.Ref, Held: relay.HeldBlocked}}})
+		must(t, err)
+		if f := fetch(t, s, relay.FetchQuery{Skip: skip[:inFlight]}); !slices.Equal(payloads(f.Rows), []string{`{"k":"A"}`}) || len(f.Closed) != 1 {
+			t.Errorf("rows %v, and %d of closed keys", payloads(f.Rows), len(f.Closed))
 		}
 	})
 }

@@ -54,6 +54,7 @@ type Features struct {
 	Sequence      string              // selects the Table and Drawn of a horizon.Observation for a table and a column; optional
 	CheckDeferred string              // runs deferred triggers; optional
 	HistoryTime   string              // selects the millisecond for copies in the history, where the clock is too coarse; optional
+	Uncached      string              // ends the condition of a subquery, so that rows whose columns compare equal do not share its result; optional
 	HexBytes      sqldialect.Template // bytes from hexadecimal digits; optional
 	HeldKey       sqldialect.Template // whether the outbox row o is held and has a key, as the index has it
 	CaseFoldable  sqldialect.Template // a result of text that lower() can change

@@ -40,6 +40,8 @@ func mysqlDialect() Dialect {
 		HexBytes:     "x'{}'",
 		HeldKey:      "o.state = 2 AND o.held_key = {}",
 		CaseFoldable: "CAST({} AS CHAR(255))",
+		// MariaDB caches a subquery by the outer columns in their own collation, whatever they are cast to.
+		Uncached: " /*M! AND RAND() < 2 */",
 	}}
 }
 

@@ -87,15 +87,16 @@ func (h *Holds) Holding() string {
 // rows in flight is looked up only once (see package busykeys).
 func (h *Holds) IsClosed(st *dialect.Stmt, inFlight []relay.RowID) string {
 	topic, key := h.table.Topic(), h.table.Key()
+	ofRow := h.isClosed(topic, key, h.table.Dialect.Uncached)
 	sample := busykeys.Sample(inFlight)
 	if sample == nil || !h.worthSampling() {
-		return h.isClosed(topic, key)
+		return ofRow
 	}
 	const limit = " LIMIT 1000000" // it makes the server compute a subquery once
 	busy := "SELECT " + topic + " AS busy_topic, " + key + " AS busy_key FROM " + h.table.Name + " t WHERE " + h.table.ID.In(st, sample) +
 		" GROUP BY 1, 2 HAVING count(*) > 1" + limit
-	open := "SELECT * FROM (" + busy + ") b WHERE " + h.isClosed("b.busy_topic", "b.busy_key") + " = 0" + limit
-	return "CASE WHEN (" + topic + ", " + key + ") IN (SELECT * FROM (" + open + ") b) THEN 0 ELSE " + h.isClosed(topic, key) + " END"
+	open := "SELECT * FROM (" + busy + ") b WHERE " + h.isClosed("b.busy_topic", "b.busy_key", "") + " = 0" + limit
+	return "CASE WHEN (" + topic + ", " + key + ") IN (SELECT * FROM (" + open + ") b) THEN 0 ELSE " + ofRow + " END"
 }
 
 // worthSampling reports whether a look-up can pass uncommitted holds, and a row is cheap to find by its id alone.
@@ -105,18 +106,20 @@ func (h *Holds) worthSampling() bool {
 }
 
 // isClosed makes one look-up in the index of keys, and one in the adopted table to see that the
-// held row is still there.
-func (h *Holds) isClosed(topic, key string) string {
+// held row is still there. suffix ends the condition of each subquery that refers to the key.
+func (h *Holds) isClosed(topic, key, suffix string) string {
 	return "CASE WHEN " + key + " <> '' AND (EXISTS (SELECT 1 FROM " + h.table.HoldTable + " h WHERE " + h.Holding() +
-		" AND h.topic = " + topic + " AND h.key = " + key + " AND " + h.Alive() + ") OR " + h.ReplayHeld(topic, key) + ") THEN 1 ELSE 0 END"
+		" AND h.topic = " + topic + " AND h.key = " + key + " AND " + h.Alive() + suffix + ") OR " + h.replayHeld(topic, key, suffix) + ") THEN 1 ELSE 0 END"
 }
 
 // ReplayHeld returns the condition that a replayed event of a key is held.
-func (h *Holds) ReplayHeld(topic, key string) string {
+func (h *Holds) ReplayHeld(topic, key string) string { return h.replayHeld(topic, key, "") }
+
+func (h *Holds) replayHeld(topic, key, suffix string) string {
 	if !h.table.Deletes() {
 		return "(1 = 0)"
 	}
-	return h.table.Expand("EXISTS (SELECT 1 FROM {{outbox}} o WHERE o.topic = ") + topic + " AND " + h.table.Dialect.HeldKey.Of(key) + ")"
+	return h.table.Expand("EXISTS (SELECT 1 FROM {{outbox}} o WHERE o.topic = ") + topic + " AND " + h.table.Dialect.HeldKey.Of(key) + suffix + ")"
 }
 
 // Forget deletes the holds of rows, by their raw ids.
