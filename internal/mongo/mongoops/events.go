@@ -169,23 +169,28 @@ func (h home) narrow(s operate.Search) bson.M {
 	return bson.M{"$and": conditions}
 }
 
-// except selects the events of all other kinds.
+// except selects the events of all other kinds. The server compares each event with each
+// alternative, so the types of a topic share one.
 func except(kinds []operate.Kind) bson.M {
-	orAbsent := func(value any, empty bool) any {
-		if empty {
-			return bson.M{"$in": bson.A{value, nil}}
-		}
-		return value
+	types := map[operate.Kind]bson.A{}
+	for _, k := range kinds {
+		group := operate.Kind{StoredTopic: k.StoredTopic, SchemaVersion: k.SchemaVersion}
+		types[group] = append(types[group], storedForms(k.Type)...)
 	}
 	var listed bson.A
-	for _, k := range kinds {
-		listed = append(listed, bson.M{
-			"topic":          k.StoredTopic,
-			"type":           orAbsent(k.Type, k.Type == ""),
-			"schema_version": orAbsent(k.SchemaVersion, k.SchemaVersion == 0),
-		})
+	for k, own := range types {
+		listed = append(listed, bson.M{"topic": k.StoredTopic, "type": bson.M{"$in": own}, "schema_version": bson.M{"$in": storedForms(k.SchemaVersion)}})
 	}
 	return bson.M{"$nor": listed}
+}
+
+// storedForms returns a value, and null too if a document may leave that value out.
+func storedForms[T comparable](value T) bson.A {
+	var zero T
+	if value == zero {
+		return bson.A{value, nil}
+	}
+	return bson.A{value}
 }
 
 // anyTopic lets the server use an index that begins with the topic.
@@ -254,16 +259,17 @@ func named(f operate.Filter) bson.M {
 
 // beyond selects the events that follow last in the order of a search.
 func (h home) beyond(last operate.Ref, newest bool) bson.M {
-	past := "$gt"
+	past, before := "$gt", "$lt"
 	if newest {
-		past = "$lt"
+		past, before = before, past
 	}
-	bySeq := bson.M{"seq": bson.M{past: mongobase.SeqOf(last.ID)}}
+	seq := mongobase.SeqOf(last.ID)
 	if h.at == "" {
-		return bySeq
+		return bson.M{"seq": bson.M{past: seq}}
 	}
+	// With $or, the server would scan the index once for each alternative.
 	at := time.UnixMicro(last.At)
-	return bson.M{h.at: bson.M{past + "e": at}, "$or": bson.A{bson.M{h.at: bson.M{past: at}}, bySeq}}
+	return bson.M{h.at: bson.M{past + "e": at}, "$nor": bson.A{bson.M{h.at: at, "seq": bson.M{before + "e": seq}}}}
 }
 
 // among selects by index the documents that may be those of refs. The caller compares the rest.
