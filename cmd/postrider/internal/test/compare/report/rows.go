@@ -113,7 +113,7 @@ func sustainedTables() (all []table) {
 			}
 		}
 		all = append(all, table{d.title(), d, slices.Concat(
-			load("Defaults", Sustained, standard(d)), estimate("Defaults", Sustained),
+			load("Plain load", Sustained, standard(d)), estimate("Plain load", Sustained),
 			load("Shared lanes", Sharing, standard(d).ours()), estimate("Shared lanes", Sharing),
 			load("Old snapshot", OldSnapshot, standard(d)),
 		)})
