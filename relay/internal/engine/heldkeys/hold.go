@@ -16,6 +16,7 @@ func (h *HeldKeys) decide(key driver.Key) (k *heldKey, committed func()) {
 	k.pending++
 	return k, func() {
 		k.pending--
+		k.wantRead = k.wantRead || k.reading // that read may have missed the marks
 		h.buffer.Changes.Touch(key)
 		h.advance(k)
 	}
