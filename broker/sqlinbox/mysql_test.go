@@ -100,6 +100,7 @@ func TestMySQL_ARefusedInboxRowIsNoRepeat(t *testing.T) {
 		s := newMySQLShard(t, server, mysqlShard+`
 CREATE TABLE known (identity VARBINARY(1024) PRIMARY KEY);
 INSERT INTO known VALUES ('good'), ('checked');
+SET sql_mode = 'STRICT_ALL_TABLES'; -- MySQL before 8.0.24 cannot alter the inbox in its default mode
 ALTER TABLE inbox ADD CHECK (identity <> 'checked'), ADD FOREIGN KEY (identity) REFERENCES known (identity);`)
 		for _, recordOnly := range []bool{false, true} {
 			b := newBroker(t, s.config(sqlinbox.Config{MaxConns: 1, RecordOnly: recordOnly}))

@@ -67,7 +67,9 @@ func TestInboxBatch_TheHandlerIsToldWhichAreNew(t *testing.T) {
 
 func TestInbox_ARefusedRowIsNoRepeat(t *testing.T) {
 	each(t, map[string]func(*testing.T, outbox.Names) *database{"mariadb": openMariaDB, "mysql": openMySQL}, func(t *testing.T, db *database) {
-		db.exec(t, "ALTER TABLE inbox ADD CHECK (identity NOT IN ('bad', 'worse'))")
+		// MySQL before 8.0.24 cannot alter the inbox in its default mode.
+		db.exec(t, `SET @mode = @@sql_mode, sql_mode = 'STRICT_ALL_TABLES';
+			ALTER TABLE inbox ADD CHECK (identity NOT IN ('bad', 'worse')); SET sql_mode = @mode`)
 		box := newInbox(t, db)
 		for _, list := range [][]string{{"bad"}, {"bad", "worse"}, {"a", "bad"}} {
 			tx := db.begin(t)
