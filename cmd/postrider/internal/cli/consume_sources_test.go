@@ -89,7 +89,7 @@ func TestConsume_FromRabbitMQ(t *testing.T) {
 	relayAndConsume(t, queue, url+"?create_queue=true", url+"?shared=true&queue="+queue)
 	showsBacklog(t, queue, url+"?create_queue=true", url+"?shared=true&queue="+queue)
 	ordered := startConsumer(t, newFileDB(t).env(), "billing", url+"?queue="+queue, "stdout:")
-	ordered.waitFor(t, "make the queue anew with x-single-active-consumer")
+	ordered.waitFor(t, "declare the queue again with x-single-active-consumer")
 }
 
 func TestConsume_FromSQS(t *testing.T) {
