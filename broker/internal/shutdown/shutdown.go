@@ -5,24 +5,24 @@ import "context"
 
 // Signal is raised once, by the adapter's Close. It is safe for concurrent use.
 type Signal struct {
-	open  context.Context //nolint:containedctx // a call can wait for a context without a goroutine
-	raise context.CancelFunc
+	open  context.Context     //nolint:containedctx // a call can wait for a context without a goroutine
+	raise *context.CancelFunc // a function itself would make the adapters' types incomparable
 }
 
 // New returns a signal that is not raised.
-func New() (s Signal) {
-	s.open, s.raise = context.WithCancel(context.Background())
-	return s
+func New() Signal {
+	open, raise := context.WithCancel(context.Background())
+	return Signal{open, &raise}
 }
 
 // Raise raises the signal. Further calls do nothing.
-func (s *Signal) Raise() { s.raise() }
+func (s *Signal) Raise() { (*s.raise)() }
 
 // Done returns a channel that Raise closes.
 func (s *Signal) Done() <-chan struct{} { return s.open.Done() }
 
 // Raised reports whether Raise was called.
-func (s *Signal) Raised() bool { return s.open.Err() != nil }
+func (s *Signal) Raised() bool { return s.open != nil && s.open.Err() != nil }
 
 // Bind returns a child of ctx that Raise cancels with cause, which may be nil.
 func (s *Signal) Bind(ctx context.Context, cause error) (context.Context, context.CancelFunc) {
