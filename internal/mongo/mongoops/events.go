@@ -169,19 +169,19 @@ func (h home) narrow(s operate.Search) bson.M {
 	return bson.M{"$and": conditions}
 }
 
-// except selects the events of all other kinds. The server compares each event with each
-// alternative, so the types of a topic share one.
+// except selects the events of all other kinds. The server makes a hash table of the constant array
+// of $indexOfArray, but would compare each event with each alternative of $nor.
 func except(kinds []operate.Kind) bson.M {
-	types := map[operate.Kind]bson.A{}
-	for _, k := range kinds {
-		group := operate.Kind{StoredTopic: k.StoredTopic, SchemaVersion: k.SchemaVersion}
-		types[group] = append(types[group], storedForms(k.Type)...)
-	}
 	var listed bson.A
-	for k, own := range types {
-		listed = append(listed, bson.M{"topic": k.StoredTopic, "type": bson.M{"$in": own}, "schema_version": bson.M{"$in": storedForms(k.SchemaVersion)}})
+	for _, k := range kinds {
+		for _, eventType := range storedForms(k.Type) {
+			for _, version := range storedForms(k.SchemaVersion) {
+				listed = append(listed, bson.A{k.StoredTopic, eventType, version})
+			}
+		}
 	}
-	return bson.M{"$nor": listed}
+	index := bson.M{"$indexOfArray": bson.A{bson.M{"$literal": listed}, bson.A{"$topic", "$type", "$schema_version"}}}
+	return bson.M{"$expr": bson.M{"$eq": bson.A{index, -1}}}
 }
 
 // storedForms returns a value, and null too if a document may leave that value out.

@@ -27,8 +27,9 @@ const (
 		"items": [{"sku": "A-1", "count": 2, "cents": 1200}, {"sku": "B-2", "count": 1, "cents": 1800}]}`
 )
 
-// BenchmarkCatalog describes a history of a million events, whose 50 types take turns. The oldest
-// event has a type of its own, so the search must reach it. Memory is that of the command.
+// BenchmarkCatalog describes a history of a million events, whose 50 types take turns, each in a
+// topic of its own. The oldest event has a further type, so the search must reach it. Memory is that
+// of the command.
 func BenchmarkCatalog(b *testing.B) {
 	program := testenv.Command(b)
 	for _, d := range []struct {
@@ -77,7 +78,8 @@ func fillHistory(b *testing.B, address string) {
 		_, err = db.ExecContext(b.Context(), fmt.Sprintf(`
 			INSERT INTO outbox_delivered (%s, delivered_at, created_at, queued_at, id, generation, attempts, content_type, payload, topic, type)
 			WITH RECURSIVE numbers (n) AS (SELECT %[2]d + 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < %[2]d + 1000)
-			SELECT %s, %[4]s, %[4]s, %[4]s, n, 0, 0, 'application/json', '%s', 'orders', CASE n WHEN 1 THEN 'rare' ELSE concat('type', n %% %d) END
+			SELECT %s, %[4]s, %[4]s, %[4]s, n, 0, 0, 'application/json', '%s',
+				concat('orders.v', n %% %[6]d), CASE n WHEN 1 THEN 'rare' ELSE concat('type', n %% %[6]d) END
 			FROM numbers`, own.columns, first, own.values, own.at, catalogOrder, catalogTypes))
 		testutil.Must(b, err)
 	}
@@ -94,7 +96,8 @@ func fillMongoHistory(b *testing.B, address string) {
 		at := time.Date(2026, 1, 1, 0, 0, n, 0, time.UTC)
 		batch = append(batch, bson.M{
 			"seq": bson.Timestamp{T: uint32(at.Unix()), I: 1}, "event_id": bson.Binary{Subtype: bson.TypeBinaryUUID, Data: fmt.Appendf(nil, "%16d", n)},
-			"delivered_at": at, "topic": "orders", "key": "k", "type": fmt.Sprint("type", n%catalogTypes), "payload": []byte(catalogOrder),
+			"delivered_at": at, "key": "k", "payload": []byte(catalogOrder),
+			"topic": fmt.Sprint("orders.v", n%catalogTypes), "type": fmt.Sprint("type", n%catalogTypes),
 		})
 		if n == 1 {
 			batch[0]["type"] = "rare"
