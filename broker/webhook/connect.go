@@ -111,6 +111,7 @@ func (c *Config) transport(roots *x509.CertPool) *http.Transport {
 func lookupTransport(roots *x509.CertPool) http.RoundTripper {
 	return &http.Transport{
 		Proxy:                  http.ProxyFromEnvironment,
+		OnProxyConnectResponse: endpoint.ProxyRefusal,
 		DialContext:            (&net.Dialer{Timeout: lookupTimeout}).DialContext,
 		TLSClientConfig:        &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
 		TLSHandshakeTimeout:    lookupTimeout,

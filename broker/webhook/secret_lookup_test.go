@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -209,4 +210,20 @@ func TestSecretURL_WrongSettings(t *testing.T) {
 	}
 	_, err := New(Config{URL: hook, SecretURL: "http://app.example/", AllowHTTPSecretURL: true, Receipt: true})
 	testutil.Must(t, err)
+}
+
+func TestLookupTransport_NamesAProxyThatRefuses(t *testing.T) {
+	t.Parallel()
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	defer proxy.Close()
+	address := proxy.Listener.Addr().String()
+	transport := lookupTransport(nil).(*http.Transport)
+	transport.Proxy = http.ProxyURL(&url.URL{Scheme: "http", Host: address}) // the environment's is never used for loopback
+	answer, err := transport.RoundTrip(httptest.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+address, nil))
+	if err == nil {
+		answer.Body.Close()
+	}
+	if want := "the proxy " + address + " refused the connection with 403 Forbidden"; fmt.Sprint(err) != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
 }
