@@ -3,9 +3,12 @@
 import asyncio
 import json
 import socket
+import subprocess
+import sys
 from contextlib import suppress
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
+from pathlib import Path
 from uuid import uuid4
 
 import pytest
@@ -15,6 +18,7 @@ from celery.exceptions import QueueNotFound
 from kombu.exceptions import OperationalError
 from redis.exceptions import OutOfMemoryError
 
+import postrider
 from postrider import NoTransactionError, Outbox, Received, Relay, RetryLaterError
 from postrider._failure import causes, verdict
 from postrider.celery import aenqueue, enqueue, forward
@@ -346,3 +350,19 @@ def test_storing_does_not_prevent_confirmations(closed_port, stored):
     forward(app)
     with app.producer_or_acquire() as producer:
         assert producer.connection.transport_options["confirm_publish"]
+
+
+def test_a_task_needs_no_other_client_than_its_brokers():
+    script = """
+import sys
+sys.modules.update(dict.fromkeys(["redis", "django", "sqlalchemy", "pymongo", "standardwebhooks"]))
+from celery import Celery
+from postrider import Outbox
+from postrider.celery import enqueue, forward, install
+from postrider.testing import FakeTransaction
+app = Celery(broker="memory://", backend="cache+memory://")
+install(app)
+forward(app)
+enqueue(Outbox(), FakeTransaction(), app.signature("add"))
+"""
+    subprocess.run([sys.executable, "-c", script], cwd=Path(postrider.__file__).parents[1], check=True)

@@ -12,7 +12,6 @@ from typing import Any
 from celery._state import task_join_will_block
 from celery.backends.asynchronous import AsyncBackendMixin
 from celery.backends.base import BaseKeyValueStoreBackend
-from celery.backends.redis import RedisBackend
 from celery.backends.rpc import RPCBackend
 from celery.result import AsyncResult, ResultSet
 from vine import barrier
@@ -30,10 +29,15 @@ def adapt(backend: Any) -> None:
     if isinstance(backend, BaseKeyValueStoreBackend):
         wrappers["save_group"] = _save_group
         # Other backends start a chord with the task chord_unlock, or with a row in Django's transaction.
-        if isinstance(backend, RedisBackend) or backend.implements_incr:
+        if _is_redis(backend) or backend.implements_incr:
             wrappers |= {"apply_chord": _apply_chord, "set_chord_size": _set_chord_size}
     attach([(backend, name, partial(wrapper, backend)) for name, wrapper in wrappers.items()])
     backend._postrider = True
+
+
+def _is_redis(backend: Any) -> bool:
+    """Celery's module for this backend cannot be imported without the client for Redis."""
+    return any(kind.__module__ == "celery.backends.redis" for kind in type(backend).__mro__)
 
 
 def _on_task_call(backend: Any, original: Method, producer: Any, task_id: str) -> Any:
@@ -48,7 +52,7 @@ def _apply_chord(backend: Any, original: Method, header: Any, body: Any, **optio
     group_id, members = header
     if not (call := current_call()):
         original(header, body, **options)
-    elif not isinstance(backend, RedisBackend) or _is_nested(members):
+    elif not _is_redis(backend) or _is_nested(members):
         call.add("celery.chord", {"backend": ["apply_chord", group_id, [m.as_tuple() for m in members]]})
 
 
