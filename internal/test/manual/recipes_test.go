@@ -79,7 +79,11 @@ func TestRecipe_Protobuf(t *testing.T) {
 
 func TestRecipe_Dramatiq(t *testing.T) {
 	t.Parallel()
-	openRecipe(t, "docs/guides/python-relay.md").python("try_jobs.py", "['committed']")
+	r := openRecipe(t, "docs/guides/python-relay.md")
+	r.python("try_jobs.py", "['committed']")
+	if used := r.psql("SELECT attempts FROM outbox_delivered"); used != "0" {
+		t.Errorf("the broker's outage used %q attempts", used)
+	}
 }
 
 // An update is under way when the snapshot begins, and writes its event only once the snapshot waits.

@@ -5,8 +5,11 @@ from datetime import timedelta
 
 import fastapi
 import flask
+import httpx
+import pika
 import pymongo
 import pytest
+import redis
 import sqlalchemy as sa
 from django.db import connections
 from django.test import Client, override_settings
@@ -76,6 +79,25 @@ def test_the_code_of_a_mongodb_error_decides(code, outage):
         pymongo.errors.BulkWriteError({"writeErrors": [], "writeConcernErrors": [{"code": code}]}),
     ):
         assert isinstance(verdict(error), RetryLaterError) == outage
+
+
+@pytest.mark.parametrize(
+    ("kind", "outage"),
+    [
+        (redis.ConnectionError, True),
+        (redis.BusyLoadingError, True),
+        (redis.TimeoutError, True),
+        (redis.DataError, False),
+        (pika.exceptions.StreamLostError, True),
+        (pika.exceptions.ShortStringTooLong, False),
+        (httpx.ConnectError, True),
+        (httpx.ConnectTimeout, True),
+        (httpx.RemoteProtocolError, True),
+        (httpx.UnsupportedProtocol, False),
+    ],
+)
+def test_some_clients_report_a_failed_connection_without_its_cause(kind, outage):
+    assert isinstance(verdict(kind("planned")), RetryLaterError) == outage
 
 
 def test_without_mongodb(databases, closed_port):

@@ -3,6 +3,7 @@ import { NeverRetryError, RetryLaterError } from "./errors.js";
 
 const codes = [
   /^E(CONN(REFUSED|RESET|ABORTED)|TIMEDOUT|PIPE|NOTFOUND|AI_AGAIN|ADDRNOTAVAIL|(HOST|NET)(UNREACH|DOWN))$/,
+  /^UND_ERR_(SOCKET|CONNECT_TIMEOUT)$/, // fetch
   // PostgreSQL: no connection, login or resources, a shutdown, a timeout, a standby, or a conflict.
   /^((08|28|53|57|58)\w{3}|3D000|25006|25P0[34]|4000[13]|40P01|55P03)$/,
   /^(CONNECTION_(CLOSED|ENDED|DESTROYED)|CONNECT_TIMEOUT)$/, // postgres.js
@@ -35,6 +36,7 @@ const messages = [
   /^(Can't add new command when connection is in closed state|No connections available|Queue limit reached)/, // mysql2
   /^Transaction API error: Unable to start a transaction in the given time/, // Prisma
   /^(Operation `[^`]*`|Connection operation) buffering timed out/, // Mongoose
+  /^(Connection is closed|Reached the max retries per request|Stream isn't writeable)/, // ioredis
 ];
 
 type Fields = Record<string, unknown>;

@@ -2,6 +2,7 @@
 import { EventEmitter, once } from "node:events";
 import { createRequire } from "node:module";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { Redis } from "ioredis";
 import { MongoClient, MongoServerError } from "mongodb";
 import { RetryLaterError } from "postrider";
 import { Inbox } from "postrider/mongodb";
@@ -78,6 +79,19 @@ test.each([[133, true], [319, true], [14031, true], [11000, false]])("MongoDB's 
     expect(verdictOf(error) instanceof RetryLaterError).toBe(outage);
   }
   expect(verdictOf(Object.assign(new Error("of another library"), { code }))).toBeUndefined();
+});
+
+test("a server that hangs up on fetch or ioredis is an outage", async () => {
+  const server = createServer((socket) => socket.on("error", () => {}).on("data", () => socket.end()));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => void server.close());
+  const { port } = server.address() as AddressInfo;
+  expectOutage(await failureOf(fetch(`http://127.0.0.1:${port}`)));
+  for (const options of [{ maxRetriesPerRequest: 0 }, { retryStrategy: null }, { enableOfflineQueue: false }]) {
+    const redis = new Redis(port, "127.0.0.1", options).on("error", () => {});
+    onTestFinished(() => redis.disconnect());
+    expectOutage(await failureOf(redis.get("key")));
+  }
 });
 
 test("anything can be thrown", () => {

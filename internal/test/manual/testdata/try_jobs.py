@@ -4,7 +4,20 @@ from delivery import DATABASE_URL, deliver
 from dramatiq.brokers.stub import StubBroker
 from jobs import forward, send
 
-broker = StubBroker()
+
+class BrieflyDown(StubBroker):
+    """Fails once, in the way of Dramatiq's broker for RabbitMQ."""
+
+    down = True
+
+    def enqueue(self, message, *, delay=None):
+        if self.down:
+            self.down = False
+            raise dramatiq.ConnectionClosed("planned") from None
+        return super().enqueue(message, delay=delay)
+
+
+broker = BrieflyDown()
 dramatiq.set_broker(broker)
 ran: list[str] = []
 

@@ -26,10 +26,21 @@ _MYSQL_CODES = {
 _SQLITE_MESSAGES = re.compile("is locked|readonly database|disk I/O|disk is full|unable to open database")
 _CLASSES = {
     "asyncio.TimeoutError",
+    "dramatiq.BrokerConnectionError",
+    "dramatiq.ConnectionError",  # its name in earlier versions
+    "httpx.NetworkError",
+    "httpx.RemoteProtocolError",
+    "httpx.TimeoutException",
+    "httpx2.NetworkError",
+    "httpx2.RemoteProtocolError",
+    "httpx2.TimeoutException",
+    "pika.AMQPConnectionError",
     "psycopg2.PoolError",
     "pymongo.ConnectionFailure",
     "pymongo.ExecutionTimeout",
     "pymongo.WriteConcernError",
+    "redis.ConnectionError",
+    "redis.TimeoutError",
     "sqlalchemy.DisconnectionError",
     "sqlalchemy.TimeoutError",
 }
