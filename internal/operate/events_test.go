@@ -323,3 +323,22 @@ func TestAdopted_APageHasOnlyItsState(t *testing.T) {
 		}
 	})
 }
+
+func TestContents_GivesEachEventItsOwnPayload(t *testing.T) {
+	on(t, allTables, func(w *world) {
+		w.write("orders", "a1 a2 b1")
+		w.deliver()
+		w.write("orders", "d1 d2 e1")
+		w.bury()
+		w.write("orders", "p1 p2 q1")
+		for _, state := range []operate.State{operate.Delivered, operate.Dead, operate.Pending} {
+			events, _, err := w.Events(w.t.Context(), state, all, "", 10)
+			w.check(err)
+			contents := ok(w.Contents(w.t.Context(), []operate.Ref{events[2].Ref, events[0].Ref}))(w)
+			w.equal("contents", len(contents), "2")
+			for _, e := range []operate.Event{events[0], events[2]} {
+				w.equal("payload", string(contents[e.Ref].Payload), e.Key+strings.TrimPrefix(e.Type, "t"))
+			}
+		}
+	})
+}

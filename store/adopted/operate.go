@@ -3,7 +3,6 @@ package adopted
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,7 +17,6 @@ import (
 	"github.com/postrider/postrider/store/adopted/internal/ledger"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 	"github.com/postrider/postrider/store/adopted/internal/query"
-	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // Operate returns the table as operators' commands act on it, until the store is closed.
@@ -276,32 +274,4 @@ func (o *operated) findDead(ctx context.Context, q sqldialect.Querier, events []
 		}
 	}
 	return err
-}
-
-func (o *operated) Content(ctx context.Context, ref operate.Ref) (c operate.Content, err error) {
-	if ref.State == operate.Dead {
-		return o.copiedContent(ctx, ref)
-	}
-	o.table.ID.Parse(ref.Spelled) // another process may have listed the row
-	st := o.table.Dialect.NewStmt()
-	st.Add("SELECT ", o.reader.Columns("''", query.Everything), " FROM ", o.table.Name, " t WHERE ", o.table.ID.Among(st, relayRefs([]operate.Ref{ref})))
-	f, _, err := o.reader.Scan(time.Time{}, query.Everything, o.ours.DB.QueryRowContext(ctx, st.String(), st.Args...).Scan)
-	c.SchemaVersion, c.SubjectVersion = f.SchemaVersion, f.SubjectVersion
-	if c.ContentType, c.Payload = f.ContentType, f.Payload; err == nil && f.Headers != nil {
-		c.Headers, err = json.Marshal(f.Headers)
-	}
-	return c, o.pool.Wrap("read", err)
-}
-
-// copiedContent is the content of a copy without the headers that only copies have.
-func (o *operated) copiedContent(ctx context.Context, ref operate.Ref) (operate.Content, error) {
-	c, err := o.ours.Copies().Content(ctx, ref)
-	if headers, _ := limits.AllHeaders(c.Headers, limits.NullAsAbsent); err == nil && headers[operate.RowHeader] != "" {
-		delete(headers, operate.RowHeader)
-		delete(headers, operate.IdentityHeader)
-		if c.Headers = nil; len(headers) > 0 {
-			c.Headers, err = json.Marshal(headers)
-		}
-	}
-	return c, err
 }

@@ -62,13 +62,6 @@ func (d *deleting) HistoryRetention() time.Duration {
 	return retention
 }
 
-func (d *deleting) Content(ctx context.Context, ref operate.Ref) (operate.Content, error) {
-	if isCopy(ref) {
-		return d.copiedContent(ctx, unmarked(ref))
-	}
-	return d.operated.Content(ctx, ref)
-}
-
 func (d *deleting) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (done []operate.Ref, err error) {
 	copies := slices.DeleteFunc(slices.Clone(refs), func(r operate.Ref) bool { return !isCopy(r) })
 	size := max(len(copies), 1)

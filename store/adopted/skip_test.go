@@ -23,7 +23,7 @@ func blockAll(t *testing.T, s *Store) {
 
 func contentOf(t *testing.T, s *Store, e operate.Event) operate.Content {
 	t.Helper()
-	c, err := operator(t, s).Backend.(sqlops.Backend).Table.Content(t.Context(), e.Ref)
+	c, err := operator(t, s).Backend.Events().Content(t.Context(), e.Ref)
 	must(t, err)
 	return c
 }

@@ -34,8 +34,11 @@ func (r eventReader) Now(ctx context.Context) (now time.Time, err error) {
 }
 
 func (r eventReader) Content(ctx context.Context, ref operate.Ref) (operate.Content, error) {
-	c, err := r.Table.Content(ctx, ref)
-	return c, notFound(err)
+	contents, err := r.Contents(ctx, []operate.Ref{ref})
+	if err == nil && len(contents) == 0 {
+		err = operate.ErrNotFound
+	}
+	return contents[ref], err
 }
 
 func notFound(err error) error {
@@ -414,30 +417,23 @@ func (o ownTables) among(refs ...operate.Ref) string {
 	return "(" + strings.Join(each, " OR ") + ")"
 }
 
-func (o ownTables) Content(ctx context.Context, ref operate.Ref) (c operate.Content, err error) {
-	table, _ := home(ref.State)
-	var present bool
-	err = o.on(o.DB).Row(ctx, "SELECT content_type, headers, payload, payload IS NOT NULL, coalesce(schema_version, 0), coalesce(subject_version, 0) FROM "+
-		table+" WHERE "+o.among(ref)+" AND NOT "+o.isOmitted())(
-		&c.ContentType, (*[]byte)(&c.Headers), &c.Payload, &present, &c.SchemaVersion, &c.SubjectVersion)
-	if present && c.Payload == nil {
-		c.Payload = []byte{} // drivers do not all tell it from NULL
-	}
-	return c, err
-}
-
 // Contents implements [operate.BulkReader], along the primary key.
-func (f finder) Contents(ctx context.Context, refs []operate.Ref) (map[operate.Ref]operate.Content, error) {
-	o, contents := ownTables{Database: f.Database}, map[operate.Ref]operate.Content{}
-	table, _ := home(refs[0].State)
-	text := "SELECT id, event_id, content_type, headers, payload, payload IS NOT NULL, coalesce(schema_version, 0), coalesce(subject_version, 0) FROM " +
+func (o ownTables) Contents(ctx context.Context, refs []operate.Ref) (map[operate.Ref]operate.Content, error) {
+	contents := map[operate.Ref]operate.Content{}
+	table, at := home(refs[0].State)
+	text := "SELECT id, event_id, generation, " + o.micros(at) +
+		", content_type, headers, payload, payload IS NOT NULL, coalesce(schema_version, 0), coalesce(subject_version, 0) FROM " +
 		table + " WHERE " + o.among(refs...) + " AND NOT " + o.isOmitted()
 	return contents, o.each(ctx, "contents of events", text, nil, func(scan sqldialect.Scan) error {
 		var c operate.Content
 		var row int64
 		var event string
+		var generation int
+		var arrived time.Time
 		var present bool
-		if err := scan(&row, &event, &c.ContentType, (*[]byte)(&c.Headers), &c.Payload, &present, &c.SchemaVersion, &c.SubjectVersion); err != nil {
+		err := scan(&row, &event, &generation, instant{&arrived},
+			&c.ContentType, (*[]byte)(&c.Headers), &c.Payload, &present, &c.SchemaVersion, &c.SubjectVersion)
+		if err != nil {
 			return err
 		}
 		if present && c.Payload == nil {
@@ -445,7 +441,9 @@ func (f finder) Contents(ctx context.Context, refs []operate.Ref) (map[operate.R
 		}
 		id, err := outbox.ParseID(event)
 		for _, ref := range refs {
-			if ref.ID.Int() == row && ref.EventID == id {
+			sameEvent := ref.ID.Int() == row && ref.EventID == id && ref.Generation == generation
+			sameDelivery := ref.State != operate.Delivered || ref.At == arrived.UnixMicro()
+			if sameEvent && sameDelivery {
 				contents[ref] = c
 			}
 		}

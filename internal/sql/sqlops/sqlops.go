@@ -41,10 +41,10 @@ func New(db *sql.DB, dialect outbox.Dialect, names outbox.Names) Backend {
 }
 
 // Table is what differs between Postrider's tables and an adopted one. Its methods are those of
-// [operate.EventReader] and [operate.Tx], except that Content returns [sql.ErrNoRows].
+// [operate.EventReader], [operate.BulkReader] and [operate.Tx].
 type Table interface {
 	Page(ctx context.Context, s operate.Search) ([]operate.Event, error)
-	Content(ctx context.Context, ref operate.Ref) (operate.Content, error)
+	Contents(ctx context.Context, refs []operate.Ref) (map[operate.Ref]operate.Content, error)
 	Allows(a operate.Action) error
 	Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) ([]operate.Ref, error)
 }
