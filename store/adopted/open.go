@@ -130,11 +130,9 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	return server, nil
 }
 
-func (s *Store) inspect(ctx context.Context, schema int) (*session, error) {
+// readingSession builds a session with nothing but SELECT.
+func (s *Store) readingSession(ctx context.Context, schema int) (*session, error) {
 	if err := checkBytea(ctx, s.pool.DB, s.cfg.Dialect); err != nil {
-		return nil, err
-	}
-	if err := checkIsolation(ctx, s.pool.DB, s.cfg.Dialect); err != nil {
 		return nil, err
 	}
 	t, err := s.d.Describe(ctx, s.pool.DB, s.cfg.Schema, s.cfg.Table)
@@ -152,6 +150,18 @@ func (s *Store) inspect(ctx context.Context, schema int) (*session, error) {
 		if err := sess.cursor.Open(ctx); err != nil {
 			return nil, err
 		}
+	}
+	return sess, nil
+}
+
+// inspect builds a session, and checks that a relay can work with it.
+func (s *Store) inspect(ctx context.Context, schema int) (*session, error) {
+	if err := checkIsolation(ctx, s.pool.DB, s.cfg.Dialect); err != nil {
+		return nil, err
+	}
+	sess, err := s.readingSession(ctx, schema)
+	if err != nil {
+		return nil, err
 	}
 	if err := sess.tryStatements(ctx); err != nil {
 		return nil, err

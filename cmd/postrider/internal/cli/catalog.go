@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/catalog"
 	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -47,11 +48,7 @@ func (c *catalogCommand) run(cmd *cobra.Command, _ []string) error {
 			return wrongWithHint(`"postrider catalog --format asyncapi" writes the file`, "--against %s: %w", input.Quote(c.against), err)
 		}
 	}
-	var seen *catalog.Catalog
-	err := c.loader.withSession(cmd, func(ctx context.Context, session operatorSession) (err error) {
-		seen, err = catalog.Read(ctx, session.Reader)
-		return err
-	})
+	seen, err := c.read(cmd.Context())
 	if err != nil {
 		return err
 	}
@@ -74,6 +71,18 @@ func (c *catalogCommand) run(cmd *cobra.Command, _ []string) error {
 	}
 	_, err = escaping{c.term.stdout}.Write(text)
 	return err
+}
+
+func (c *catalogCommand) read(ctx context.Context) (seen *catalog.Catalog, _ error) {
+	d, _, err := c.loader.oneDatabase()
+	if err != nil {
+		return nil, err
+	}
+	err = c.loader.conn.withReader(ctx, d, func(reader operate.Reader) (err error) {
+		seen, err = catalog.Read(ctx, reader)
+		return err
+	})
+	return seen, err
 }
 
 func (c *catalogCommand) printTables(d catalog.Description) {

@@ -86,6 +86,20 @@ func TestCatalog_NeedsOnlyToRead(t *testing.T) {
 	}
 }
 
+func TestCatalog_NeedsOnlyToReadAnAdoptedTable(t *testing.T) {
+	t.Parallel()
+	d := newPG(t)
+	d.exec(t, `CREATE TABLE events (id serial PRIMARY KEY, kind text, body text, sent_at timestamptz);
+		INSERT INTO events (kind, body, sent_at) VALUES ('a', '{"id":1}', now()), ('a', '{"id":2}', NULL)`)
+	reader := d.pg.Role(t, "")
+	d.exec(t, fmt.Sprintf("GRANT pg_read_all_data TO %[1]s; ALTER ROLE %[1]s SET default_transaction_read_only = on", reader))
+	for _, sent := range []string{"{column: sent_at, as: time}", "{as: delete}", "{as: cursor}, start: now"} {
+		config := putFile(t, t.TempDir(), "postrider.yaml", `databases: [{table: events, columns: {id: id, topic: kind, payload: body, sent: `+sent+`}}]`)
+		must(t, d.env(), "migrate", "up", "--config", config)
+		contains(t, must(t, nil, "catalog", "--config", config, "--database", testenv.As(t, d.url, reader)), "a: 2 events")
+	}
+}
+
 func TestCatalog_DescribesAnAdoptedTable(t *testing.T) {
 	t.Parallel()
 	d := newFileDB(t)

@@ -102,7 +102,24 @@ func (c connector) withOutbox(ctx context.Context, d config.Database, do func(op
 	if d.Columns != nil {
 		with = c.withAdopted
 	}
-	err := with(ctx, d, do)
+	return operatorError(d, with(ctx, d, do))
+}
+
+// withReader is withOutbox for a role that can only read.
+func (c connector) withReader(ctx context.Context, d config.Database, do func(operate.Reader) error) error {
+	if d.Columns == nil {
+		return c.withOutbox(ctx, d, func(o operate.Outbox) error { return do(o.Reader) })
+	}
+	return operatorError(d, c.withAdoptedStore(d, func(table adoptedStore) error {
+		reader, err := table.Browse(ctx)
+		if err != nil {
+			return err
+		}
+		return do(reader)
+	}))
+}
+
+func operatorError(d config.Database, err error) error {
 	if _, ok := errors.AsType[operate.Refusal](err); ok {
 		return mistake{err}
 	}
@@ -122,25 +139,35 @@ func (c connector) withOwn(ctx context.Context, d config.Database, do func(opera
 }
 
 func (c connector) withAdopted(ctx context.Context, d config.Database, do func(operate.Outbox) error) error {
+	return c.withAdoptedStore(d, func(table adoptedStore) error {
+		if _, err := table.Open(ctx); err != nil {
+			return err
+		}
+		o, err := table.Operate(d.Claim == relay.ClaimCompeting)
+		if err != nil {
+			return err
+		}
+		return do(o)
+	})
+}
+
+type adoptedStore interface {
+	relay.Store
+	Operate(competing bool) (operate.Outbox, error)
+	Browse(ctx context.Context) (operate.Reader, error)
+}
+
+func (c connector) withAdoptedStore(d config.Database, do func(adoptedStore) error) error {
 	store, err := plugins.NewStore(d, plugins.StoreOptions{Remember: c.remember})
 	if err != nil {
 		return mistake{err}
 	}
 	defer store.Close() //nolint:errcheck // the work is done or has failed
-	table, ok := store.(interface {
-		Operate(competing bool) (operate.Outbox, error)
-	})
+	table, ok := store.(adoptedStore)
 	if !ok {
 		return ownOutbox(d)
 	}
-	if _, err := store.Open(ctx); err != nil {
-		return err
-	}
-	o, err := table.Operate(d.Claim == relay.ClaimCompeting)
-	if err != nil {
-		return err
-	}
-	return do(o)
+	return do(table)
 }
 
 // schemas lists a database's hub, and then those that match its pattern.
