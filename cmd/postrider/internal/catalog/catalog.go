@@ -121,7 +121,8 @@ func decode(content operate.Content) (form string, value any) {
 	if !isJSON(form) {
 		return form, nil
 	}
-	if bytes.Count(content.Payload, []byte("{")) > maxObjects {
+	// The listed size can be that of a compressed column.
+	if len(content.Payload) > maxPayload || bytes.Count(content.Payload, []byte("{")) > maxObjects {
 		return formUnread, nil
 	}
 	decoder := json.NewDecoder(bytes.NewReader(content.Payload))
@@ -136,6 +137,10 @@ func decode(content operate.Content) (form string, value any) {
 	return form, value
 }
 
+// isJSON is false for a Celery task, whose JSON is the library's own record of an encoded message.
 func isJSON(form string) bool {
+	if strings.HasPrefix(form, "application/vnd.celery.") {
+		return false
+	}
 	return strings.HasSuffix(form, "/json") || strings.HasSuffix(form, "+json")
 }

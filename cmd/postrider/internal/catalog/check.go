@@ -101,6 +101,7 @@ func (c *comparison) entry(was Entry, now *sample) {
 	}
 	switch {
 	case was.payload == nil:
+		c.report(Unchecked, "only the content type is compared")
 	case now.payload.values == 0:
 		c.report(Unchecked, "no JSON payload was seen")
 	default:
@@ -124,6 +125,8 @@ func (c *comparison) field(at path, was *schema, now *shape, another Verdict) {
 	case now.cut && hadContents:
 		c.report(Unchecked, "%s is cut off", at)
 		return
+	case now.types == typeNull && hadContents:
+		c.report(Unchecked, "%s was null in every event", at)
 	case was.Description != "":
 		c.report(Unchecked, "%s, in the file: %s", at, was.Description)
 	}

@@ -86,6 +86,15 @@ func TestCheck_Kinds(t *testing.T) {
 			[]event{{topic: "orders.18", payload: old}, {topic: "orders.refunds", payload: renamed}},
 			"new: the file lacks this type",
 		},
+		"always null": {
+			events(`{"to":{"n":1,"s":""}}`, `{"to":null}`), events(`{"to":null}`),
+			"unchecked: to was null in every event",
+		},
+		"a Celery task": {
+			[]event{{contentType: "application/vnd.celery.signature+json", payload: `{"text":""}`}},
+			[]event{{contentType: "application/vnd.celery.signature+json", payload: `{"base64":""}`}},
+			"unchecked: only the content type is compared",
+		},
 		"hidden members": {
 			events(`{"to":{"city":"a"}}`), events(`{"to":{}}`),
 			"unchecked: to, in the file: members hidden: the sample is too small to tell fields from data",

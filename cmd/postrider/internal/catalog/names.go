@@ -23,7 +23,20 @@ var (
 	// names such as sha256, iso3166, address_line_1 and last_30_days.
 	idSpelling = regexp.MustCompile(`\d{5}|[_.:-]\d{3}|[_.:-]\d\d$|\d\pL+\d+\pL+\d`)
 	hexDigits  = regexp.MustCompile(`^[[:xdigit:]-]{12,}$`)
+	// suffix finds what may be the random part of an id such as cus_QXgBoLkPzaRtYw.
+	suffix = regexp.MustCompile(`_[[:alnum:]]{14,}`)
 )
+
+// isRandom tells a random suffix from words in camel case, which have more lowercase letters.
+func isRandom(suffix string) bool {
+	letters, lower := strings.TrimPrefix(suffix, "_"), 0
+	for _, r := range letters {
+		if unicode.IsLower(r) {
+			lower++
+		}
+	}
+	return lower > 0 && 3*lower < 2*len(letters)
+}
 
 func isID(text string) bool {
 	return hasDigit(text) && (idSpelling.MatchString(text) || hexDigits.MatchString(text))
@@ -31,7 +44,7 @@ func isID(text string) bool {
 
 // isData also takes "$ref" for data, because AsyncAPI's parser fails on a property of that name.
 func isData(name string) bool {
-	return !isSpeltAsField(name) || isID(name) || name == "$ref"
+	return !isSpeltAsField(name) || isID(name) || isRandom(suffix.FindString(name)) || name == "$ref"
 }
 
 func isSpeltAsField(name string) bool {
@@ -48,15 +61,19 @@ type census struct {
 	names int
 	// always counts the names that every object had, and rare those that one or a tenth had.
 	always, rare int
-	// numbered counts the names with a digit, and echoed those that were also a value.
-	numbered, echoed int
-	// uniform says that all values were of one type, apart from null.
-	uniform bool
+	// numbered counts the names with a digit.
+	numbered int
+	// echoed says that names were also values. A constant name that equals a value only now and then,
+	// such as email beside "channel": "email", does not count.
+	echoed bool
+	// uniform says that all values were of one type, apart from null, and flat that none had contents.
+	uniform, flat bool
 }
 
 func censusOf(s *shape) census {
 	c := census{names: len(s.members)}
 	var types typeSet
+	var echoes int
 	if s.rest != nil {
 		types = s.rest.types
 	}
@@ -70,12 +87,19 @@ func censusOf(s *shape) census {
 		if hasDigit(name) {
 			c.numbered++
 		}
-		if m.namedAsKey || m.namedAsText {
-			c.echoed++
-		}
+		echoes += m.echoes
+		c.echoed = c.echoed || namedAsValue(m, s) || echoes >= s.objects
 	}
+	c.flat = types&(typeObject|typeArray) == 0
 	c.uniform = len((types &^ typeNull).names()) <= 1
 	return c
+}
+
+// namedAsValue reports whether a member's name is data because it was also a value. Such a name is a
+// field only if it stays from one object to the next.
+func namedAsValue(member, parent *shape) bool {
+	stays := member.values == parent.objects && parent.objects > 1
+	return member.namedAsKey || member.echoes > 0 && !stays
 }
 
 // fieldNames returns the sorted names of the members that are fields. undecided says that the
@@ -84,7 +108,7 @@ func censusOf(s *shape) census {
 func fieldNames(s *shape, top bool) (fields []string, undecided bool) {
 	c := censusOf(s)
 	nestedUniform := c.uniform && !top
-	besideData := c.echoed > 0 || s.rest != nil
+	besideData := c.echoed || s.rest != nil
 	switch {
 	case s.mixed, c.numbered == c.names, c.uniform && s.crowded:
 		return nil, false
@@ -95,16 +119,13 @@ func fieldNames(s *shape, top bool) (fields []string, undecided bool) {
 	}
 	mostlyRare := c.rare*2 > c.names && (c.rare >= 3 || c.always == 0)
 	mostlyOptional := nestedUniform && c.names > 3*c.always
-	noneInCommon := c.uniform && c.always == 0
+	noneInCommon := c.always == 0 && (c.uniform || c.flat && !top)
 	varying := mostlyRare || mostlyOptional || noneInCommon
 	onlyConstant := varying || s.crowded
 	for _, name := range slices.Sorted(maps.Keys(s.members)) {
 		m := s.members[name]
 		optional := m.values < s.objects
-		// A name that is also a value is a field only if it stays from one object to the next.
-		echoed := m.namedAsText && (optional || s.objects == 1)
-		isValue := m.namedAsKey || echoed
-		if isValue || optional && onlyConstant {
+		if namedAsValue(m, s) || optional && onlyConstant {
 			continue
 		}
 		fields = append(fields, name)

@@ -185,8 +185,12 @@ func (r *reading) wants(k Kind, e operate.Event) bool {
 	case e.Omitted:
 		r.catalog.note(`some events are left out because their payloads were erased, or not kept under "history: head"`)
 		return false
+	case r.taken[identityOf(k, e)]:
+		return false
+	case r.full(k):
+		r.catalog.note("the sample has only the newest events of the frequent types")
+		return false
 	case r.known[k]:
-		return !r.full(k) && !r.taken[identityOf(k, e)]
 	case len(r.known) == maxKinds || r.topics[k.Type] == maxTopics:
 		r.catalog.note(fmt.Sprintf("some events are left out because there are over %d kinds, or %d of one type", maxKinds, maxTopics))
 		return false

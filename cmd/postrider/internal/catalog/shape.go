@@ -54,23 +54,26 @@ type shape struct {
 	crowded bool
 	// mixed says that a name can be in both members and rest, after a merge.
 	mixed bool
-	// namedAsKey says that this member's name was the event's key or a header's value, and
-	// namedAsText that it was a string in the payload.
-	namedAsKey, namedAsText bool
+	// namedAsKey says that this member's name was the event's key or, below the top level, a header's
+	// value. At the top level, a header such as "aggregate: order" often names a field.
+	namedAsKey bool
+	// echoes counts the values whose name was also a string in the payload or the headers.
+	echoes int
 }
 
 // walker adds one payload to a shape.
 type walker struct {
-	keys, texts map[string]bool
+	key            string
+	headers, texts map[string]bool
 	// room is how many shapes it may add.
 	room int
 }
 
 func newWalker(key string, headers json.RawMessage, payload any, room int) *walker {
-	w := &walker{keys: map[string]bool{key: true}, texts: map[string]bool{}, room: room}
+	w := &walker{key: key, headers: map[string]bool{}, texts: map[string]bool{}, room: room}
 	var values any
 	if json.Unmarshal(headers, &values) == nil {
-		collectTexts(values, w.keys)
+		collectTexts(values, w.headers)
 	}
 	collectTexts(payload, w.texts)
 	return w
@@ -144,8 +147,12 @@ func (w *walker) addMembers(s *shape, object map[string]any, depth int) {
 			w.add(s.rest, object[name], depth+1)
 			continue
 		}
-		member.namedAsKey = member.namedAsKey || w.keys[name]
-		member.namedAsText = member.namedAsText || w.texts[name]
+		if name == w.key || depth > 0 && w.headers[name] {
+			member.namedAsKey = true
+		}
+		if w.texts[name] || w.headers[name] {
+			member.echoes++
+		}
 		w.add(member, object[name], depth+1)
 	}
 }
@@ -172,7 +179,7 @@ func merge(a, b *shape) *shape {
 		members: map[string]*shape{}, rest: merge(a.rest, b.rest), items: merge(a.items, b.items),
 		cut:     a.cut || b.cut,
 		crowded: a.crowded || b.crowded, mixed: a.crowded || b.crowded,
-		namedAsKey: a.namedAsKey || b.namedAsKey, namedAsText: a.namedAsText || b.namedAsText,
+		namedAsKey: a.namedAsKey || b.namedAsKey, echoes: a.echoes + b.echoes,
 	}
 	maps.Copy(both.members, a.members)
 	for name, member := range b.members {

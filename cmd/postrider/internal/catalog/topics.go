@@ -39,6 +39,9 @@ func foldIDs(name, key string, isID func(word string) bool) string {
 		// The dots of an address cannot be told from those between segments.
 		name = before[:strings.IndexAny(before, "./:")+1] + placeholder
 	}
+	if token := suffix.FindString(name); isRandom(token) {
+		name = strings.Replace(name, token, "_"+placeholder, 1)
+	}
 	if hasDigit(name) {
 		name = word.ReplaceAllStringFunc(name, func(w string) string {
 			if isID(w) {
@@ -87,29 +90,50 @@ const (
 	manyUntypedTopics = 20
 )
 
-// family is the topics that differ in one place.
+// family is the topics that differ in one place, and have the same required fields at the top level.
 type family struct {
 	Kind
 	fields string
+}
+
+// differsInID reports whether enough topics agree. A topic that always has a field which no other
+// has shares only an envelope with them.
+func (f family) differsInID(samples []*sample) bool {
+	enough := manyTopics
+	if f.Type == "" {
+		enough = manyUntypedTopics
+	}
+	if len(samples) < enough {
+		return false
+	}
+	topics, users := make([][]Field, len(samples)), map[string]int{}
+	for i, s := range samples {
+		topics[i], _ = Entry{payload: describe(&s.payload, true)}.Fields()
+		for _, field := range topics[i] {
+			users[field.Path]++
+		}
+	}
+	isOwn := func(field Field) bool { return field.Always == "yes" && users[field.Path] == 1 }
+	return len(slices.DeleteFunc(topics, func(fields []Field) bool { return slices.ContainsFunc(fields, isOwn) })) >= enough
 }
 
 // folded merges the kinds whose topics differ in an id that looks like a word, such as a tenant's
 // name. The topics of an earlier description take precedence. unsure has the kinds that have
 // similar topics, but too few to tell.
 func (c *Catalog) folded(earlier Description) (samples map[Kind]*sample, unsure map[Kind]bool) {
-	families, sizes := map[Kind][]family{}, map[family]int{}
+	families, members := map[Kind][]family{}, map[family][]*sample{}
 	for k, s := range c.samples {
 		fields, _ := fieldNames(&s.payload, true)
 		fields = slices.DeleteFunc(fields, func(name string) bool { return s.payload.members[name].values < s.payload.objects })
 		for _, wide := range k.wider() {
 			f := family{wide, strings.Join(fields, " ")}
 			families[k] = append(families[k], f)
-			sizes[f]++
+			members[f] = append(members[f], s)
 		}
 	}
 	patterns := map[Kind]bool{}
-	for f, size := range sizes {
-		if size >= manyUntypedTopics || size >= manyTopics && f.Type != "" {
+	for f, samples := range members {
+		if f.differsInID(samples) {
 			patterns[f.Kind] = true
 		}
 	}
@@ -126,8 +150,8 @@ func (c *Catalog) folded(earlier Description) (samples map[Kind]*sample, unsure 
 			name = choices[i]
 		} else if i := slices.IndexFunc(choices, func(k Kind) bool { return patterns[k] }); i >= 0 {
 			name = choices[i]
-		} else if k.Type != "" {
-			unsure[k] = slices.ContainsFunc(families[k], func(f family) bool { return sizes[f] > 1 })
+		} else {
+			unsure[k] = slices.ContainsFunc(families[k], func(f family) bool { return len(members[f]) > 1 })
 		}
 		if samples[name] == nil {
 			samples[name] = newSample()
