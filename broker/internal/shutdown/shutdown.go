@@ -3,7 +3,8 @@ package shutdown
 
 import "context"
 
-// Signal is raised once, by the adapter's Close. It is safe for concurrent use.
+// Signal is raised once, by the adapter's Close. It is safe for concurrent use. Only Raised accepts
+// the zero value.
 type Signal struct {
 	open  context.Context     //nolint:containedctx // a call can wait for a context without a goroutine
 	raise *context.CancelFunc // a function itself would make the adapters' types incomparable
