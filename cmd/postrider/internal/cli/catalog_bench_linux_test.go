@@ -46,22 +46,44 @@ func BenchmarkCatalog(b *testing.B) {
 			address := d.create(b)
 			testutil.Must(b, exec.CommandContext(b.Context(), program, "migrate", "up", "--database", address).Run())
 			d.fill(b, address)
-			var cpu time.Duration
-			var peakKiB float64
-			for b.Loop() {
-				cmd := exec.CommandContext(b.Context(), program, "catalog", "--database", address)
-				cmd.Env, cmd.Stderr = []string{}, os.Stderr
-				out, err := cmd.Output()
-				if strings.Count(string(out), ": 500 events") != catalogTypes || !strings.Contains(string(out), "rare: 1 event") {
-					b.Fatalf("%v\n%.500s", err, out)
-				}
-				cpu += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
-				peakKiB = max(peakKiB, float64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss))
-			}
-			b.ReportMetric(cpu.Seconds()/float64(b.N), "cpu-s/op")
-			b.ReportMetric(peakKiB/1024, "peak-MiB")
+			measureCatalog(b, "rare: 1 event", "--database", address)
 		})
 	}
+}
+
+// BenchmarkCatalog_Adopted has the same events in an adopted table, whose search ends earlier.
+func BenchmarkCatalog_Adopted(b *testing.B) {
+	address, config := testenv.Postgres(b).Database(b), filepath.Join(b.TempDir(), "postrider.yaml")
+	const mapping = `databases: [{table: events, columns: {id: id, topic: topic, type: type, payload: body, sent: {column: sent_at, as: time}}}]`
+	testutil.Must(b, os.WriteFile(config, []byte(mapping), 0o600))
+	db, err := sqlDrivers["postgres"].Open(address, false)
+	testutil.Must(b, err)
+	defer db.Close()
+	_, err = db.ExecContext(b.Context(), fmt.Sprintf(`
+		CREATE TABLE events (id bigint PRIMARY KEY, topic text, type text, body jsonb, sent_at timestamptz);
+		INSERT INTO events SELECT n, concat('orders.v', n %% %[1]d), concat('type', n %% %[1]d), '%s', now() FROM generate_series(1, %d) n;
+		ANALYZE events`, catalogTypes, catalogOrder, catalogEvents))
+	testutil.Must(b, err)
+	testutil.Must(b, exec.CommandContext(b.Context(), testenv.Command(b), "migrate", "up", "--database", address, "--config", config).Run())
+	measureCatalog(b, "items[].sku", "--database", address, "--config", config)
+}
+
+func measureCatalog(b *testing.B, want string, args ...string) {
+	program := testenv.Command(b)
+	var cpu time.Duration
+	var peakKiB float64
+	for b.Loop() {
+		cmd := exec.CommandContext(b.Context(), program, append([]string{"catalog"}, args...)...)
+		cmd.Env, cmd.Stderr = []string{}, os.Stderr
+		out, err := cmd.Output()
+		if strings.Count(string(out), ": 500 events") != catalogTypes || !strings.Contains(string(out), want) {
+			b.Fatalf("%v\n%.500s", err, out)
+		}
+		cpu += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+		peakKiB = max(peakKiB, float64(cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss))
+	}
+	b.ReportMetric(cpu.Seconds()/float64(b.N), "cpu-s/op")
+	b.ReportMetric(peakKiB/1024, "peak-MiB")
 }
 
 func fillHistory(b *testing.B, address string) {
