@@ -113,9 +113,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	}
 	var unnamed []relay.Finding
 	before := s.session.Load()
-	sess.namer, unnamed, err = ledger.OpenNamer(ctx, ledger.NamerConfig{
-		Table: sess.table, Reader: sess.reader, Backlog: sess.backlog, Pool: s.pool, Used: s.used, Server: &s.server, Joined: &s.joined,
-	}, server.Schema, before != nil && before.namer != nil)
+	sess.namer, unnamed, err = ledger.OpenNamer(ctx, s.namerConfig(sess), server.Schema, before != nil && before.namer != nil)
 	if err == nil {
 		err = sess.namer.Repair(ctx)
 	}
@@ -130,15 +128,14 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	return server, nil
 }
 
+func (s *Store) namerConfig(sess *session) ledger.NamerConfig {
+	return ledger.NamerConfig{
+		Table: sess.table, Reader: sess.reader, Backlog: sess.backlog, Pool: s.pool, Used: s.used, Server: &s.server, Joined: &s.joined,
+	}
+}
+
 // readingSession builds a session with nothing but SELECT.
-func (s *Store) readingSession(ctx context.Context, schema int) (*session, error) {
-	if err := checkBytea(ctx, s.pool.DB, s.cfg.Dialect); err != nil {
-		return nil, err
-	}
-	t, err := s.d.Describe(ctx, s.pool.DB, s.cfg.Schema, s.cfg.Table)
-	if err != nil {
-		return nil, err
-	}
+func (s *Store) readingSession(ctx context.Context, t *dialect.Table, schema int) (*session, error) {
 	sess, err := s.newSession(t)
 	if err != nil {
 		return nil, err
@@ -156,10 +153,17 @@ func (s *Store) readingSession(ctx context.Context, schema int) (*session, error
 
 // inspect builds a session, and checks that a relay can work with it.
 func (s *Store) inspect(ctx context.Context, schema int) (*session, error) {
+	if err := checkBytea(ctx, s.pool.DB, s.cfg.Dialect); err != nil {
+		return nil, err
+	}
 	if err := checkIsolation(ctx, s.pool.DB, s.cfg.Dialect); err != nil {
 		return nil, err
 	}
-	sess, err := s.readingSession(ctx, schema)
+	t, err := s.d.Describe(ctx, s.pool.DB, s.cfg.Schema, s.cfg.Table)
+	if err != nil {
+		return nil, err
+	}
+	sess, err := s.readingSession(ctx, t, schema)
 	if err != nil {
 		return nil, err
 	}

@@ -37,16 +37,6 @@ func (s *Store) OperateOver(db *sql.DB, competing bool) (operate.Outbox, error) 
 	return operate.New(s.backend(sess, db), competing), nil
 }
 
-// Browse is [Store.Operate] for a role that can only read. The store need not be open. Its events
-// have no epoch in their ids, so it suits only callers that neither show nor send an id.
-func (s *Store) Browse(ctx context.Context) (operate.Reader, error) {
-	sess, err := s.readingSession(ctx, outbox.SchemaVersion)
-	if err != nil {
-		return operate.Reader{}, s.pool.Wrap("open", err)
-	}
-	return operate.New(s.backend(sess, s.pool.DB), false).Reader, nil
-}
-
 func (s *Store) backend(sess *session, db *sql.DB) sqlops.Backend {
 	b := sqlops.New(db, s.cfg.Dialect, s.cfg.Names)
 	table := operated{session: sess, ours: b.Database}

@@ -66,17 +66,26 @@ type NamerConfig struct {
 	Joined  *atomic.Bool            // the store serves a relay, not a command
 }
 
+// NewNamer returns nil if the table needs no ledger, or the schema has none. It checks no privilege.
+func NewNamer(c NamerConfig, schema int) *Namer {
+	t, part := c.Table, numberedBy(c.Table)
+	if part < 0 || schema < 3 {
+		return nil
+	}
+	return &Namer{NamerConfig: c, part: part, Ledger: New(t.Dialect.Dialect, t.Expand("{{outbox_progress}}"), t.Source, ledgerKind(t), &c.Used.memory)}
+}
+
 // OpenNamer returns nil if the table needs no ledger. It returns a finding if the schema or
 // the role's privileges allow none, or an error if required says that the store has used one.
 func OpenNamer(ctx context.Context, c NamerConfig, schema int, required bool) (*Namer, []relay.Finding, error) {
-	t, part := c.Table, numberedBy(c.Table)
-	if part < 0 {
+	t := c.Table
+	if numberedBy(t) < 0 {
 		return nil, nil, nil
 	}
-	if progress := t.Expand("{{outbox_progress}}"); schema >= 3 {
-		_, err := c.Pool.DB.ExecContext(ctx, "UPDATE "+progress+" SET seen = seen WHERE 1 = 0")
+	if namer := NewNamer(c, schema); namer != nil {
+		_, err := c.Pool.DB.ExecContext(ctx, t.Expand("UPDATE {{outbox_progress}} SET seen = seen WHERE 1 = 0"))
 		if err == nil {
-			return &Namer{NamerConfig: c, part: part, Ledger: New(t.Dialect.Dialect, progress, t.Source, ledgerKind(t), &c.Used.memory)}, nil, nil
+			return namer, nil, nil
 		}
 		if !t.Dialect.IsDenied(err) || required {
 			return nil, nil, err
