@@ -95,14 +95,15 @@ func (c *Catalog) sampleOf(k Kind) *sample {
 
 // add samples one event.
 func (c *Catalog) add(e operate.Event, content operate.Content) {
-	s := c.sampleOf(kindOf(e))
+	k := kindOf(e)
+	s := c.sampleOf(k)
 	form, value := decode(content)
 	s.forms[form]++
 	if !isJSON(form) {
 		return
 	}
 	room := min(maxFieldsOfKind-s.fields, maxFields-c.fields)
-	w := newWalker(e.Key, content.Headers, value, room)
+	w := newWalker(k, e.Key, content.Headers, value, room)
 	w.add(&s.payload, value, 0)
 	s.fields += room - w.room
 	c.fields += room - w.room

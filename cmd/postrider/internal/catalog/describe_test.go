@@ -29,12 +29,12 @@ func TestDescribe_Fields(t *testing.T) {
 		"a discriminator":     {slices.Repeat(events(`{"type":"card","card":{"n":1}}`), 2), "card:object, card.n:number, type:string"},
 		"values at the top":   {events(`{"owner":"alice","alice":{}}`, `{"owner":"bob","bob":{}}`), "owner:string, *:object"},
 		"a value seen once":   {events(`{"in":{"owner":"alice","alice":{}}}`), "in:object, in.owner:string, in.*:object"},
-		"a header's value":    {slices.Repeat([]event{{headers: `{"of":"order"}`, payload: `{"order":1,"in":{"order":1,"s":""}}`}}, 2), "in:object, in.s:string, in.*:number, order:number"},
-		"headers at the top":  {[]event{{headers: `{"of":"alice"}`, payload: `{"alice":1,"s":""}`}, {headers: `{"of":"bob"}`, payload: `{"bob":1,"s":""}`}}, "s:string, *:number"},
-		"a value by chance":   {events(`{"to":{"by":"email","email":"a"}}`, `{"to":{"by":"sms","email":"b"}}`), "to:object, to.by:string, to.email:string"},
+		"a header's value":    {slices.Repeat([]event{{headers: `{"of":"order","for":"acme"}`, payload: `{"order":1,"acme":""}`}}, 2), "order:number, *:string"},
+		"a value by chance":   {events(`{"to":{"by":"fax","fax":"a","sms":""}}`, `{"to":{"by":"","fax":"b","sms":""}}`), "to:object, to.by:string, to.fax:string, to.sms:string"},
+		"a value at times":    {events(`{"won":"alice","by":{"alice":1,"bob":2}}`, `{"won":"","by":{"alice":1,"bob":2}}`), "by:object, by.*:number, won:string"},
 		"values in turn":      {events(`{"owner":"alice","by":{"alice":1,"bob":2}}`, `{"owner":"bob","by":{"alice":1,"bob":2}}`), "by:object, by.*:number, owner:string"},
 		"a map of two types":  {slices.Repeat(events(`{"by":{"alice":1}}`, `{"by":{"bob":"x"}}`), 5), "by:object, by.*:string or number"},
-		"a random token":      {events(`{"cus_QXgBoLkPzaRtYw":1,"cf_myCustomFieldName":"","NO_ACKNOWLEDGEMENT":1}`), "NO_ACKNOWLEDGEMENT:number, cf_myCustomFieldName:string, *:number"},
+		"a random token":      {events(`{"cus_QXgBoLkPzaRtYw":1,"cf_PDFDownloadURL":"","NO_ACKNOWLEDGEMENT":1}`), "NO_ACKNOWLEDGEMENT:number, cf_PDFDownloadURL:string, *:number"},
 		"too small to tell":   {events(`{"by":{"alice":1,"bob":2}}`), "by:object"},
 	} {
 		if got := outline(catalogOf(t, c.events).Describe()[Kind{"orders", "order.placed", 0}]); got != c.want {
@@ -74,7 +74,7 @@ func TestDescribe_FoldsIDsInTopics(t *testing.T) {
 	for topic, want := range map[string]string{
 		"orders.17": "orders.{id}", "tenant-7/user42": "tenant-{id}/{id}", "orders.v12": "orders.v12", "s3.k8s": "s3.k8s",
 		"a.0198c2a4-0000-7000-8000-00000000000a.b": "a.{id}.b", "mail.jo.doe@example.com": "mail.{id}", "orders@v2": "orders@v2",
-		"bills.cus_QXgBoLkPzaRtYw.eu": "bills.cus_{id}.eu", "shop_OrderWasCancelled": "shop_OrderWasCancelled",
+		"bills.cus_QXgBoLkPzaRtYw.eu": "bills.cus_{id}.eu", "user_MFAResetViaSMS": "user_MFAResetViaSMS",
 		"alice.inbox.alice": "{id}.inbox.{id}", "malice.inbox": "malice.inbox", "a{b}?#": "a%7Bb%7D%3F%23",
 	} {
 		if got := catalogOf(t, []event{{topic: topic, key: "alice"}}).Describe().Kinds()[0].Topic; got != want {
@@ -102,12 +102,24 @@ func TestDescribe_KeepsTopicsApartThatShareOnlyAnEnvelope(t *testing.T) {
 	for _, each := range []int{1, fewEvents} {
 		var all []event
 		for i := range manyUntypedTopics {
-			payload := fmt.Sprintf(`{"id":1,"data":{"id":1,"%s":"x"}}`, letters(i))
+			payload := fmt.Sprintf(`{"id":1,"data":{"object":{"id":1,"%s":"x"}}}`, letters(i))
 			all = append(all, event{topic: letters(i), typ: "created", payload: payload}, event{topic: "shop." + letters(i), payload: payload})
 		}
 		if d := catalogOf(t, slices.Repeat(all, each)).Describe(); len(d) != len(all) {
 			t.Errorf("%d events of each topic: folded to %v", each, d.Kinds())
 		}
+	}
+}
+
+func TestDescribe_FoldsTenantsThatHaveNamesOfTheirOwn(t *testing.T) {
+	var all []event
+	for i := range manyTopics {
+		all = append(all, event{topic: "usage." + letters(i), typ: "billed", payload: fmt.Sprintf(`{"meta":{"n":1,"s":""},"seats":{"%s":1}}`, letters(i))})
+	}
+	all[0].payload = strings.Replace(all[0].payload, `"n":1`, `"n":1,"vat":""`, 1)
+	const want = "usage.{id} billed: 25 events (application/json): meta:object, meta.n:number, meta.s:string, meta.vat?:string, seats:object, seats.*:number []\n"
+	if got := shown(catalogOf(t, slices.Repeat(all, fewEvents))); got != want {
+		t.Error(got)
 	}
 }
 

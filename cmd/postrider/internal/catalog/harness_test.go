@@ -34,6 +34,8 @@ type history struct {
 	events []event
 	// rows replaces the number of events in CountDelivered.
 	rows int64
+	// shrink is the number of bits by which listed sizes are shifted, as those of a compressed column.
+	shrink int
 	// listed and read count the rows and the payloads that it has returned.
 	listed, read int
 }
@@ -57,7 +59,7 @@ func (h *history) OlderEvents(_ context.Context, state operate.State, last *oper
 		}
 		listed := operate.Event{
 			Identity: e.id, Topic: e.topic, Type: e.typ, Key: e.key, SchemaVersion: e.version,
-			Bytes: int64(len(e.payload)), Ref: operate.Ref{ID: relay.IntID(int64(i))},
+			Bytes: int64(len(e.payload)) >> h.shrink, Ref: operate.Ref{ID: relay.IntID(int64(i))},
 		}
 		if !slices.Contains(except, listed.Kind()) {
 			page = append(page, listed)

@@ -24,10 +24,12 @@ var (
 	idSpelling = regexp.MustCompile(`\d{5}|[_.:-]\d{3}|[_.:-]\d\d$|\d\pL+\d+\pL+\d`)
 	hexDigits  = regexp.MustCompile(`^[[:xdigit:]-]{12,}$`)
 	// suffix finds what may be the random part of an id such as cus_QXgBoLkPzaRtYw.
-	suffix = regexp.MustCompile(`_[[:alnum:]]{14,}`)
+	suffix      = regexp.MustCompile(`_[[:alnum:]]{14,}`)
+	capitalized = regexp.MustCompile(`[A-Z][a-z]{4}`)
 )
 
-// isRandom tells a random suffix from words in camel case, which have more lowercase letters.
+// isRandom tells a random suffix from words in camel case, which have more lowercase letters, and
+// longer runs of them.
 func isRandom(suffix string) bool {
 	letters, lower := strings.TrimPrefix(suffix, "_"), 0
 	for _, r := range letters {
@@ -35,7 +37,7 @@ func isRandom(suffix string) bool {
 			lower++
 		}
 	}
-	return lower > 0 && 3*lower < 2*len(letters)
+	return lower > 0 && 3*lower < 2*len(letters) && !capitalized.MatchString(letters)
 }
 
 func isID(text string) bool {
@@ -63,8 +65,8 @@ type census struct {
 	always, rare int
 	// numbered counts the names with a digit.
 	numbered int
-	// echoed says that names were also values. A constant name that equals a value only now and then,
-	// such as email beside "channel": "email", does not count.
+	// echoed says that names were also values. A few constant names may equal a value now and then
+	// by chance, as email does beside "channel": "email".
 	echoed bool
 	// uniform says that all values were of one type, apart from null, and flat that none had contents.
 	uniform, flat bool
@@ -73,7 +75,7 @@ type census struct {
 func censusOf(s *shape) census {
 	c := census{names: len(s.members)}
 	var types typeSet
-	var echoes int
+	var echoes, echoedNames int
 	if s.rest != nil {
 		types = s.rest.types
 	}
@@ -88,7 +90,9 @@ func censusOf(s *shape) census {
 			c.numbered++
 		}
 		echoes += m.echoes
-		c.echoed = c.echoed || namedAsValue(m, s) || echoes >= s.objects
+		echoedNames += min(m.echoes, 1)
+		byChance := echoes < s.objects && 2*echoedNames < c.names
+		c.echoed = c.echoed || namedAsValue(m, s) || !byChance
 	}
 	c.flat = types&(typeObject|typeArray) == 0
 	c.uniform = len((types &^ typeNull).names()) <= 1

@@ -32,9 +32,10 @@ const (
 	maxSearched = 2_000_000
 	maxExcept   = 1000
 
-	// One query reads the payloads of batchEvents, or about batchBytes.
+	// One query reads the payloads of batchEvents, or about batchBytes. The listed sizes can be those of
+	// a compressed column, and so a hundredth of what is loaded.
 	batchEvents = 100
-	batchBytes  = 2 << 20
+	batchBytes  = 256 << 10
 )
 
 // Source is the part of [operate.Reader] that a catalog needs.
@@ -167,12 +168,13 @@ func (r *reading) readPayloads(ctx context.Context, batch []operate.Event) error
 		return err
 	}
 	for _, e := range batch {
+		k := kindOf(e)
 		if content, found := contents[e.Ref]; found {
+			r.count(k, amount{bytes: int64(len(content.Payload)) - e.Bytes})
 			r.catalog.add(e, content)
 			continue
 		}
 		// The event has moved on, and may be listed again.
-		k := kindOf(e)
 		delete(r.taken, identityOf(k, e))
 		r.count(k, amount{-1, -e.Bytes})
 	}
@@ -184,6 +186,8 @@ func (r *reading) wants(k Kind, e operate.Event) bool {
 	switch {
 	case e.Omitted:
 		r.catalog.note(`some events are left out because their payloads were erased, or not kept under "history: head"`)
+		return false
+	case e.State == operate.Dead && e.Ref.State == operate.Delivered: // an adopted row that has a dead letter
 		return false
 	case r.taken[identityOf(k, e)]:
 		return false

@@ -88,3 +88,12 @@ func TestRead_OldEventsLeaveRoomForDeliveredOnes(t *testing.T) {
 		contains(t, shown(read(t, &stuck{history{events: all}, state, old})), "501 events", "id:string or number")
 	}
 }
+
+func TestRead_BoundsTheSampleOfCompressedPayloads(t *testing.T) {
+	payload := strings.Repeat("x", maxPayload/2)
+	h := &history{events: slices.Repeat(events(payload), 200), shrink: 6}
+	read(t, h)
+	if loaded := h.read * len(payload); loaded > totalBytes/2 {
+		t.Errorf("%d MiB were loaded for one type", loaded>>20)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // The bounds of shapes.
@@ -54,8 +55,7 @@ type shape struct {
 	crowded bool
 	// mixed says that a name can be in both members and rest, after a merge.
 	mixed bool
-	// namedAsKey says that this member's name was the event's key or, below the top level, a header's
-	// value. At the top level, a header such as "aggregate: order" often names a field.
+	// namedAsKey says that this member's name was the event's key or a header's value.
 	namedAsKey bool
 	// echoes counts the values whose name was also a string in the payload or the headers.
 	echoes int
@@ -63,17 +63,22 @@ type shape struct {
 
 // walker adds one payload to a shape.
 type walker struct {
-	key            string
-	headers, texts map[string]bool
+	keys, texts map[string]bool
 	// room is how many shapes it may add.
 	room int
 }
 
-func newWalker(key string, headers json.RawMessage, payload any, room int) *walker {
-	w := &walker{key: key, headers: map[string]bool{}, texts: map[string]bool{}, room: room}
+func newWalker(k Kind, key string, headers json.RawMessage, payload any, room int) *walker {
+	w := &walker{keys: map[string]bool{key: true}, texts: map[string]bool{}, room: room}
 	var values any
 	if json.Unmarshal(headers, &values) == nil {
-		collectTexts(values, w.headers)
+		collectTexts(values, w.texts)
+	}
+	// A header such as "aggregate: order" repeats the topic or the type, and often names a field too.
+	for value := range w.texts {
+		if !strings.Contains(strings.ToLower(k.Topic+" "+k.Type), strings.ToLower(value)) {
+			w.keys[value] = true
+		}
 	}
 	collectTexts(payload, w.texts)
 	return w
@@ -147,10 +152,8 @@ func (w *walker) addMembers(s *shape, object map[string]any, depth int) {
 			w.add(s.rest, object[name], depth+1)
 			continue
 		}
-		if name == w.key || depth > 0 && w.headers[name] {
-			member.namedAsKey = true
-		}
-		if w.texts[name] || w.headers[name] {
+		member.namedAsKey = member.namedAsKey || w.keys[name]
+		if w.texts[name] {
 			member.echoes++
 		}
 		w.add(member, object[name], depth+1)

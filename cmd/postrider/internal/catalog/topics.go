@@ -96,8 +96,8 @@ type family struct {
 	fields string
 }
 
-// differsInID reports whether enough topics agree. A topic that always has a field which no other
-// has shares only an envelope with them.
+// differsInID reports whether enough topics agree. If most of them always have a field that no other
+// has, they share only an envelope.
 func (f family) differsInID(samples []*sample) bool {
 	enough := manyTopics
 	if f.Type == "" {
@@ -106,15 +106,38 @@ func (f family) differsInID(samples []*sample) bool {
 	if len(samples) < enough {
 		return false
 	}
-	topics, users := make([][]Field, len(samples)), map[string]int{}
-	for i, s := range samples {
-		topics[i], _ = Entry{payload: describe(&s.payload, true)}.Fields()
-		for _, field := range topics[i] {
-			users[field.Path]++
-		}
+	users := map[path]int{}
+	for _, s := range samples {
+		s.payload.eachSureField("", func(at path, _ bool) { users[at]++ })
 	}
-	isOwn := func(field Field) bool { return field.Always == "yes" && users[field.Path] == 1 }
-	return len(slices.DeleteFunc(topics, func(fields []Field) bool { return slices.ContainsFunc(fields, isOwn) })) >= enough
+	distinct := map[*sample]bool{}
+	for _, s := range samples {
+		s.payload.eachSureField("", func(at path, always bool) {
+			if always && users[at] == 1 {
+				distinct[s] = true
+			}
+		})
+	}
+	return 2*len(distinct) <= len(samples)
+}
+
+// eachSureField visits the fields of the objects that have values of several types. Any other object
+// may be a map whose names are constant within one topic, such as a tenant's users.
+func (s *shape) eachSureField(at path, visit func(at path, always bool)) {
+	if s.items != nil {
+		s.items.eachSureField(at+"[]", visit)
+	}
+	if at != "" && censusOf(s).uniform {
+		if values := s.without(nil); values != nil {
+			values.eachSureField(at.member("*"), visit)
+		}
+		return
+	}
+	fields, _ := fieldNames(s, at == "")
+	for _, name := range fields {
+		visit(at.member(name), s.members[name].values == s.objects)
+		s.members[name].eachSureField(at.member(name), visit)
+	}
 }
 
 // folded merges the kinds whose topics differ in an id that looks like a word, such as a tenant's

@@ -90,13 +90,17 @@ func TestCatalog_NeedsOnlyToReadAnAdoptedTable(t *testing.T) {
 	t.Parallel()
 	d := newPG(t)
 	d.exec(t, `CREATE TABLE events (id serial PRIMARY KEY, kind text, body text, sent_at timestamptz);
+		ALTER TABLE events ENABLE ROW LEVEL SECURITY;
+		CREATE POLICY readers ON events FOR SELECT USING (true);
 		INSERT INTO events (kind, body, sent_at) VALUES ('a', '{"id":1}', now()), ('a', '{"id":2}', NULL)`)
-	reader := d.pg.Role(t, "")
+	reader, stranger := d.pg.Role(t, ""), d.pg.Role(t, "")
 	d.exec(t, fmt.Sprintf("GRANT pg_read_all_data TO %[1]s; ALTER ROLE %[1]s SET default_transaction_read_only = on", reader))
 	for _, sent := range []string{"{column: sent_at, as: time}", "{as: delete}", "{as: cursor}, start: now"} {
 		config := putFile(t, t.TempDir(), "postrider.yaml", `databases: [{table: events, columns: {id: id, topic: kind, payload: body, sent: `+sent+`}}]`)
 		must(t, d.env(), "migrate", "up", "--config", config)
 		contains(t, must(t, nil, "catalog", "--config", config, "--database", testenv.As(t, d.url, reader)), "a: 2 events")
+		contains(t, exits(t, exitFailed, d.env(), "catalog", "--config", config, "--prefix", "other").errors, "postrider migrate up")
+		contains(t, exits(t, exitFailed, nil, "catalog", "--config", config, "--database", testenv.As(t, d.url, stranger)).errors, "grant this role SELECT")
 	}
 }
 
@@ -110,6 +114,12 @@ func TestCatalog_DescribesAnAdoptedTable(t *testing.T) {
 		`databases: [{table: events, columns: {id: id, topic: kind, payload: body, sent: {column: sent_at, as: time}}}]`)
 	must(t, d.env(), "migrate", "up", "--config", config)
 	contains(t, must(t, d.env(), "catalog", "--config", config), "a: 1 event", "b: 1 event", "order  number  yes")
+
+	// A row with a reused id is the same event as its dead letter.
+	must(t, d.env(), "relay", "--once", "--config", config, "--broker", "stdout:")
+	d.exec(t, `DELETE FROM events; INSERT INTO events (id, kind, body) VALUES (2, 'c', '{}')`)
+	must(t, d.env(), "cancel", "--all", "--yes", "--config", config)
+	contains(t, must(t, d.env(), "catalog", "--config", config), "c: 1 event")
 }
 
 func TestCatalog_RefusesACheckThatWouldProveNothing(t *testing.T) {
