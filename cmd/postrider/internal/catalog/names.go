@@ -46,7 +46,8 @@ func isID(text string) bool {
 
 // isData also takes "$ref" for data, because AsyncAPI's parser fails on a property of that name.
 func isData(name string) bool {
-	return !isSpeltAsField(name) || isID(name) || isRandom(suffix.FindString(name)) || name == "$ref"
+	identifies := isID(name) || isRandom(suffix.FindString(name))
+	return !isSpeltAsField(name) || identifies || name == "$ref"
 }
 
 func isSpeltAsField(name string) bool {
@@ -123,7 +124,8 @@ func fieldNames(s *shape, top bool) (fields []string, undecided bool) {
 	}
 	mostlyRare := c.rare*2 > c.names && (c.rare >= 3 || c.always == 0)
 	mostlyOptional := nestedUniform && c.names > 3*c.always
-	noneInCommon := c.always == 0 && (c.uniform || c.flat && !top)
+	mayBeMap := c.uniform || c.flat && !top
+	noneInCommon := mayBeMap && c.always == 0
 	varying := mostlyRare || mostlyOptional || noneInCommon
 	onlyConstant := varying || s.crowded
 	for _, name := range slices.Sorted(maps.Keys(s.members)) {
