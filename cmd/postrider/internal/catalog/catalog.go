@@ -94,8 +94,7 @@ func (c *Catalog) sampleOf(k Kind) *sample {
 }
 
 // add samples one event.
-func (c *Catalog) add(e operate.Event, content operate.Content) {
-	k := kindOf(e)
+func (c *Catalog) add(k Kind, key string, content operate.Content) {
 	s := c.sampleOf(k)
 	form, value := decode(content)
 	s.forms[form]++
@@ -103,7 +102,7 @@ func (c *Catalog) add(e operate.Event, content operate.Content) {
 		return
 	}
 	room := min(maxFieldsOfKind-s.fields, maxFields-c.fields)
-	w := newWalker(k, e.Key, content.Headers, value, room)
+	w := newWalker(k, key, content.Headers, value, room)
 	w.add(&s.payload, value, 0)
 	s.fields += room - w.room
 	c.fields += room - w.room

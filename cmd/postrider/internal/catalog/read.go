@@ -11,12 +11,13 @@ import (
 // The bounds of a reading.
 const (
 	// A kind's sample has its newest events of each state, up to this number and size.
-	sampleEvents = 500
+	sampleEvents = 200
 	sampleBytes  = 4 << 20
-	// Once all samples together have reached either total, a kind gets only leanEvents of each state.
-	totalEvents = 50_000
+	// Once all samples together have reached either total, a kind gets only a lean sample of each state.
+	totalEvents = 20_000
 	totalBytes  = 64 << 20
 	leanEvents  = 10
+	leanBytes   = 80 << 10
 
 	maxPayload = 1 << 20
 	// maxObjects bounds the memory of a decoded payload, in which each object takes hundreds of bytes.
@@ -130,8 +131,14 @@ func (r *reading) readState(ctx context.Context, state operate.State) error {
 	return nil
 }
 
+// chosen is an event of the sample whose payload is yet to be read.
+type chosen struct {
+	operate.Event
+	kind Kind
+}
+
 func (r *reading) readPage(ctx context.Context, page []operate.Event) error {
-	var batch []operate.Event
+	var batch []chosen
 	var size int64
 	for _, e := range page {
 		k := kindOf(e)
@@ -145,7 +152,7 @@ func (r *reading) readPage(ctx context.Context, page []operate.Event) error {
 			continue
 		}
 		r.count(k, amount{1, e.Bytes})
-		batch = append(batch, e)
+		batch = append(batch, chosen{e, k})
 		size += e.Bytes
 		if len(batch) < batchEvents && size < batchBytes {
 			continue
@@ -158,7 +165,7 @@ func (r *reading) readPage(ctx context.Context, page []operate.Event) error {
 	return r.readPayloads(ctx, batch)
 }
 
-func (r *reading) readPayloads(ctx context.Context, batch []operate.Event) error {
+func (r *reading) readPayloads(ctx context.Context, batch []chosen) error {
 	refs := make([]operate.Ref, len(batch))
 	for i, e := range batch {
 		refs[i] = e.Ref
@@ -168,15 +175,14 @@ func (r *reading) readPayloads(ctx context.Context, batch []operate.Event) error
 		return err
 	}
 	for _, e := range batch {
-		k := kindOf(e)
 		if content, found := contents[e.Ref]; found {
-			r.count(k, amount{bytes: int64(len(content.Payload)) - e.Bytes})
-			r.catalog.add(e, content)
+			r.count(e.kind, amount{bytes: int64(len(content.Payload)) - e.Bytes})
+			r.catalog.add(e.kind, e.Key, content)
 			continue
 		}
 		// The event has moved on, and may be listed again.
-		delete(r.taken, identityOf(k, e))
-		r.count(k, amount{-1, -e.Bytes})
+		delete(r.taken, identityOf(e.kind, e.Event))
+		r.count(e.kind, amount{-1, -e.Bytes})
 	}
 	return nil
 }
@@ -205,7 +211,7 @@ func (r *reading) wants(k Kind, e operate.Event) bool {
 func (r *reading) full(k Kind) bool {
 	limit := amount{sampleEvents, sampleBytes}
 	if r.total.events >= totalEvents || r.total.bytes >= totalBytes {
-		limit = amount{leanEvents, sampleBytes / sampleEvents * leanEvents}
+		limit = amount{leanEvents, leanBytes}
 	}
 	return r.used[k].events >= limit.events || r.used[k].bytes >= limit.bytes
 }

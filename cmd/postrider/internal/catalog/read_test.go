@@ -11,7 +11,7 @@ import (
 
 func TestRead_FindsARareKindBehindABusyOne(t *testing.T) {
 	h := &history{events: append([]event{{version: 1, payload: "1"}}, slices.Repeat([]event{{version: 2, payload: "1"}}, 2*maxListed)...)}
-	contains(t, shown(read(t, h)), "version 1: 1 event", "version 2: 500 events")
+	contains(t, shown(read(t, h)), "version 1: 1 event", "version 2: 200 events")
 	if h.listed > 5001 || h.read != sampleEvents+1 {
 		t.Errorf("listed %d rows and read %d payloads", h.listed, h.read)
 	}
@@ -85,7 +85,7 @@ func TestRead_OldEventsLeaveRoomForDeliveredOnes(t *testing.T) {
 	const old = 10 * sampleEvents
 	all := append(slices.Repeat(events(`{"id":1}`), old), events(`{"id":"1"}`)...)
 	for _, state := range []operate.State{operate.Scheduled, operate.Pending, operate.Dead} {
-		contains(t, shown(read(t, &stuck{history{events: all}, state, old})), "501 events", "id:string or number")
+		contains(t, shown(read(t, &stuck{history{events: all}, state, old})), "201 events", "id:string or number")
 	}
 }
 

@@ -76,7 +76,7 @@ func measureCatalog(b *testing.B, want string, args ...string) {
 		cmd := exec.CommandContext(b.Context(), program, append([]string{"catalog"}, args...)...)
 		cmd.Env, cmd.Stderr = []string{}, os.Stderr
 		out, err := cmd.Output()
-		if strings.Count(string(out), ": 500 events") != catalogTypes || !strings.Contains(string(out), want) {
+		if strings.Count(string(out), ": 200 events") != catalogTypes || !strings.Contains(string(out), want) {
 			b.Fatalf("%v\n%.500s", err, out)
 		}
 		cpu += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()

@@ -68,8 +68,8 @@ func TestCatalog_FindsRareKindsInAHistory(t *testing.T) {
 		deliver()
 		writeLines(t, env, "orders", strings.Repeat(`{"type": "a", "schema_version": 2, "payload": 1}`+"\n"+`{"payload": 1}`+"\n", 2600))
 		deliver()
-		contains(t, must(t, env, "catalog"), "orders: 500 events", "orders version 2: 1 event ", "orders a: 1 event ",
-			"orders a version 2: 500 events", "other a version 2: 1 event ")
+		contains(t, must(t, env, "catalog"), "orders: 200 events", "orders version 2: 1 event ", "orders a: 1 event ",
+			"orders a version 2: 200 events", "other a version 2: 1 event ")
 	})
 }
 
