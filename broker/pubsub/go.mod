@@ -5,7 +5,7 @@ go 1.26.0
 require (
 	cloud.google.com/go/iam v1.15.1
 	cloud.google.com/go/pubsub/v2 v2.10.0
-	github.com/postrider/postrider v0.0.0-20270102095955-92d000772568
+	github.com/postrider/postrider v0.0.0-20270102124901-68b6b0b5755c
 	github.com/postrider/postrider/outbox v0.0.0-20270102052801-a01b28883c4c
 	google.golang.org/api v0.319.0
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261208174415-ec42e8b014cb
