@@ -21,8 +21,8 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
 	github.com/postrider/postrider v0.0.0-20270102124901-68b6b0b5755c
-	github.com/postrider/postrider/broker/aws v0.0.0-20270102100003-0db177e71627
-	github.com/postrider/postrider/broker/pubsub v0.0.0-20270102100003-0db177e71627
+	github.com/postrider/postrider/broker/aws v0.0.0-20270102124918-1ba8091b8ccf
+	github.com/postrider/postrider/broker/pubsub v0.0.0-20270102124918-1ba8091b8ccf
 	github.com/postrider/postrider/outbox v0.0.0-20270102052801-a01b28883c4c
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
