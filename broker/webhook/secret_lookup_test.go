@@ -221,7 +221,7 @@ func TestLookupTransport_NamesAProxyThatRefuses(t *testing.T) {
 	transport.Proxy = http.ProxyURL(&url.URL{Scheme: "http", Host: address}) // the environment's is never used for loopback
 	answer, err := transport.RoundTrip(httptest.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+address, nil))
 	if err == nil {
-		answer.Body.Close()
+		testutil.Must(t, answer.Body.Close())
 	}
 	if want := "the proxy " + address + " refused the connection with 403 Forbidden"; fmt.Sprint(err) != want {
 		t.Errorf("got %v, want %s", err, want)
