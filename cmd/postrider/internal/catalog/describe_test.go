@@ -34,7 +34,7 @@ func TestDescribe_Fields(t *testing.T) {
 		"a value at times":    {events(`{"won":"alice","by":{"alice":1,"bob":2}}`, `{"won":"","by":{"alice":1,"bob":2}}`), "by:object, by.*:number, won:string"},
 		"values in turn":      {events(`{"owner":"alice","by":{"alice":1,"bob":2}}`, `{"owner":"bob","by":{"alice":1,"bob":2}}`), "by:object, by.*:number, owner:string"},
 		"a map of two types":  {slices.Repeat(events(`{"by":{"alice":1}}`, `{"by":{"bob":"x"}}`), 5), "by:object, by.*:string or number"},
-		"a random token":      {events(`{"cus_QXgBoLkPzaRtYw":1,"cf_PDFDownloadURL":"","NO_ACKNOWLEDGEMENT":1}`), "NO_ACKNOWLEDGEMENT:number, cf_PDFDownloadURL:string, *:number"},
+		"a random token":      {events(`{"cus_QXgBoLkPzaRtYw":1,"by_representative_QXgBoLkPzaRtYw":1,"cf_PDFDownloadURL":"","NO_ACKNOWLEDGEMENT":1}`), "NO_ACKNOWLEDGEMENT:number, cf_PDFDownloadURL:string, *:number"},
 		"too small to tell":   {events(`{"by":{"alice":1,"bob":2}}`), "by:object"},
 	} {
 		if got := outline(catalogOf(t, c.events).Describe()[Kind{"orders", "order.placed", 0}]); got != c.want {
@@ -74,7 +74,7 @@ func TestDescribe_FoldsIDsInTopics(t *testing.T) {
 	for topic, want := range map[string]string{
 		"orders.17": "orders.{id}", "tenant-7/user42": "tenant-{id}/{id}", "orders.v12": "orders.v12", "s3.k8s": "s3.k8s",
 		"a.0198c2a4-0000-7000-8000-00000000000a.b": "a.{id}.b", "mail.jo.doe@example.com": "mail.{id}", "orders@v2": "orders@v2",
-		"bills.cus_QXgBoLkPzaRtYw.eu": "bills.cus_{id}.eu", "user_MFAResetViaSMS": "user_MFAResetViaSMS",
+		"org_ZpKwQaLmXbRtYc.cus_QXgBoLkPzaRtYw.eu": "org_{id}.cus_{id}.eu", "user_MFAResetViaSMS": "user_MFAResetViaSMS",
 		"alice.inbox.alice": "{id}.inbox.{id}", "malice.inbox": "malice.inbox", "a{b}?#": "a%7Bb%7D%3F%23",
 	} {
 		if got := catalogOf(t, []event{{topic: topic, key: "alice"}}).Describe().Kinds()[0].Topic; got != want {

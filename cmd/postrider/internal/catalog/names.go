@@ -46,7 +46,7 @@ func isID(text string) bool {
 
 // isData also takes "$ref" for data, because AsyncAPI's parser fails on a property of that name.
 func isData(name string) bool {
-	identifies := isID(name) || isRandom(suffix.FindString(name))
+	identifies := isID(name) || slices.ContainsFunc(suffix.FindAllString(name, -1), isRandom)
 	return !isSpeltAsField(name) || identifies || name == "$ref"
 }
 

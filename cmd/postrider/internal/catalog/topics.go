@@ -39,8 +39,10 @@ func foldIDs(name, key string, isID func(word string) bool) string {
 		// The dots of an address cannot be told from those between segments.
 		name = before[:strings.IndexAny(before, "./:")+1] + placeholder
 	}
-	if token := suffix.FindString(name); isRandom(token) {
-		name = strings.Replace(name, token, "_"+placeholder, 1)
+	for _, token := range suffix.FindAllString(name, -1) {
+		if isRandom(token) {
+			name = strings.Replace(name, token, "_"+placeholder, 1)
+		}
 	}
 	if hasDigit(name) {
 		name = word.ReplaceAllStringFunc(name, func(w string) string {
