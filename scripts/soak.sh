@@ -44,7 +44,7 @@ brokers)
 	run POSTRIDER_TEST_REDIS_VERSION=7.0 ./broker/redis ./consumer/redis
 	;;
 commands)
-	long "admin cmd/postrider/internal/capture cmd/postrider/internal/cli cmd/postrider/internal/reconcile internal examples"
+	long "admin cmd/postrider/internal/capture cmd/postrider/internal/cli cmd/postrider/internal/test/consumetest cmd/postrider/internal/test/operatortest cmd/postrider/internal/test/relaytest cmd/postrider/internal/reconcile internal examples"
 	;;
 chaos | tail) # the tests take turns with the versions
 	if [ "$part" = chaos ]; then tests=-skip='AdoptedTablesSoak|Tail|MongoDB'; else tests=-run=Tail; fi
@@ -63,7 +63,7 @@ postgres) # every version but the first, which the other tiers run
 		version=POSTRIDER_TEST_PG_VERSIONS=${p%%.*}
 		run "$version $variations" -run 'TestSuite($|_Postgres|_Unusual)|Tail' ./store/postgres ./store/adopted
 		run "$version" -run 'TestPostgres|RunsEachVersion' ./internal/sql/sqldoctor ./internal/test/testenv
-		run "$version" -skip SpringModulith -run '^Test(Migrate|AnEvent|Commands_Unusual|Adopt_)/(postgres|PostgreSQL)' ./cmd/postrider/internal/cli
+		run "$version" -skip SpringModulith -run '^Test(Migrate|AnEvent|Commands_Unusual|Adopt_)/(postgres|PostgreSQL)' ./cmd/postrider/internal/cli ./cmd/postrider/internal/test/operatortest ./cmd/postrider/internal/test/relaytest
 	done
 	;;
 mysql)
@@ -71,7 +71,7 @@ mysql)
 		version=POSTRIDER_TEST_MYSQL_VERSION=$m
 		run "$version $variations" -skip '/(MariaDB|mariadb|postgres|pgx|sqlite)' ./store/mysql
 		run "$version" -skip '/(MariaDB|mariadb|postgres|pgx|sqlite)' ./internal/operate ./internal/test/outboxsql # MySQL is a variation there
-		run "$version" -run '^TestMySQL|TestBroker_MySQL|TestCommands_Unusual/MySQL' ./internal/sql/sqldoctor ./broker/sqlinbox ./cmd/postrider/internal/cli
+		run "$version" -run '^TestMySQL|TestBroker_MySQL|TestCommands_Unusual/MySQL' ./internal/sql/sqldoctor ./broker/sqlinbox ./cmd/postrider/internal/test/relaytest
 		run "$version POSTRIDER_SOAK=1" -run 'TestSuite_MySQL' ./store/adopted
 	done
 	;;

@@ -37,16 +37,17 @@ versions() {
 
 # Linking a test program with the servers' clients takes longer than most packages' quick tests. So
 # quick leaves a package whose tests import testenv to CI, unless it is named here, the slowest first.
-always_quick='./cmd/postrider/internal/cli ./relay/scenariotest ./relay/modeltest ./store/sqlite ./cmd/postrider/internal/demo ./consumer .'
+commands='./cmd/postrider/internal/test/consumetest ./cmd/postrider/internal/test/operatortest ./cmd/postrider/internal/test/relaytest ./cmd/postrider/internal/cli'
+always_quick="$commands ./relay/scenariotest ./relay/modeltest ./store/sqlite ./cmd/postrider/internal/demo ./consumer ."
 quick_packages() {
 	list=$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.TestImports}} {{.XTestImports}}{{end}}' work) &&
 		echo "$always_quick" && echo "$list" | grep -v '/internal/test/testenv[] ]' | cut -d' ' -f1
 }
 
 # Packages start in the order given. The slowest go first, so that they do not run alone at the end.
-slowest='./cmd/postrider/internal/test/chaos ./cmd/postrider/internal/cli ./store/adopted ./store/postgres ./relay/scenariotest ./relay/modeltest ./store/mysql ./store/sqlite'
+slowest="./cmd/postrider/internal/test/chaos $commands ./store/adopted ./store/postgres ./relay/scenariotest ./relay/modeltest ./store/mysql ./store/sqlite"
 slowest=$slowest' ./internal/test/sdkjava ./internal/test/sdkpython ./internal/test/sdktypescript'
-slowest_with_servers='./cmd/postrider/internal/cli ./store/adopted ./store/mysql ./store/postgres ./internal/operate ./internal/test/sdkjava'
+slowest_with_servers="$commands ./store/adopted ./store/mysql ./store/postgres ./internal/operate ./internal/test/sdkjava"
 slowest_with_servers=$slowest_with_servers' ./internal/test/sdkpython ./internal/test/sdktypescript ./store/mongodb ./cmd/postrider/internal/test/chaos'
 # These simulations take minutes under the race detector, which only the run of their area uses.
 simulations='RejectedKeysStarve|Paused_ByABroker|Memory_IsBounded|S44_NoError|DownForAllMoves|S97_OneHanging|S98_StopIsNever|Linger_Bounds|Budget_BoundsTheLoad|Failover_DeliveryResumes|Ambiguous_.*UsesNoAttempt|Drain_EndsWhenAStatement'

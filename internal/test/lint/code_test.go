@@ -32,6 +32,8 @@ func TestCode_NoPackageState(t *testing.T) {
 		"internal/test/testenv.leash":          true, // the watchdog's pipe lives as long as the process
 		"internal/test/testenv.sharedPostgres": true, // servers are shared by a test binary
 		"internal/test/testenv.taken":          true, // ports are held as long as the process lives
+
+		"cmd/postrider/internal/test/clitest.entry": true, // TestMain sets it, which avoids an import cycle
 	}
 	for _, p := range packages(t) {
 		vars := map[string]bool{}

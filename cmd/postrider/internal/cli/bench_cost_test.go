@@ -13,16 +13,17 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
 	"github.com/postrider/postrider/cmd/postrider/internal/bench/sqlbench"
 	"github.com/postrider/postrider/cmd/postrider/internal/cli/buildid"
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
 // benchOn calls do with the environment of a bench, and returns what the bench published.
-func benchOn(t *testing.T, d database, flags benchFlags, do func(context.Context, *bench.Env) error) (published string) {
+func benchOn(t *testing.T, d clitest.Database, flags benchFlags, do func(context.Context, *bench.Env) error) (published string) {
 	t.Helper()
 	var out strings.Builder
-	a := newApp(strings.NewReader(""), &out, io.Discard, d.env(), buildid.ID{})
+	a := newApp(strings.NewReader(""), &out, io.Discard, d.Env(), buildid.ID{})
 	a.loader.flags.broker, flags.read = "stdout:", relay.ReadPoll
 	c := &benchCommand{term: a.term, loader: a.loader, conn: a.conn, common: flags}
 	if err := c.withBench(t.Context(), do); err != nil {
@@ -32,8 +33,8 @@ func benchOn(t *testing.T, d database, flags benchFlags, do func(context.Context
 }
 
 // showsCPU reports whether the test started the database's server, and so may identify its process.
-func (d database) showsCPU() bool {
-	return runtime.GOOS == "linux" && (d.pg != nil && d.pg.LogFile() != "" || d.my != nil && d.my.LogFile() != "")
+func showsCPU(d clitest.Database) bool {
+	return runtime.GOOS == "linux" && (d.PG != nil && d.PG.LogFile() != "" || d.MySQL != nil && d.MySQL.LogFile() != "")
 }
 
 // The servers are shared with other tests, whose work the figures include: only lower bounds hold.
@@ -43,7 +44,7 @@ func TestBench_ReportsTheCostsOfTheDatabase(t *testing.T) {
 	phases := func(prefix string) []string {
 		return []string{prefix + "plain_table", prefix + "without_relay", prefix + "with_relay"}
 	}
-	eachKind(t, func(t *testing.T, d database) {
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
 		for _, c := range []struct {
 			args     string
 			cpu, wal []string
@@ -53,20 +54,20 @@ func TestBench_ReportsTheCostsOfTheDatabase(t *testing.T) {
 			{"write --business --writers 2 --duration 30ms --linger 5ms", phases("database_cpu_us_per_commit_"), phases("wal_bytes_per_commit_")},
 		} {
 			broker := "--broker=file:" + filepath.Join(t.TempDir(), "events.jsonl")
-			r := exits(t, exitFine, d.env(), append([]string{"bench", "--json", broker}, strings.Fields(c.args)...)...)
+			r := clitest.Exits(t, clitest.ExitFine, d.Env(), append([]string{"bench", "--json", broker}, strings.Fields(c.args)...)...)
 			var got map[string]*float64
-			decodeJSON(t, r.out, &got)
+			clitest.DecodeJSON(t, r.Out, &got)
 			// Root in a container may lack the right to see the sockets of another user.
-			hidden := d.my != nil && strings.Contains(r.shown(), "may not see the sockets")
+			hidden := d.MySQL != nil && strings.Contains(r.Shown(), "may not see the sockets")
 			for _, field := range c.cpu {
 				v, ok := got[field]
-				if !ok || d.isFile() && v != nil || d.showsCPU() && !hidden && (v == nil || *v < 0) {
-					t.Errorf("%s: field %s in %s", c.args, field, r.shown())
+				if !ok || d.IsFile() && v != nil || showsCPU(d) && !hidden && (v == nil || *v < 0) {
+					t.Errorf("%s: field %s in %s", c.args, field, r.Shown())
 				}
 			}
 			for _, field := range c.wal {
-				if v, ok := got[field]; !ok || d.isFile() != (v == nil) || v != nil && *v <= 0 {
-					t.Errorf("%s: field %s in %s", c.args, field, r.shown())
+				if v, ok := got[field]; !ok || d.IsFile() != (v == nil) || v != nil && *v <= 0 {
+					t.Errorf("%s: field %s in %s", c.args, field, r.Shown())
 				}
 			}
 		}
@@ -77,16 +78,16 @@ func TestBench_SaysWhyACostIsNotAvailable(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	broker := "--broker=file:" + filepath.Join(t.TempDir(), "events.jsonl")
-	r := exits(t, exitFine, newFileDB(t).env(), "bench", "drain", "--events=10", broker)
-	contains(t, r.out, "database CPU  not available", "WAL           not available")
-	contains(t, r.shown(), "SQLite has no process of its own", "SQLite does not count the bytes of its log")
+	r := clitest.Exits(t, clitest.ExitFine, clitest.NewFileDB(t).Env(), "bench", "drain", "--events=10", broker)
+	clitest.Contains(t, r.Out, "database CPU  not available", "WAL           not available")
+	clitest.Contains(t, r.Shown(), "SQLite has no process of its own", "SQLite does not count the bytes of its log")
 }
 
 func TestBench_BusinessWritesAnOrderWithEachEvent(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	d := database{pg: testenv.StartPostgres(t, testenv.PGConfig{})} // its log is this test's alone
-	d.url = d.pg.Database(t)
+	d := clitest.Database{PG: testenv.StartPostgres(t, testenv.PGConfig{})} // its log is this test's alone
+	d.URL = d.PG.Database(t)
 	benchOn(t, d, benchFlags{}, func(ctx context.Context, e *bench.Env) error {
 		var orders, balance int
 		tables := e.Tables.(sqlbench.Tables)
@@ -112,7 +113,7 @@ func TestBench_BusinessWritesAnOrderWithEachEvent(t *testing.T) {
 		}
 		return nil
 	})
-	if left := valueOf(t, d.connect(t), "SELECT count(*) FROM information_schema.tables WHERE table_schema = current_schema()"); left != "0" {
+	if left := clitest.ValueOf(t, d.Connect(t), "SELECT count(*) FROM information_schema.tables WHERE table_schema = current_schema()"); left != "0" {
 		t.Errorf("%s tables left", left)
 	}
 }
@@ -120,7 +121,7 @@ func TestBench_BusinessWritesAnOrderWithEachEvent(t *testing.T) {
 func TestBench_DrainsUnderTheBurdens(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
 		const events, history, held = 50, 70, 1200
 		var state string
 		published := benchOn(t, d, benchFlags{}, func(ctx context.Context, e *bench.Env) error {
@@ -131,15 +132,15 @@ func TestBench_DrainsUnderTheBurdens(t *testing.T) {
 				}
 				var counts []string
 				for _, rows := range []string{"{{delivered}}", "{{outbox}} WHERE held = 'blocked'", "{{outbox}} WHERE held = 'behind'", "{{outbox}} WHERE held IS NULL"} {
-					counts = append(counts, valueOf(t, tables.DB, tables.Names.Expand(tables.Dialect, "SELECT count(*) FROM "+rows)))
+					counts = append(counts, clitest.ValueOf(t, tables.DB, tables.Names.Expand(tables.Dialect, "SELECT count(*) FROM "+rows)))
 				}
 				state = fmt.Sprint(counts, tables.DB.Stats().InUse)
-				if d.pg == nil {
+				if d.PG == nil {
 					return
 				}
 				const older = `SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND state = 'idle in transaction'
 					AND age(backend_xmin) >= (SELECT max(age(xmin)) FROM {{outbox}} WHERE held IS NULL)`
-				if n := valueOf(t, tables.DB, tables.Names.Expand(tables.Dialect, older)); n != "1" {
+				if n := clitest.ValueOf(t, tables.DB, tables.Names.Expand(tables.Dialect, older)); n != "1" {
 					t.Errorf("%s snapshots are older than the backlog", n)
 				}
 			}
@@ -167,7 +168,7 @@ func TestBench_PassesTheLingerOn(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		benchOn(t, newFileDB(t), flags, func(_ context.Context, e *bench.Env) error {
+		benchOn(t, clitest.NewFileDB(t), flags, func(_ context.Context, e *bench.Env) error {
 			if e.Linger != want {
 				t.Errorf("--linger %q: %v, want %v", text, e.Linger, want)
 			}
@@ -186,22 +187,22 @@ func TestBench_RefusesWrongFlags(t *testing.T) {
 		"drain --history -1":               "must be at least 0",
 		"drain --history 1 --retention 0s": "--history needs a --retention",
 	} {
-		r := exits(t, exitMistake, newFileDB(t).env(), append([]string{"bench", "--broker=stdout:"}, strings.Fields(args)...)...)
-		contains(t, r.shown(), want)
+		r := clitest.Exits(t, clitest.ExitMistake, clitest.NewFileDB(t).Env(), append([]string{"bench", "--broker=stdout:"}, strings.Fields(args)...)...)
+		clitest.Contains(t, r.Shown(), want)
 	}
 }
 
 func TestBench_LargePayloadsAreNotCompressedAway(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	d := database{pg: testenv.StartPostgres(t, testenv.PGConfig{})} // its log is this test's alone
-	d.url = d.pg.Database(t)
+	d := clitest.Database{PG: testenv.StartPostgres(t, testenv.PGConfig{})} // its log is this test's alone
+	d.URL = d.PG.Database(t)
 	broker := "--broker=file:" + filepath.Join(t.TempDir(), "events.jsonl")
-	out := must(t, d.env(), "bench", "latency", "--json", broker, "--payload=100000", "--rate=50", "--duration=100ms")
+	out := clitest.Must(t, d.Env(), "bench", "latency", "--json", broker, "--payload=100000", "--rate=50", "--duration=100ms")
 	var got struct {
 		WAL float64 `json:"wal_bytes_per_event"`
 	}
-	if decodeJSON(t, out, &got); got.WAL < 100000 {
+	if clitest.DecodeJSON(t, out, &got); got.WAL < 100000 {
 		t.Errorf("%.0f bytes of WAL for a payload of 100,000 bytes", got.WAL)
 	}
 }

@@ -10,14 +10,15 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
 	"github.com/postrider/postrider/cmd/postrider/internal/cli/buildid"
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // leftByBench counts the tables that a bench left in a SQLite file.
-func (d database) leftByBench(t *testing.T) string {
+func leftByBench(t *testing.T, d clitest.Database) string {
 	t.Helper()
-	return valueOf(t, d.connect(t), "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name LIKE 'postrider_bench%'")
+	return clitest.ValueOf(t, d.Connect(t), "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name LIKE 'postrider_bench%'")
 }
 
 func TestBench_PrintsTheFieldsAndLeavesNothing(t *testing.T) {
@@ -36,17 +37,17 @@ func TestBench_PrintsTheFieldsAndLeavesNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			d := newFileDB(t)
+			d := clitest.NewFileDB(t)
 			broker := "file:" + filepath.Join(t.TempDir(), "events.jsonl")
-			text := must(t, d.env(), append([]string{"bench", name, "--json", "--broker", broker}, c.args...)...)
+			text := clitest.Must(t, d.Env(), append([]string{"bench", name, "--json", "--broker", broker}, c.args...)...)
 			var got map[string]float64
-			decodeJSON(t, text, &got)
+			clitest.DecodeJSON(t, text, &got)
 			for _, field := range c.fields {
 				if v, ok := got[field]; !ok || v <= 0 {
 					t.Errorf("field %s: %v in %s", field, v, text)
 				}
 			}
-			if n := d.leftByBench(t); n != "0" {
+			if n := leftByBench(t, d); n != "0" {
 				t.Errorf("%s tables left", n)
 			}
 		})
@@ -57,9 +58,9 @@ func TestBench_LeavesNothingWhereTheBrokerIsDown(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	for _, broker := range []string{"nats://127.0.0.1:1", "file:/nowhere/at/all.jsonl"} {
-		d := newFileDB(t)
-		exits(t, exitFailed, d.env(), "bench", "drain", "--events", "10", "--broker", broker)
-		if n := d.leftByBench(t); n != "0" {
+		d := clitest.NewFileDB(t)
+		clitest.Exits(t, clitest.ExitFailed, d.Env(), "bench", "drain", "--events", "10", "--broker", broker)
+		if n := leftByBench(t, d); n != "0" {
 			t.Errorf("broker %s: %s tables left", broker, n)
 		}
 	}
@@ -70,19 +71,19 @@ func TestBench_LeavesNothingWhereTheBrokerIsDown(t *testing.T) {
 func TestBench_LogsInAsTheBrokerDoes(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	server := testenv.StartNATS(t, testenv.NATSConfig{Token: canary, TLS: true, VerifyClients: true})
+	server := testenv.StartNATS(t, testenv.NATSConfig{Token: clitest.Canary, TLS: true, VerifyClients: true})
 	dir := t.TempDir()
 	token := filepath.Join(dir, "token")
 	cert, key := server.ClientCert()
 	file := filepath.Join(dir, "postrider.yaml")
-	for name, text := range map[string]string{token: canary, file: fmt.Sprintf(`
+	for name, text := range map[string]string{token: clitest.Canary, file: fmt.Sprintf(`
 databases: [{name: app, url: %q}]
 brokers: [{name: default, url: "tls://%s", tls: {ca_file: %q, cert_file: %q, key_file: %q}, options: {token_file: %q}}]
-`, newFileDB(t).url, server.Addr(), server.CAFile(), cert, key, token)} {
-		writeFile(t, name, text)
+`, clitest.NewFileDB(t).URL, server.Addr(), server.CAFile(), cert, key, token)} {
+		clitest.WriteFile(t, name, text)
 	}
-	text := must(t, nil, "bench", "drain", "--config", file, "--events", "200", "--keys", "10", "--json")
-	contains(t, text, "relay_per_second")
+	text := clitest.Must(t, nil, "bench", "drain", "--config", file, "--events", "200", "--keys", "10", "--json")
+	clitest.Contains(t, text, "relay_per_second")
 }
 
 // The outboxes of a schema share an inbox, which belongs to whoever was first. A
@@ -90,34 +91,34 @@ brokers: [{name: default, url: "tls://%s", tls: {ca_file: %q, cert_file: %q, key
 func TestBench_LeavesTheInboxAlone(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	d := newFileDB(t)
-	a := newApp(strings.NewReader(""), io.Discard, io.Discard, d.env(), buildid.ID{})
+	d := clitest.NewFileDB(t)
+	a := newApp(strings.NewReader(""), io.Discard, io.Discard, d.Env(), buildid.ID{})
 	a.loader.flags.broker = "stdout:"
 	c := &benchCommand{term: a.term, loader: a.loader, conn: a.conn, common: benchFlags{read: "poll"}}
 	err := c.withBench(t.Context(), func(context.Context, *bench.Env) error {
-		must(t, d.env(), "migrate", "up") // the outbox is made while the bench runs
-		d.exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '1')")
+		clitest.Must(t, d.Env(), "migrate", "up") // the outbox is made while the bench runs
+		d.Exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '1')")
 		return nil
 	})
 	if err != nil {
 		t.Error(err)
 	}
-	d.exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '2')")
-	must(t, d.env(), "status")
+	d.Exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '2')")
+	clitest.Must(t, d.Env(), "status")
 }
 
 func TestBench_WithOneWriterRemovesItsTablesFromAServer(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	eachServer(t, func(t *testing.T, d database) {
+	clitest.EachServer(t, func(t *testing.T, d clitest.Database) {
 		broker := "--broker=file:" + filepath.Join(t.TempDir(), "events.jsonl")
-		must(t, d.env(), "bench", "latency", broker, "--rate=20", "--duration=100ms")
-		must(t, d.env(), "bench", "write", broker, "--writers=1", "--duration=100ms")
+		clitest.Must(t, d.Env(), "bench", "latency", broker, "--rate=20", "--duration=100ms")
+		clitest.Must(t, d.Env(), "bench", "write", broker, "--writers=1", "--duration=100ms")
 		schema := "current_schema()"
-		if d.my != nil {
+		if d.MySQL != nil {
 			schema = "DATABASE()"
 		}
-		if left := valueOf(t, d.connect(t), "SELECT count(*) FROM information_schema.tables WHERE table_schema = "+schema); left != "0" {
+		if left := clitest.ValueOf(t, d.Connect(t), "SELECT count(*) FROM information_schema.tables WHERE table_schema = "+schema); left != "0" {
 			t.Errorf("%s tables left", left)
 		}
 	})

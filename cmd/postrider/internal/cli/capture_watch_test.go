@@ -7,47 +7,48 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // capturing installs the trigger of a table, and returns the flag for its configuration.
-func capturing(t *testing.T, d database) string {
+func capturing(t *testing.T, d clitest.Database) string {
 	t.Helper()
-	d.exec(t, "CREATE TABLE events (t text, p text)")
-	flag := "--config=" + putFile(t, t.TempDir(), "postrider.yaml", "databases: [{prefix: postrider, capture: [{table: events, topic: t, payload: p}]}]")
-	must(t, d.env(), "migrate", "up", flag)
-	must(t, d.env(), "capture", "install", flag)
+	d.Exec(t, "CREATE TABLE events (t text, p text)")
+	flag := "--config=" + clitest.PutFile(t, t.TempDir(), "postrider.yaml", "databases: [{prefix: postrider, capture: [{table: events, topic: t, payload: p}]}]")
+	clitest.Must(t, d.Env(), "migrate", "up", flag)
+	clitest.Must(t, d.Env(), "capture", "install", flag)
 	return flag
 }
 
 func TestStatus_FailsIfTheCheckOfCaptureDoesNotFinish(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	d := newPG(t)
+	d := clitest.NewPG(t)
 	flag := capturing(t, d)
-	must(t, d.env(), "status", flag)
+	clitest.Must(t, d.Env(), "status", flag)
 
-	u, err := url.Parse(d.url)
+	u, err := url.Parse(d.URL)
 	testutil.Must(t, err)
 	role := strings.TrimPrefix(u.Path, "/") + "_monitor"
-	d.exec(t, "CREATE ROLE "+role+" LOGIN PASSWORD 'monitoring-secret'; GRANT SELECT ON postrider_health TO "+role)
+	d.Exec(t, "CREATE ROLE "+role+" LOGIN PASSWORD 'monitoring-secret'; GRANT SELECT ON postrider_health TO "+role)
 	u.User = url.UserPassword(role, "monitoring-secret")
-	contains(t, must(t, database{url: u.String()}.env(), "status", flag), "cannot be checked", "permission denied")
+	clitest.Contains(t, clitest.Must(t, clitest.Database{URL: u.String()}.Env(), "status", flag), "cannot be checked", "permission denied")
 
-	d.exec(t, "ALTER TABLE postrider_tracked RENAME place TO other")
-	contains(t, fails(t, d.env(), "status", flag), "did not finish")
-	contains(t, fails(t, d.env(), "relay", "--once", "--broker", "stdout:", flag), "did not finish")
+	d.Exec(t, "ALTER TABLE postrider_tracked RENAME place TO other")
+	clitest.Contains(t, clitest.Fails(t, d.Env(), "status", flag), "did not finish")
+	clitest.Contains(t, clitest.Fails(t, d.Env(), "relay", "--once", "--broker", "stdout:", flag), "did not finish")
 }
 
 func TestCaptureWatch_KeepsItsAlertThroughAnOutage(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	d := newPG(t)
-	must(t, d.env(), "capture", "remove", capturing(t, d))
-	up := config.Database{Name: "shop", URL: d.url, Prefix: "postrider", Capture: []config.Capture{{Table: "events", Topic: "t", Payload: "p"}}}
+	d := clitest.NewPG(t)
+	clitest.Must(t, d.Env(), "capture", "remove", capturing(t, d))
+	up := config.Database{Name: "shop", URL: d.URL, Prefix: "postrider", Capture: []config.Capture{{Table: "events", Topic: "t", Payload: "p"}}}
 	down := up
-	down.URL = "postgres://postrider@" + closedPort(t) + "/shop"
+	down.URL = "postgres://postrider@" + clitest.ClosedPort(t) + "/shop"
 	w := newCaptureWatch(connector{new(config.Scrubber)}, nil, slog.New(slog.DiscardHandler))
 	var last captureCheck
 	check := func(d config.Database, uncaptured int, failed bool) {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/cli/usage"
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 )
 
 var shellWords = regexp.MustCompile(`'[^']*'|"[^"]*"|\S+`)
@@ -56,7 +57,7 @@ func TestHelp_EveryCommandHasExamplesThatParse(t *testing.T) {
 			continue
 		}
 		own := 0
-		for _, line := range lines(cmd.Example) {
+		for _, line := range clitest.Lines(cmd.Example) {
 			if strings.HasPrefix(line, "  # ") {
 				continue
 			}
@@ -75,13 +76,13 @@ func TestHelp_EveryCommandHasExamplesThatParse(t *testing.T) {
 		if own == 0 && !strings.HasPrefix(path, "postrider completion") || cmd.Short == "" {
 			t.Errorf("%s needs a summary and an example in internal/cli/help/pages", path)
 		}
-		contains(t, must(t, nil, argsOf(cmd, "--help")...), cmd.Example, strings.TrimSpace(cmd.Long))
+		clitest.Contains(t, clitest.Must(t, nil, argsOf(cmd, "--help")...), cmd.Example, strings.TrimSpace(cmd.Long))
 	}
 }
 
 func TestHelp_TheReferenceNamesEveryCommand(t *testing.T) {
 	t.Parallel()
-	page := shipped(t, "docs/reference/cli.md")
+	page := clitest.Shipped(t, "docs/reference/cli.md")
 	for _, cmd := range usage.All(commandTree())[1:] {
 		name := strings.Join(argsOf(cmd), " ")
 		if cmd.IsAvailableCommand() && !cmd.Parent().Hidden && !regexp.MustCompile("(`|postrider |## )"+name+`\b`).MatchString(page) {
@@ -92,7 +93,7 @@ func TestHelp_TheReferenceNamesEveryCommand(t *testing.T) {
 
 func TestHelp_BeginsWithDemoAndInit(t *testing.T) {
 	t.Parallel()
-	if help := must(t, nil, "--help"); !regexp.MustCompile(`Get started:\n  demo .*\n  init `).MatchString(help) {
+	if help := clitest.Must(t, nil, "--help"); !regexp.MustCompile(`Get started:\n  demo .*\n  init `).MatchString(help) {
 		t.Errorf("other commands come first:\n%s", help)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 )
@@ -15,41 +16,41 @@ import (
 // The helper program fails a test whose output has the canary.
 func TestMisplaced_AURLAsAFileNameIsNotPrinted(t *testing.T) {
 	t.Parallel()
-	url := "postgres://app:" + canary + "@127.0.0.1:1/shop"
+	url := "postgres://app:" + clitest.Canary + "@127.0.0.1:1/shop"
 	database := "POSTRIDER_DATABASE=sqlite:" + filepath.Join(t.TempDir(), "app.db")
-	contains(t, program(t, nil, "init", "--config", url).errors, "is a URL")
-	contains(t, program(t, []string{"POSTRIDER_CONFIG=" + url}, "init").errors, "is a URL")
-	contains(t, program(t, []string{database}, "write", "--jsonl", url).errors, "is a URL")
-	contains(t, program(t, []string{database}, "write", "--topic", "t", "--payload", "@"+url).errors, "cannot open the file")
-	contains(t, program(t, nil, "man", url).errors, "is a URL")
+	clitest.Contains(t, clitest.Program(t, nil, "init", "--config", url).Errors, "is a URL")
+	clitest.Contains(t, clitest.Program(t, []string{"POSTRIDER_CONFIG=" + url}, "init").Errors, "is a URL")
+	clitest.Contains(t, clitest.Program(t, []string{database}, "write", "--jsonl", url).Errors, "is a URL")
+	clitest.Contains(t, clitest.Program(t, []string{database}, "write", "--topic", "t", "--payload", "@"+url).Errors, "cannot open the file")
+	clitest.Contains(t, clitest.Program(t, nil, "man", url).Errors, "is a URL")
 }
 
 func TestMisplaced_AnotherProgramsDatabaseFailsNoCommandThatNeedsNone(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	missing := "DATABASE_URL=sqlite:" + filepath.Join(dir, "nope.db")
-	grants := must(t, nil, "grants", "--relay", "r")
+	grants := clitest.Must(t, nil, "grants", "--relay", "r")
 	for _, variable := range []string{
 		missing, "DATABASE_URL=mysql://app@127.0.0.1:1", "DATABASE_URL=postgres://127.0.0.1:99999/d", "DATABASE_URL=nonsense",
 		"PGHOST=" + dir, "PGPORT=x", "PGSERVICE=no-such-service",
 	} {
 		env := []string{variable}
-		must(t, env, "doctor", "--broker", "file:"+filepath.Join(dir, "o.jsonl"))
-		must(t, env, "config", "print", "--broker", "stdout:")
-		must(t, env, "config", "print", "--schema", "sales")
-		if got := must(t, env, "grants", "--relay", "r"); got != grants {
+		clitest.Must(t, env, "doctor", "--broker", "file:"+filepath.Join(dir, "o.jsonl"))
+		clitest.Must(t, env, "config", "print", "--broker", "stdout:")
+		clitest.Must(t, env, "config", "print", "--schema", "sales")
+		if got := clitest.Must(t, env, "grants", "--relay", "r"); got != grants {
 			t.Errorf("%s changes the grants:\n%s", variable, got)
 		}
 	}
-	contains(t, must(t, []string{missing}, "config", "print"), "nope.db")
-	contains(t, program(t, []string{missing}, "doctor").shown(), "no such file")
+	clitest.Contains(t, clitest.Must(t, []string{missing}, "config", "print"), "nope.db")
+	clitest.Contains(t, clitest.Program(t, []string{missing}, "doctor").Shown(), "no such file")
 }
 
 func TestMisplaced_APostgresURLWithThePortOfMySQL(t *testing.T) {
 	t.Parallel()
 	cause := errors.New("failed to connect: 127.0.0.1:3306 (127.0.0.1): received unexpected message: %!w(<nil>)")
 	err := explain(config.Database{Name: "default", URL: "postgres://127.0.0.1:3306/shop"}, cause)
-	if contains(t, relay.HintOf(err), "check the port"); strings.Contains(err.Error(), "%!") {
+	if clitest.Contains(t, relay.HintOf(err), "check the port"); strings.Contains(err.Error(), "%!") {
 		t.Error(err)
 	}
 }
@@ -58,7 +59,7 @@ func TestInit_WritesAListOfServersThatHasNoSecret(t *testing.T) {
 	t.Parallel()
 	env, path := initEnv(t)
 	host := strings.TrimPrefix(testenv.StartNATS(t, testenv.NATSConfig{}).URL(), "nats://")
-	must(t, env, "init", "--database", "sqlite:"+filepath.Join(t.TempDir(), "app.db"), "--migrate",
+	clitest.Must(t, env, "init", "--database", "sqlite:"+filepath.Join(t.TempDir(), "app.db"), "--migrate",
 		"--broker", fmt.Sprintf("NATS://%s, nats://%[1]s/", host))
-	contains(t, configText(t, path), "nats://"+host+","+host)
+	clitest.Contains(t, configText(t, path), "nats://"+host+","+host)
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
@@ -50,37 +51,37 @@ func (c child) line() string {
 
 func TestRelayChild_StopsCleanlyWhenItsParentIsGone(t *testing.T) {
 	t.Parallel()
-	d := newFileDB(t).migrated(t)
-	must(t, d.env(), "write", "--topic", "t", "--payload", "first")
-	c := startChild(t, append(d.env(), "POSTRIDER_ADMIN__LISTEN="+listen(t).Addr().String())...) // another worker has the address
+	d := clitest.NewFileDB(t).Migrated(t)
+	clitest.Must(t, d.Env(), "write", "--topic", "t", "--payload", "first")
+	c := startChild(t, append(d.Env(), "POSTRIDER_ADMIN__LISTEN="+clitest.Listen(t).Addr().String())...) // another worker has the address
 	if line := c.line(); line != "ready\n" {
 		t.Fatalf("the first line is %q", line)
 	}
-	contains(t, c.line(), "first")
+	clitest.Contains(t, c.line(), "first")
 	testutil.Must(t, errors.Join(c.stderr.Close(), c.stdin.Close())) // a parent's end closes both
 	testutil.Must(t, c.Wait())
-	if left := valueOf(t, d.connect(t), "SELECT (SELECT count(*) FROM outbox) + (SELECT count(*) FROM outbox_lane WHERE owner IS NOT NULL)"); left != "0" {
+	if left := clitest.ValueOf(t, d.Connect(t), "SELECT (SELECT count(*) FROM outbox) + (SELECT count(*) FROM outbox_lane WHERE owner IS NOT NULL)"); left != "0" {
 		t.Errorf("%s events or lanes are left", left)
 	}
 }
 
 func TestRelayChild_StatusFailsBesideAnotherTarget(t *testing.T) {
 	t.Parallel()
-	d := newFileDB(t).migrated(t)
-	env := append(d.env(), "POSTRIDER_RELAY__LEASE=10m") // no relay counts as dead on a busy machine
-	db := d.connect(t)
+	d := clitest.NewFileDB(t).Migrated(t)
+	env := append(d.Env(), "POSTRIDER_RELAY__LEASE=10m") // no relay counts as dead on a busy machine
+	db := d.Connect(t)
 	var children []child
 	join := func(flags ...string) {
 		children = append(children, startChildWith(t, flags, env...))
 		testutil.Eventually(t, "a renewal of each relay, and an owner", func() bool {
-			return valueOf(t, db, "SELECT count(*) FROM outbox_relay WHERE beat > 0 AND EXISTS (SELECT 1 FROM outbox_lane WHERE owner IS NOT NULL)") == strconv.Itoa(len(children))
+			return clitest.ValueOf(t, db, "SELECT count(*) FROM outbox_relay WHERE beat > 0 AND EXISTS (SELECT 1 FROM outbox_lane WHERE owner IS NOT NULL)") == strconv.Itoa(len(children))
 		})
 	}
 	join("--handler-name=shop")
 	join("--handler-name=shop")
-	must(t, env, "status")
+	clitest.Must(t, env, "status")
 	join()
-	contains(t, exits(t, exitFailed, env, "status").errors, `send topic "*" to different places`, "handler shop", "stdout")
+	clitest.Contains(t, clitest.Exits(t, clitest.ExitFailed, env, "status").Errors, `send topic "*" to different places`, "handler shop", "stdout")
 	for _, c := range children {
 		testutil.Must(t, errors.Join(c.stdin.Close(), c.Wait()))
 	}
@@ -88,17 +89,17 @@ func TestRelayChild_StatusFailsBesideAnotherTarget(t *testing.T) {
 
 func TestRelayChild_ReportsAFailedStart(t *testing.T) {
 	t.Parallel()
-	d := newFileDB(t)
-	d.createFile(t)
-	c := startChild(t, d.env()...)
-	if line := c.line(); line != "" || c.Wait() == nil || c.ProcessState.ExitCode() != exitFailed {
+	d := clitest.NewFileDB(t)
+	d.CreateFile(t)
+	c := startChild(t, d.Env()...)
+	if line := c.line(); line != "" || c.Wait() == nil || c.ProcessState.ExitCode() != clitest.ExitFailed {
 		t.Errorf("without tables: %q, %v", line, c.ProcessState)
 	}
 
-	c = startChild(t, "POSTRIDER_DATABASE=postgres://app:"+canary+"@"+closedPort(t)+"/shop")
+	c = startChild(t, "POSTRIDER_DATABASE=postgres://app:"+clitest.Canary+"@"+clitest.ClosedPort(t)+"/shop")
 	line := c.line()
-	contains(t, line, `waiting: database "default": `, " [outage]\n")
-	silentOn(t, "the report", line)
+	clitest.Contains(t, line, `waiting: database "default": `, " [outage]\n")
+	clitest.SilentOn(t, "the report", line)
 	testutil.Must(t, c.stdin.Close())
 	testutil.Must(t, c.Wait())
 }
@@ -144,11 +145,11 @@ func TestRelayChild_RefusesWhatCannotEndWithAParent(t *testing.T) {
 	testutil.Must(t, err)
 	defer null.Close()
 	var shown strings.Builder
-	if code := run(t.Context(), []string{"relay", "--until-stdin-closes"}, null, &shown, &shown, nil); code != exitMistake {
+	if code := clitest.Run(t.Context(), []string{"relay", "--until-stdin-closes"}, null, &shown, &shown, nil); code != clitest.ExitMistake {
 		t.Errorf("exit %d", code)
 	}
-	contains(t, shown.String(), "not a pipe")
-	contains(t, exits(t, exitMistake, nil, "relay", "--once", "--until-stdin-closes").errors, "not a pipe")
-	contains(t, exits(t, exitMistake, nil, "relay", "--once", "--report-start").errors, "--report-start: not valid with --once")
-	contains(t, exits(t, exitMistake, nil, "relay", "--dry-run", "--until-stdin-closes").errors, "--until-stdin-closes: not valid with --dry-run")
+	clitest.Contains(t, shown.String(), "not a pipe")
+	clitest.Contains(t, clitest.Exits(t, clitest.ExitMistake, nil, "relay", "--once", "--until-stdin-closes").Errors, "not a pipe")
+	clitest.Contains(t, clitest.Exits(t, clitest.ExitMistake, nil, "relay", "--once", "--report-start").Errors, "--report-start: not valid with --once")
+	clitest.Contains(t, clitest.Exits(t, clitest.ExitMistake, nil, "relay", "--dry-run", "--until-stdin-closes").Errors, "--until-stdin-closes: not valid with --dry-run")
 }

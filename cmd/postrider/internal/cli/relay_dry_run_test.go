@@ -11,14 +11,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
 // everyRow returns the content of all tables of the database.
-func (d database) everyRow(t *testing.T) string {
+func everyRow(t *testing.T, d clitest.Database) string {
 	t.Helper()
-	db := d.connect(t)
+	db := d.Connect(t)
 	defer db.Close()
 	read := func(query string) (all []string) {
 		rows, err := db.QueryContext(t.Context(), query)
@@ -44,9 +45,9 @@ func (d database) everyRow(t *testing.T) string {
 	}
 	tables, columns := `SELECT name FROM sqlite_master WHERE type = 'table'`, "*"
 	switch {
-	case d.pg != nil: // xmin shows a row that was written again with the same values
+	case d.PG != nil: // xmin shows a row that was written again with the same values
 		tables, columns = `SELECT schemaname || '.' || tablename FROM pg_tables WHERE schemaname NOT IN ('pg_catalog', 'information_schema')`, "xmin::text, *"
-	case d.my != nil:
+	case d.MySQL != nil:
 		tables = `SELECT table_name FROM information_schema.tables WHERE table_schema = database() AND table_type = 'BASE TABLE'`
 	}
 	var all []string
@@ -59,10 +60,10 @@ func (d database) everyRow(t *testing.T) string {
 // dryRunOf runs "relay --dry-run --json" on a single database.
 func dryRunOf(t *testing.T, env []string, code int, args ...string) dryRunResult {
 	t.Helper()
-	r := program(t, env, append([]string{"relay", "--dry-run", "--json"}, args...)...)
+	r := clitest.Program(t, env, append([]string{"relay", "--dry-run", "--json"}, args...)...)
 	var out struct{ Databases []dryRunResult }
-	if err := json.Unmarshal([]byte(r.out), &out); err != nil || r.code != code || len(out.Databases) != 1 {
-		t.Fatalf("exit %d, %v\n%s", r.code, err, r.shown())
+	if err := json.Unmarshal([]byte(r.Out), &out); err != nil || r.Code != code || len(out.Databases) != 1 {
+		t.Fatalf("exit %d, %v\n%s", r.Code, err, r.Shown())
 	}
 	return out.Databases[0]
 }
@@ -79,36 +80,36 @@ func TestDryRun_ChangesNothingAndShowsWhatIsThenSent(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			eachKind(t, func(t *testing.T, d database) {
-				if name != "own" && !d.isFile() {
+			clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+				if name != "own" && !d.IsFile() {
 					tier.Full(t)
 				}
 				out := filepath.Join(t.TempDir(), "out")
-				env := append(schemasEnv(t, d.url, yaml+"\nroutes: [{destination: 'to.{topic}'}]"), "POSTRIDER_BROKER=file:"+out)
-				d.createFile(t)
-				d.exec(t, `CREATE TABLE theirs (id bigint PRIMARY KEY, topic text, subject text, body text, tenant text, sent boolean, state text, made timestamp NULL)`)
-				must(t, env, "migrate", "up")
+				env := append(clitest.SchemasEnv(t, d.URL, yaml+"\nroutes: [{destination: 'to.{topic}'}]"), "POSTRIDER_BROKER=file:"+out)
+				d.CreateFile(t)
+				d.Exec(t, `CREATE TABLE theirs (id bigint PRIMARY KEY, topic text, subject text, body text, tenant text, sent boolean, state text, made timestamp NULL)`)
+				clitest.Must(t, env, "migrate", "up")
 				for n := 1; n <= 3; n++ {
-					d.exec(t, fmt.Sprintf(`INSERT INTO theirs VALUES (%d, 'orders', 'k', '{"n":%[1]d}', 't1', false, 'NEW', '2020-01-01 00:00:00')`, n))
+					d.Exec(t, fmt.Sprintf(`INSERT INTO theirs VALUES (%d, 'orders', 'k', '{"n":%[1]d}', 't1', false, 'NEW', '2020-01-01 00:00:00')`, n))
 					if yaml == "" {
-						must(t, env, "write", "--topic", "orders", "--key", "k", "--payload", fmt.Sprintf(`{"n":%d}`, n), "--header", "tenant=t1")
+						clitest.Must(t, env, "write", "--topic", "orders", "--key", "k", "--payload", fmt.Sprintf(`{"n":%d}`, n), "--header", "tenant=t1")
 					}
 				}
 
-				before := d.everyRow(t)
-				contains(t, must(t, env, "relay", "--dry-run", "--limit", "2"),
+				before := everyRow(t, d)
+				clitest.Contains(t, clitest.Must(t, env, "relay", "--dry-run", "--limit", "2"),
 					"destination   to.orders", "key           "+relay.HashKey("k"), "tenant: ***", "7 bytes", "listed 2, would send 2", "pending 3,")
-				shown := dryRunOf(t, env, exitFine, "--payload", "--plain-keys").Messages
-				if after := d.everyRow(t); after != before {
+				shown := dryRunOf(t, env, clitest.ExitFine, "--payload", "--plain-keys").Messages
+				if after := everyRow(t, d); after != before {
 					t.Errorf("the tables changed from\n%s\nto\n%s", before, after)
 				}
 				if _, err := os.Stat(out); !os.IsNotExist(err) {
 					t.Errorf("the broker's file: %v", err)
 				}
 
-				must(t, env, "relay", "--once")
-				sent := readLines(t, out)
-				if len(sent) != 3 || len(shown) != 3 || d.everyRow(t) == before {
+				clitest.Must(t, env, "relay", "--once")
+				sent := clitest.ReadLines(t, out)
+				if len(sent) != 3 || len(shown) != 3 || everyRow(t, d) == before {
 					t.Fatalf("%d messages shown and %d sent, or a real run is not seen in the tables", len(shown), len(sent))
 				}
 				for i, line := range sent {
@@ -126,19 +127,19 @@ func TestDryRun_ChangesNothingAndShowsWhatIsThenSent(t *testing.T) {
 // The start takes effect when the first relay runs, and a dry run is no relay.
 func TestDryRun_DoesNotFixTheStartOfACursor(t *testing.T) {
 	t.Parallel()
-	eachKind(t, func(t *testing.T, d database) {
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
 		const yaml = `databases: [{name: shop, table: theirs, columns: {id: id, topic: topic, payload: body, sent: {as: cursor}, start: %s}}]`
-		d.createFile(t)
-		d.exec(t, `CREATE TABLE theirs (id bigint PRIMARY KEY, topic text, body text)`)
-		d.exec(t, `INSERT INTO theirs VALUES (1, 'orders', '{}'), (2, 'orders', '{}'), (3, 'orders', '{}')`)
-		must(t, schemasEnv(t, d.url, fmt.Sprintf(yaml, "now")), "migrate", "up")
-		before := d.everyRow(t)
+		d.CreateFile(t)
+		d.Exec(t, `CREATE TABLE theirs (id bigint PRIMARY KEY, topic text, body text)`)
+		d.Exec(t, `INSERT INTO theirs VALUES (1, 'orders', '{}'), (2, 'orders', '{}'), (3, 'orders', '{}')`)
+		clitest.Must(t, clitest.SchemasEnv(t, d.URL, fmt.Sprintf(yaml, "now")), "migrate", "up")
+		before := everyRow(t, d)
 		for start, want := range map[string]int{"now": 0, "{after: 2}": 1, "beginning": 3} {
-			if got := dryRunOf(t, schemasEnv(t, d.url, fmt.Sprintf(yaml, start)), exitFine).Messages; len(got) != want {
+			if got := dryRunOf(t, clitest.SchemasEnv(t, d.URL, fmt.Sprintf(yaml, start)), clitest.ExitFine).Messages; len(got) != want {
 				t.Errorf("start %s: listed %+v, want %d events", start, got, want)
 			}
 		}
-		if after := d.everyRow(t); after != before {
+		if after := everyRow(t, d); after != before {
 			t.Errorf("the tables changed from\n%s\nto\n%s", before, after)
 		}
 	})
@@ -146,15 +147,15 @@ func TestDryRun_DoesNotFixTheStartOfACursor(t *testing.T) {
 
 func TestDryRun_ConnectsToNoBrokerAndNeedsNone(t *testing.T) {
 	t.Parallel()
-	d := newFileDB(t).migrated(t)
-	must(t, d.env(), secretEvent("orders", whisper, 1)...)
-	contains(t, program(t, d.env(), "relay", "--dry-run").shown(), "destination   orders", "no broker is configured", "would send 1")
+	d := clitest.NewFileDB(t).Migrated(t)
+	clitest.Must(t, d.Env(), clitest.SecretEvent("orders", clitest.Whisper, 1)...)
+	clitest.Contains(t, clitest.Program(t, d.Env(), "relay", "--dry-run").Shown(), "destination   orders", "no broker is configured", "would send 1")
 
-	listener := listen(t)
+	listener := clitest.Listen(t)
 	for _, url := range []string{
 		"nats://HOST", "amqp://HOST", "redis://HOST", "mqtt://HOST", "kafka://HOST", "http://HOST/in?allow_private=true", "sql+postgres://HOST/d?apply=credit",
 	} {
-		contains(t, must(t, d.env(), "relay", "--dry-run", "--broker", strings.Replace(url, "HOST", listener.Addr().String(), 1)), "would send 1")
+		clitest.Contains(t, clitest.Must(t, d.Env(), "relay", "--dry-run", "--broker", strings.Replace(url, "HOST", listener.Addr().String(), 1)), "would send 1")
 	}
 	// Connections are accepted in order, so the first one must be the test's own.
 	own, err := net.Dial("tcp", listener.Addr().String())
@@ -175,19 +176,19 @@ func TestDryRun_ConnectsToNoBrokerAndNeedsNone(t *testing.T) {
 // program fails the test if a secret is printed.
 func TestDryRun_NamesRefusalsAndShowsNoSecret(t *testing.T) {
 	t.Parallel()
-	d := newFileDB(t)
-	env := schemasEnv(t, d.url, fmt.Sprintf(`routes:
+	d := clitest.NewFileDB(t)
+	env := clitest.SchemasEnv(t, d.URL, fmt.Sprintf(`routes:
   - {topic: keyed, destination: "keyed.{key}.{header.auth}", headers: {x-token: %s}}
   - {topic: broken, destination: "{header.none}"}
-  - {topic: made, resolve: "SELECT id, 'twelve bytes' FROM outbox WHERE id IN (SELECT value FROM json_each(?))"}`, whisper))
-	env = append(env, "POSTRIDER_BROKER=nats://app:"+canary+"@"+closedPort(t))
-	must(t, env, "migrate", "up")
+  - {topic: made, resolve: "SELECT id, 'twelve bytes' FROM outbox WHERE id IN (SELECT value FROM json_each(?))"}`, clitest.Whisper))
+	env = append(env, "POSTRIDER_BROKER=nats://app:"+clitest.Canary+"@"+clitest.ClosedPort(t))
+	clitest.Must(t, env, "migrate", "up")
 	for _, topic := range []string{"keyed", "broken", "made", "lost"} {
-		must(t, env, secretEvent(topic, whisper+" key", 1)...)
+		clitest.Must(t, env, clitest.SecretEvent(topic, clitest.Whisper+" key", 1)...)
 	}
-	contains(t, program(t, env, "relay", "--dry-run").shown(), "keyed."+relay.HashKey(whisper+" key")+".***", "x-token: ***", "size          12 bytes",
+	clitest.Contains(t, clitest.Program(t, env, "relay", "--dry-run").Shown(), "keyed."+relay.HashKey(clitest.Whisper+" key")+".***", "x-token: ***", "size          12 bytes",
 		`refused: header "none": header missing`, "no_route: no route takes", "2 of the listed events would be refused or have no route")
-	if r := dryRunOf(t, env, exitFailed); r.count(relay.OutcomeSend) != 2 {
+	if r := dryRunOf(t, env, clitest.ExitFailed); r.count(relay.OutcomeSend) != 2 {
 		t.Errorf("listed %+v", r.Messages)
 	}
 }
@@ -195,34 +196,34 @@ func TestDryRun_NamesRefusalsAndShowsNoSecret(t *testing.T) {
 func TestDryRun_APatternOfSchemas(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	d := newPG(t)
-	env := schemasEnv(t, d.url, `databases: [{name: shop, schema: "tenant_*"}]`+"\n"+`routes: [{destination: "{schema}.{topic}"}]`)
-	d.exec(t, `CREATE SCHEMA tenant_a; CREATE SCHEMA tenant_b`)
-	must(t, env, "migrate", "up")
+	d := clitest.NewPG(t)
+	env := clitest.SchemasEnv(t, d.URL, `databases: [{name: shop, schema: "tenant_*"}]`+"\n"+`routes: [{destination: "{schema}.{topic}"}]`)
+	d.Exec(t, `CREATE SCHEMA tenant_a; CREATE SCHEMA tenant_b`)
+	clitest.Must(t, env, "migrate", "up")
 	for _, schema := range []string{"tenant_a", "tenant_a", "tenant_b"} {
-		must(t, env, "write", "--only", "shop/"+schema, "--topic", "orders", "--payload", "{}")
+		clitest.Must(t, env, "write", "--only", "shop/"+schema, "--topic", "orders", "--payload", "{}")
 	}
-	before := d.everyRow(t)
-	contains(t, must(t, env, "relay", "--dry-run"), "tenant_a.orders", "tenant_b.orders", "would send 3")
-	if after := d.everyRow(t); after != before {
+	before := everyRow(t, d)
+	clitest.Contains(t, clitest.Must(t, env, "relay", "--dry-run"), "tenant_a.orders", "tenant_b.orders", "would send 3")
+	if after := everyRow(t, d); after != before {
 		t.Errorf("the tables changed from\n%s\nto\n%s", before, after)
 	}
 }
 
 func TestDryRun_BadInput(t *testing.T) {
 	t.Parallel()
-	d := newFileDB(t)
-	env := append(d.env(), "POSTRIDER_BROKER=stdout:")
+	d := clitest.NewFileDB(t)
+	env := append(d.Env(), "POSTRIDER_BROKER=stdout:")
 	for args, want := range map[string]string{
 		"--once --limit 5":       "--limit: only valid with --dry-run",
 		"--once --json":          "--json: only valid with --dry-run",
 		"--dry-run --limit 0":    "--limit: must be from 1 to 5000",
 		"--dry-run --limit 5001": "--limit: must be from 1 to 5000",
 	} {
-		contains(t, exits(t, exitMistake, env, strings.Fields("relay "+args)...).errors, want)
+		clitest.Contains(t, clitest.Exits(t, clitest.ExitMistake, env, strings.Fields("relay "+args)...).Errors, want)
 	}
-	contains(t, dryRunOf(t, env, exitFailed).Hint, "migrate up")
-	if _, err := os.Stat(d.file()); !os.IsNotExist(err) {
+	clitest.Contains(t, dryRunOf(t, env, clitest.ExitFailed).Hint, "migrate up")
+	if _, err := os.Stat(d.File()); !os.IsNotExist(err) {
 		t.Errorf("the database's file: %v", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/test/testutil"
 )
 
@@ -18,13 +19,13 @@ type reportLine struct {
 
 func lastLogLine(t *testing.T, log string) (line reportLine) {
 	t.Helper()
-	all := lines(log)
-	decodeJSON(t, all[len(all)-1], &line)
+	all := clitest.Lines(log)
+	clitest.DecodeJSON(t, all[len(all)-1], &line)
 	return line
 }
 
 // childPass runs one pass as a library does.
-func childPass(t *testing.T, code int, env []string) result {
+func childPass(t *testing.T, code int, env []string) clitest.Result {
 	t.Helper()
 	stdin, parent, err := os.Pipe()
 	testutil.Must(t, err)
@@ -32,21 +33,21 @@ func childPass(t *testing.T, code int, env []string) result {
 	defer parent.Close()
 	var out, log testutil.Buffer
 	args := []string{"relay", "--once", "--until-stdin-closes", "--log-format", "json", "--broker", "stdout:"}
-	r := result{run(t.Context(), args, stdin, &out, &log, append(env, sharedHeap)), out.String(), log.String()}
-	if r.code != code {
-		t.Fatalf("exit %d, want %d\n%s", r.code, code, r.shown())
+	r := clitest.Result{clitest.Run(t.Context(), args, stdin, &out, &log, append(env, clitest.SharedHeap)), out.String(), log.String()}
+	if r.Code != code {
+		t.Fatalf("exit %d, want %d\n%s", r.Code, code, r.Shown())
 	}
 	return r
 }
 
 func TestRelayOnce_PrintsTextAfterAJSONLog(t *testing.T) {
 	t.Parallel()
-	d := newFileDB(t).migrated(t)
-	env := append(d.env(), "POSTRIDER_LOG__LEVEL=error", "POSTRIDER_ROUTES__0__TOPIC=routed")
+	d := clitest.NewFileDB(t).Migrated(t)
+	env := append(d.Env(), "POSTRIDER_LOG__LEVEL=error", "POSTRIDER_ROUTES__0__TOPIC=routed")
 	for _, topic := range []string{"routed", "other"} {
-		must(t, d.env(), "write", "--topic", topic, "--payload", "1")
+		clitest.Must(t, d.Env(), "write", "--topic", topic, "--payload", "1")
 	}
-	got := exits(t, exitFailed, env, "relay", "--once", "--log-format", "json", "--broker", "stdout:").errors
+	got := clitest.Exits(t, clitest.ExitFailed, env, "relay", "--once", "--log-format", "json", "--broker", "stdout:").Errors
 	want := `delivered 1 event
 left: database "default": topic other: no route
 error: something that is due was not delivered
@@ -59,23 +60,23 @@ hint: see "postrider status" and "postrider why"
 
 func TestRelayOnce_EndsAChildsJSONLogWithItsReport(t *testing.T) {
 	t.Parallel()
-	d := newFileDB(t)
-	d.createFile(t)
-	env := append(d.env(), "POSTRIDER_LOG__LEVEL=error", "POSTRIDER_ROUTES__0__TOPIC=routed")
+	d := clitest.NewFileDB(t)
+	d.CreateFile(t)
+	env := append(d.Env(), "POSTRIDER_LOG__LEVEL=error", "POSTRIDER_ROUTES__0__TOPIC=routed")
 
-	failed := lastLogLine(t, childPass(t, exitFailed, env).errors)
-	contains(t, failed.Level+" "+failed.Error+" "+failed.Hint, `ERROR database "default"`, "migrate up")
+	failed := lastLogLine(t, childPass(t, clitest.ExitFailed, env).Errors)
+	clitest.Contains(t, failed.Level+" "+failed.Error+" "+failed.Hint, `ERROR database "default"`, "migrate up")
 
-	d.migrated(t)
-	must(t, d.env(), "write", "--topic", "routed", "--payload", "first")
-	r := childPass(t, exitFine, env)
-	contains(t, r.errors, `"msg":"delivered 1 event","report":{"delivered":1,"dropped":0,"dead":0,"left":[]}}`)
-	if strings.Contains(r.out, "report") {
-		t.Errorf("the report is among the events: %s", r.out)
+	d.Migrated(t)
+	clitest.Must(t, d.Env(), "write", "--topic", "routed", "--payload", "first")
+	r := childPass(t, clitest.ExitFine, env)
+	clitest.Contains(t, r.Errors, `"msg":"delivered 1 event","report":{"delivered":1,"dropped":0,"dead":0,"left":[]}}`)
+	if strings.Contains(r.Out, "report") {
+		t.Errorf("the report is among the events: %s", r.Out)
 	}
 
-	must(t, d.env(), "write", "--topic", "other", "--payload", "second")
-	left := lastLogLine(t, childPass(t, exitFailed, env).errors)
+	clitest.Must(t, d.Env(), "write", "--topic", "other", "--payload", "second")
+	left := lastLogLine(t, childPass(t, clitest.ExitFailed, env).Errors)
 	if got, want := fmt.Sprint(left.Level, left.Error, left.Report.Left), "WARN[{default topic other no route}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

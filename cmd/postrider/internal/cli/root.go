@@ -68,6 +68,11 @@ func Main(release, commit string) int {
 	return a.execute(context.Background(), os.Args[1:])
 }
 
+// Run runs a command line with its own streams and environment, and returns the exit code.
+func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, env []string) int {
+	return newApp(stdin, stdout, stderr, env, buildid.ID{Version: "devel"}).execute(ctx, args)
+}
+
 // execute runs a command line and returns the exit code. It prints an error as one line,
 // followed by the error's hint if it has one.
 func (a *app) execute(ctx context.Context, args []string) int {

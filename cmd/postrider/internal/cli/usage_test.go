@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/cli/buildid"
 	"github.com/postrider/postrider/cmd/postrider/internal/cli/usage"
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 )
 
 // commandTree returns a new root command that is not meant to be run.
@@ -39,7 +40,7 @@ func TestUsage_EveryMistypedCommandGetsASuggestion(t *testing.T) {
 			append([]string{"--schema", "s"}, args...),
 			append([]string{"help"}, args...),
 		} {
-			complains(t, nil, exitMistake, want, variant...)
+			clitest.Complains(t, nil, clitest.ExitMistake, want, variant...)
 		}
 	}
 }
@@ -47,10 +48,10 @@ func TestUsage_EveryMistypedCommandGetsASuggestion(t *testing.T) {
 func TestUsage_EveryMistypedFlagGetsASuggestion(t *testing.T) {
 	t.Parallel()
 	for _, cmd := range usage.All(commandTree()) {
-		complains(t, nil, exitMistake, []string{"unknown flag: --databse (did you mean --database?)"}, argsOf(cmd, "--databse="+canary)...)
+		clitest.Complains(t, nil, clitest.ExitMistake, []string{"unknown flag: --databse (did you mean --database?)"}, argsOf(cmd, "--databse="+clitest.Canary)...)
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 			if !f.Hidden {
-				complains(t, nil, exitMistake, []string{"(did you mean --" + f.Name + "?)"}, argsOf(cmd, "--"+f.Name+"x")...)
+				clitest.Complains(t, nil, clitest.ExitMistake, []string{"(did you mean --" + f.Name + "?)"}, argsOf(cmd, "--"+f.Name+"x")...)
 			}
 		})
 	}
@@ -69,13 +70,13 @@ func TestUsage_EveryCommandRefusesSurplusArguments(t *testing.T) {
 		case cmd.CommandPath() == "postrider prune":
 			want = "prune takes no argument"
 		}
-		complains(t, nil, exitMistake, []string{want}, argsOf(cmd, canary, canary, canary, canary)...)
+		clitest.Complains(t, nil, clitest.ExitMistake, []string{want}, argsOf(cmd, clitest.Canary, clitest.Canary, clitest.Canary, clitest.Canary)...)
 	}
 }
 
 func TestUsage_ExplainsCommonMistakes(t *testing.T) {
 	t.Parallel()
-	url := "postgres://u:" + canary + "@127.0.0.1:1/d"
+	url := "postgres://u:" + clitest.Canary + "@127.0.0.1:1/d"
 	for line, want := range map[string]string{
 		"up":                      `did you mean "postrider migrate up"?`,
 		"run":                     `did you mean "postrider relay"?`,
@@ -92,7 +93,7 @@ func TestUsage_ExplainsCommonMistakes(t *testing.T) {
 		"dead show 1 2":           "takes at most 1, but got 2",
 		"--json status":           "put a command's own flags after the command",
 	} {
-		complains(t, nil, exitMistake, []string{want}, strings.Fields(line)...)
+		clitest.Complains(t, nil, clitest.ExitMistake, []string{want}, strings.Fields(line)...)
 	}
 }
 
@@ -108,6 +109,29 @@ func TestUsage_HelpAndCompletionSucceed(t *testing.T) {
 		"completion bash":      "__complete",
 		"__complete migrate u": "up\t",
 	} {
-		contains(t, must(t, nil, strings.Fields(line)...), want)
+		clitest.Contains(t, clitest.Must(t, nil, strings.Fields(line)...), want)
+	}
+}
+
+func TestInput_EveryDurationFlagTakesDays(t *testing.T) {
+	t.Parallel()
+	checked := 0
+	var walk func(*cobra.Command)
+	walk = func(cmd *cobra.Command) {
+		for word := range strings.FieldsSeq(cmd.Flags().FlagUsages()) {
+			if f := cmd.Flags().Lookup(strings.TrimPrefix(word, "--")); f != nil && f.Value.Type() == "duration" {
+				checked++
+				if err := f.Value.Set("7d"); err != nil || !strings.HasPrefix(f.Value.String(), "168h") {
+					t.Errorf("%s --%s 7d: %s, %v", cmd.CommandPath(), f.Name, f.Value, err)
+				}
+			}
+		}
+		for _, child := range cmd.Commands() {
+			walk(child)
+		}
+	}
+	walk(commandTree())
+	if checked < 6 {
+		t.Errorf("found only %d duration flags", checked)
 	}
 }

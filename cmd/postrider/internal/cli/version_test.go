@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/cli/buildid"
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 )
 
 func TestVersion_FlagPrintsTheSameLine(t *testing.T) {
 	t.Parallel()
-	if flag, command := must(t, nil, "--version"), must(t, nil, "version"); flag != command {
+	if flag, command := clitest.Must(t, nil, "--version"), clitest.Must(t, nil, "version"); flag != command {
 		t.Errorf("--version prints %q, version prints %q", flag, command)
 	}
 }

@@ -1,0 +1,177 @@
+package operatortest
+
+import (
+	"net/url"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/pressly/goose/v3"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/test/tier"
+)
+
+// pipeSQL gives a script to the database's own client, which continues after errors, and returns
+// what the client wrote.
+func pipeSQL(t *testing.T, d clitest.Database, script string) string {
+	t.Helper()
+	args := []string{"sqlite3", d.File()}
+	switch u, _ := url.Parse(d.URL); {
+	case d.PG != nil:
+		args = []string{"psql", "-Xq", d.URL}
+	case d.MySQL != nil:
+		password, _ := u.User.Password()
+		args = []string{"mariadb", "--no-defaults", "--force", "-h", u.Hostname(), "-P", u.Port(), "-u", u.User.Username(), "--password=" + password, u.Path[1:]}
+	}
+	tier.CI(t)
+	if _, err := exec.LookPath(args[0]); err != nil {
+		tier.Missing(t, args[0], `run "make deps"`)
+	}
+	client := exec.CommandContext(t.Context(), args[0], args[1:]...)
+	client.Stdin = strings.NewReader(script)
+	out, err := client.CombinedOutput()
+	if err != nil {
+		return "error: " + err.Error() + "\n" + string(out)
+	}
+	return string(out)
+}
+
+func TestMigratePrint_NoFormatHarmsExistingTables(t *testing.T) {
+	t.Parallel()
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+		if out := pipeSQL(t, d, clitest.Must(t, d.Env(), "migrate", "print")); strings.Contains(strings.ToLower(out), "error") {
+			t.Fatalf("the default format in an empty database: %s", out)
+		}
+		clitest.Must(t, d.Env(), "write", "--topic", "t", "--payload", "x")
+		d.Exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '1')")
+		const state = `SELECT count(*) FROM outbox UNION ALL SELECT count(*) FROM inbox
+			UNION ALL SELECT count(*) FROM outbox_lane UNION ALL SELECT version FROM outbox_version`
+		want := d.Texts(t, state)
+		for _, format := range []string{"goose", "flyway", "atlas", "sql"} {
+			out := pipeSQL(t, d, clitest.Must(t, d.Env(), "migrate", "print", "--format", format))
+			if got := d.Texts(t, state); !slices.Equal(got, want) {
+				t.Errorf("%s: events, inbox rows, lanes and versions are %v, want %v\n%s", format, got, want, out)
+			}
+			clitest.Must(t, d.Env(), "migrate", "status")
+		}
+		deliversAnEvent(t, d)
+	})
+}
+
+func TestMigratePrint_PlainSQLUpgradesAndCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	clitest.EachKindWith(t, "postgres", func(t *testing.T, d clitest.Database) {
+		d.CreateFile(t)
+		script := clitest.Must(t, d.Env(), "migrate", "print", "--format", "sql")
+		firstRelease, _, _ := strings.Cut(script, "-- file: 00005_")
+		secondRelease, _, _ := strings.Cut(script, "-- file: 00009_")
+		d.Exec(t, firstRelease)
+		clitest.Must(t, d.Env(), "write", "--topic", "t", "--payload", "x")
+		d.Exec(t, "INSERT INTO outbox_version VALUES (1)") // as a repeated script of those releases leaves it
+		for _, text := range []string{script, script, secondRelease} {
+			d.Exec(t, text)
+			clitest.Must(t, d.Env(), "migrate", "status")
+			clitest.Contains(t, clitest.Must(t, nil, "version"), "schema "+strings.Join(d.Texts(t, "SELECT version FROM outbox_version"), " ")+",")
+			clitest.Contains(t, clitest.Must(t, d.Env(), "status"), "pending 1")
+		}
+	})
+}
+
+// runGoose returns goose with the printed migrations and its own record.
+func runGoose(t *testing.T, d clitest.Database) *goose.Provider {
+	t.Helper()
+	dir := fstest.MapFS{}
+	for _, file := range strings.Split(clitest.Must(t, d.Env(), "migrate", "print"), "-- file: ")[1:] {
+		name, text, _ := strings.Cut(file, "\n")
+		dir[name] = &fstest.MapFile{Data: []byte(text)}
+	}
+	scheme, _, _ := strings.Cut(d.URL, ":")
+	dialects := map[string]goose.Dialect{"postgres": goose.DialectPostgres, "mysql": goose.DialectMySQL, "sqlite": goose.DialectSQLite3}
+	provider, err := goose.NewProvider(dialects[scheme], d.Connect(t), dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return provider
+}
+
+func TestMigratePrint_GooseAndTheCommandTakeTurns(t *testing.T) {
+	t.Parallel()
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+		provider := runGoose(t, d.Migrated(t))
+		clitest.Must(t, d.Env(), "write", "--topic", "t", "--payload", "x")
+		thenTheCommand := func(_ []*goose.MigrationResult, err error) {
+			t.Helper()
+			if err != nil {
+				t.Fatal(err)
+			}
+			clitest.Must(t, d.Env(), "migrate", "up")
+			isCurrent(t, d)
+			clitest.Contains(t, clitest.Must(t, d.Env(), "status"), "pending 1")
+		}
+		thenTheCommand(provider.UpTo(t.Context(), 4))            // the files of an earlier release
+		d.Exec(t, "DELETE FROM outbox_schema WHERE version > 4") // the record of an earlier release
+		thenTheCommand(provider.Up(t.Context()))
+		thenTheCommand(provider.DownTo(t.Context(), 4))
+		thenTheCommand(provider.Up(t.Context()))
+	})
+}
+
+func TestMigratePrint_TheCommandUpgradesTheTablesOfEachFormat(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	for _, format := range []string{"goose", "atlas", "sql"} {
+		t.Run(format, func(t *testing.T) {
+			t.Parallel()
+			clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+				d.CreateFile(t)
+				firstRelease, _, _ := strings.Cut(clitest.Must(t, d.Env(), "migrate", "print", "--format", format), "-- file: 00005_")
+				pipeSQL(t, d, firstRelease)
+				d.Exec(t, emptySeeds)
+				clitest.Contains(t, clitest.Must(t, d.Env(), "migrate", "up"), "seed rows")
+				isCurrent(t, d)
+				deliversAnEvent(t, d)
+			})
+		})
+	}
+}
+
+// isCurrent checks the tables themselves as well as the record.
+func isCurrent(t *testing.T, d clitest.Database) {
+	t.Helper()
+	clitest.Must(t, d.Env(), "migrate", "status")
+	d.Exec(t, "SELECT 1 FROM outbox_tracked")
+	if d.MySQL != nil {
+		d.Exec(t, "SELECT 1 FROM outbox FORCE INDEX (outbox_key)")
+	}
+	clitest.Contains(t, clitest.Must(t, nil, "version"), "schema "+strings.Join(d.Texts(t, "SELECT version FROM outbox_version"), " ")+",")
+}
+
+func TestMigratePrint_GooseRunsBothDirections(t *testing.T) {
+	t.Parallel()
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+		d.CreateFile(t)
+		provider := runGoose(t, d)
+		for range 2 {
+			if _, err := provider.Up(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			clitest.Must(t, d.Env(), "migrate", "status")
+			if _, err := provider.DownTo(t.Context(), 0); err != nil {
+				t.Fatal(err)
+			}
+			if out := clitest.Exits(t, clitest.ExitFailed, d.Env(), "migrate", "status").Out; strings.Contains(out, "applied") {
+				t.Errorf("after down:\n%s", out)
+			}
+		}
+	})
+}
+
+func TestMigratePrint_ANameCannotEndTheCommentAroundDown(t *testing.T) {
+	t.Parallel()
+	if out := clitest.Must(t, nil, "migrate", "print", "--dialect", "postgres", "--prefix", "a*/b", "--table", "events"); strings.Contains(out, `DROP TABLE "public"."events"`) {
+		t.Errorf("a SQL client would drop something:\n%s", out)
+	}
+}

@@ -1,0 +1,143 @@
+package operatortest
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
+)
+
+// emptySeeds leaves the tables as a schema-only dump or a test cleaner does.
+const emptySeeds = "DELETE FROM outbox_lane;\nDELETE FROM outbox_version;\n"
+
+func deliversAnEvent(t *testing.T, d clitest.Database) {
+	t.Helper()
+	clitest.Must(t, d.Env(), "write", "--topic", "t", "--key", "k", "--payload", "x")
+	clitest.Must(t, d.Env(), "relay", "--once", "--broker=stdout:")
+	clitest.Contains(t, clitest.Must(t, d.Env(), "status"), "pending 0")
+}
+
+func TestMigrateUp_RestoresSeedRows(t *testing.T) {
+	t.Parallel()
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+		clitest.Must(t, d.Env(), "migrate", "up")
+		version := clitest.ValueOf(t, d.Connect(t), "SELECT version FROM outbox_version")
+		for _, loss := range []string{"DELETE FROM outbox_lane WHERE lane < 100", emptySeeds + "DELETE FROM outbox_schema"} {
+			d.Exec(t, loss)
+			if r := clitest.Program(t, d.Env(), "migrate", "status"); r.Code != clitest.ExitFailed || strings.Count(r.Out, "missing") != 1 || !strings.Contains(r.Out, "seed rows") {
+				t.Errorf("status after %s: exit %d\n%s", loss, r.Code, r.Shown())
+			}
+			clitest.Contains(t, clitest.Program(t, d.Env(), "doctor").Out, `postrider migrate up`)
+			if out := clitest.Must(t, d.Env(), "migrate", "up"); len(clitest.Lines(out)) != 1 || !strings.Contains(out, "seed rows") {
+				t.Errorf("up after %s: %s", loss, out)
+			}
+			clitest.Contains(t, clitest.Must(t, d.Env(), "migrate", "up"), "nothing to do")
+			clitest.Must(t, d.Env(), "migrate", "status")
+			deliversAnEvent(t, d)
+		}
+		if got := clitest.ValueOf(t, d.Connect(t), "SELECT version FROM outbox_version"); got != version {
+			t.Errorf("schema version %s, was %s", got, version)
+		}
+		d.Exec(t, "DELETE FROM outbox_schema")
+		clitest.Contains(t, clitest.Must(t, d.Env(), "migrate", "down"), "00001_outbox.sql")
+	})
+}
+
+// Tables of another tool have no record, so each migration must be recognized in the catalog.
+func TestMigrateStatus_OfPrintedMigrations(t *testing.T) {
+	t.Parallel()
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+		d.CreateFile(t)
+		earlier, later, _ := strings.Cut(clitest.Must(t, d.Env(), "migrate", "print", "--format", "sql"), "-- file: 00005_progress.sql")
+		d.Exec(t, earlier)
+		for _, line := range clitest.Lines(clitest.Program(t, d.Env(), "migrate", "status").Out) {
+			if fields := strings.Fields(line); (fields[2] == "applied") != (fields[1] < "00005") {
+				t.Errorf("after four migrations: %s", line)
+			}
+		}
+		d.Exec(t, later)
+		clitest.Must(t, d.Env(), "migrate", "status")
+		d.Exec(t, emptySeeds+"DELETE FROM outbox_history_gap")
+		clitest.Contains(t, clitest.Must(t, d.Env(), "migrate", "up"), "seed rows")
+		clitest.Contains(t, clitest.ValueOf(t, d.Connect(t), "SELECT count(*) FROM outbox_history_gap"), "1")
+		deliversAnEvent(t, d)
+	})
+}
+
+func TestMigrateUp_FromSchema4WithoutARecord(t *testing.T) {
+	t.Parallel()
+	clitest.EachKindWith(t, "postgres mariadb", func(t *testing.T, d clitest.Database) {
+		d.CreateFile(t)
+		earlier, _, _ := strings.Cut(clitest.Must(t, d.Env(), "migrate", "print", "--format", "sql"), "-- file: 00011_")
+		d.Exec(t, earlier)
+		for _, line := range clitest.Lines(clitest.Exits(t, clitest.ExitFailed, d.Env(), "migrate", "status").Out) {
+			if fields := strings.Fields(line); (fields[2] == "applied") != (fields[1] < "00011") {
+				t.Errorf("on schema 4: %s", line)
+			}
+		}
+		if out := clitest.Program(t, d.Env(), "doctor").Out; strings.Contains(out, "action (indexes)") {
+			t.Errorf("doctor fails on schema 4:\n%s", out)
+		}
+		d.Exec(t, emptySeeds) // Only the catalog now shows what is missing.
+		clitest.Must(t, d.Env(), "migrate", "up")
+		isCurrent(t, d)
+	})
+}
+
+// The relay's role has no privilege on the record of migrations or on the inbox.
+func TestMigrateStatus_AsTheRelaysRole(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	clitest.EachServer(t, func(t *testing.T, d clitest.Database) {
+		d.Migrated(t)
+		var role string
+		unknown := 0
+		if d.PG != nil {
+			role = d.PG.Role(t, "")
+		} else {
+			role, unknown = d.MySQL.User(t), 1
+		}
+		d.Exec(t, clitest.Must(t, d.Env(), "grants", "--relay", role))
+		url := testenv.As(t, d.URL, role)
+		env := clitest.Database{URL: url}.Env()
+
+		out := clitest.Must(t, env, "migrate", "status")
+		all := len(clitest.Lines(clitest.Must(t, d.Env(), "migrate", "status")))
+		if strings.Count(out, "unknown") != unknown || strings.Count(out, "applied") != all-unknown {
+			t.Errorf("want %d migrations, %d of them unknown:\n%s", all, unknown, out)
+		}
+		path := filepath.Join(t.TempDir(), "postrider.yaml")
+		clitest.Contains(t, clitest.Must(t, nil, "init", "--database", url, "--broker", "stdout:", "--config", path), "tables are up to date")
+
+		if d.MySQL != nil { // the grants of the first release do not cover the fifth migration's tables
+			d.Exec(t, "REVOKE ALL ON outbox_tracked FROM "+role)
+			clitest.Must(t, env, "migrate", "status")
+		}
+		d.Exec(t, "DROP TABLE outbox_tracked;\nUPDATE outbox_version SET version = 2")
+		if r := clitest.Program(t, env, "migrate", "status"); r.Code != clitest.ExitFailed || !strings.Contains(r.Out, "missing") {
+			t.Errorf("without the fifth migration: exit %d\n%s", r.Code, r.Shown())
+		}
+	})
+}
+
+func TestMigrateUp_NamesRolesWithDefaultPrivileges(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	d := clitest.NewPG(t)
+	d.Exec(t, `DO $$ BEGIN CREATE ROLE anon; EXCEPTION WHEN duplicate_object THEN NULL; END $$;
+		ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO anon`)
+	r := clitest.Program(t, d.Env(), "migrate", "up")
+	clitest.Contains(t, r.Errors, "role anon")
+	clitest.Contains(t, clitest.Program(t, d.Env(), "doctor").Out, "action (exposure): role anon")
+	_, revoke, _ := strings.Cut(r.Errors, "REVOKE")
+	d.Exec(t, "REVOKE"+revoke)
+	if left := d.PG.Query(t, d.URL, "SELECT DISTINCT table_name FROM information_schema.table_privileges WHERE grantee = 'anon'"); len(left) > 0 {
+		t.Errorf("the REVOKE leaves out %v", left)
+	}
+	if again := clitest.Program(t, d.Env(), "migrate", "up"); r.Code != clitest.ExitFine || again.Errors != "" {
+		t.Errorf("exit %d, and after the REVOKE: %s", r.Code, again.Errors)
+	}
+}
