@@ -1,4 +1,5 @@
-// Package ability has the optional interfaces of stores that are no part of the public API.
+// Package ability has the optional interfaces of stores, and the context values for brokers, that
+// are no part of the public API.
 package ability
 
 import "context"

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -82,6 +83,7 @@ func (p *Publisher) Publish(ctx context.Context, b *Batch, queueing time.Duratio
 	timeout := p.cfg.Timeout
 	if b.Outlet.PerEvent() {
 		ctx, timeout = adapter.WithRequestTimeout(ctx, timeout), timeout+max(queueing, 0)
+		ctx = ability.WithAttempts(ctx, b.Items[0].Row.Attempts)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
