@@ -7,4 +7,8 @@ routes:
       - {name: retried, destination: branched.retried}
       - {name: blocked, destination: branched.blocked}
       - {name: dead, destination: branched.dead}
+  - topic: retiring
+    branches:
+      - {name: kept, destination: retiring.kept}
+      - {name: old, destination: retiring.old, retired: true}
   - topic: "*"

@@ -76,6 +76,13 @@ if "$postrider" pause --help | grep -q -e --branch; then
 YAML
 	"$postrider" pause --config "$tmp/postrider.yaml" --topic branched --branch paused --by operator
 fi
+retiring=
+# From the seventh release on, the record says that a branch is retired. Its copies still wait.
+if "$postrider" help | grep -q catalog; then
+	retiring=retiring
+	echo '  - {topic: retiring, branches: [{name: kept, broker: inbox}, {name: old, broker: unused, retired: false}]}' >>"$tmp/postrider.yaml"
+	"$postrider" pause --config "$tmp/postrider.yaml" --topic retiring --branch old --by operator
+fi
 
 # write TOPIC FLAG... writes three events of one key: JSON with every attribute, bytes, and a tombstone.
 write() {
@@ -85,8 +92,13 @@ write() {
 	printf '\000\377\n' | "$postrider" "$@" --content-type application/octet-stream
 	"$postrider" "$@" --tombstone
 }
-for topic in delivered retried blocked dead $branched; do write $topic; done
+for topic in delivered retried blocked dead $branched $retiring; do write $topic; done
 "$postrider" relay --once --config "$tmp/postrider.yaml" || [ $? = 1 ] # 1: the refused events are left
+if [ -n "$retiring" ]; then
+	write retiring
+	sed 's/retired: false/retired: true/' "$tmp/postrider.yaml" >"$tmp/retired.yaml"
+	"$postrider" relay --once --config "$tmp/retired.yaml" || [ $? = 1 ]
+fi
 sql 'DROP TABLE refusing'
 "$postrider" pause --topic paused --by operator --reason maintenance
 write paused

@@ -9,6 +9,9 @@ if "$1" events --topic branched | grep -q order.placed; then
 	"$1" resume --topic branched --branch paused
 	"$1" retry --topic branched --branch blocked --yes
 fi
+if "$1" events --topic retiring | grep -q order.placed; then
+	"$1" resume --topic retiring --branch old
+fi
 "$1" resume --topic paused
 "$1" retry --topic blocked --key größe/blocked --yes
 "$1" dead retry --all --yes

@@ -13,9 +13,10 @@ import (
 
 // The releases that the rounds roll from and back to.
 const (
-	fourthRelease = "968f0876e9b6d3f46a70e58060c42036bd307c02"
-	fifthRelease  = "618293f9d0fccab52322906ded1dc7438a1bf156"
-	sixthRelease  = "eeae02dc922807cfd08a5bbd8f4cdbd447a3e206"
+	fourthRelease  = "968f0876e9b6d3f46a70e58060c42036bd307c02"
+	fifthRelease   = "618293f9d0fccab52322906ded1dc7438a1bf156"
+	sixthRelease   = "eeae02dc922807cfd08a5bbd8f4cdbd447a3e206"
+	seventhRelease = "8e0487d699e7af792acd76b3dbdf06020059b73f"
 )
 
 // takeoverBound is the longest takeover that docs/guarantees.md names, on an overloaded machine.
@@ -27,6 +28,12 @@ func (s *stage) takeoverBound() time.Duration {
 }
 
 func TestRollout_FromTheLastReleaseAndBack(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	rollWithBranches(t, seventhRelease)
+}
+
+func TestRollout_FromTheSixthReleaseAndBack(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	rollWithBranches(t, sixthRelease)
