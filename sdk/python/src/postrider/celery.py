@@ -17,8 +17,9 @@ from kombu.exceptions import EncodeError
 
 from ._celery.calls import attach_hooks
 from ._celery.forwarding import Forwarder
+from ._celery.installation import install_application
 from ._celery.messages import CONTENT_TYPE, payload_of
-from ._celery.options import AnyOutbox, Options, record
+from ._celery.options import AnyOutbox, Options
 from ._celery.savepoints import Savepoints
 from ._celery.scope import Block, Uncommitted, entered, reported_if_unseen
 from ._celery.signatures import checked_copy
@@ -61,8 +62,7 @@ def install(
         raise TypeError(f"databases is a list of aliases (hint: pass [{databases!r}])")
     if begin is not None and (not callable(begin) or isinstance(begin, AbstractContextManager)):
         raise TypeError("begin is not a function (hint: pass engine.begin, without calling it)")
-    attach_hooks()
-    record(app, Options(outbox, tuple(databases), begin, topic, strict, allow_pickle))
+    install_application(app, Options(outbox, tuple(databases), begin, topic, strict, allow_pickle))
 
 
 def _require_application(app: Any) -> None:

@@ -7,8 +7,6 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 from weakref import WeakSet
 
-from celery.local import Proxy
-
 from .._errors import NoTransactionError
 from .._event import Event
 from .._warn import warn
@@ -39,22 +37,12 @@ installed: "WeakSet[Any]" = WeakSet()
 
 
 def record(app: Any, options: Options) -> None:
-    if isinstance(app, Proxy):  # such as celery.current_app, which can have no weak reference
-        app = app._get_current_object()
     app._postrider = _by_name[app.main] = options
     installed.add(app)
-    if (fixup := f"{__name__}:{mark_copy.__name__}") not in app.fixups:
-        app.fixups = type(app.fixups)([*app.fixups, fixup])
 
 
-def mark_copy(app: Any) -> None:
-    """Celery calls this fixup for the pickled copy of an application, which a spawned worker uses.
-
-    Options cannot be pickled. The copy shares those of the original, which the worker imports later.
-    """
-    from .calls import attach_hooks
-
-    attach_hooks()
+def share_options(app: Any) -> None:
+    """Options cannot be pickled. A copy shares those of its original, which a worker imports later."""
     app._postrider = None
 
 
