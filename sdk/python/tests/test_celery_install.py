@@ -409,23 +409,23 @@ def test_a_block_names_its_transaction_until_it_ends(app, postgres, sqlite):
     assert (len(postgres.ids()), sqlite.ids(), messages(app)) == (2, [], [])
 
 
-def test_an_asynchronous_block_must_be_inside_its_transaction(app, postgres):
-    async def send(session, then):
-        async with ausing(session):
+def test_an_asynchronous_block_writes_in_the_transaction_around_it(app, postgres):
+    async def send(tx, then):
+        async with ausing(tx):
             app.add.delay(1, 2)
             await then()
 
     async def main():
         engine = create_async_engine(postgres.alchemy_url("asyncpg"), poolclass=sqlalchemy.NullPool)
-        async with AsyncSession(engine) as session:
-            async with session.begin():
-                await send(session, session.flush)
-                with suppress(KeyError):
-                    await send(session, Mock(side_effect=KeyError))
-            for end in session.commit, session.rollback:
+        async with AsyncSession(engine) as session, session.begin():
+            await send(session, session.flush)
+            with suppress(KeyError):
+                await send(session, Mock(side_effect=KeyError))
+        async with engine.connect() as conn:
+            for end in conn.commit, conn.rollback:
+                await conn.begin()
                 with pytest.raises(TransactionEndedError):
-                    await send(session, end)
-                await session.rollback()
+                    await send(conn, end)
 
     asyncio.run(main())
     assert (len(postgres.ids()), messages(app)) == (2, [])

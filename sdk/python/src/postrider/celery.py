@@ -5,7 +5,6 @@ handler `forward(app)` publishes them. The workers stay as they are. A task can 
 """
 
 import asyncio
-import logging
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from dataclasses import replace
@@ -15,17 +14,16 @@ from typing import Any
 from celery import Celery, Signature
 from kombu.exceptions import EncodeError
 
+from ._celery.blocks import async_connection_block, async_session_block, plain_block, session_block
 from ._celery.calls import attach_hooks
 from ._celery.forwarding import Forwarder
 from ._celery.installation import install_application
 from ._celery.messages import CONTENT_TYPE, payload_of
 from ._celery.options import AnyOutbox, Options
-from ._celery.savepoints import Savepoints
 from ._celery.scope import Block, Uncommitted, entered, reported_if_unseen
+from ._celery.sessions import session_of
 from ._celery.signatures import checked_copy
-from ._celery.transactions import never, outbox_of, watch
-from ._drivers import adapt_async
-from ._errors import TransactionEndedError
+from ._celery.transactions import never, watch
 from ._event import Event
 from ._handler_name import name_of
 from ._relay import Handler, is_asynchronous
@@ -79,15 +77,14 @@ def direct() -> Iterator[None]:
 
 @contextmanager
 def using(tx: Any) -> Iterator[None]:
-    """Store the block's tasks in the open transaction of `tx`, which is a connection or a session."""
+    """Store the block's tasks in the open transaction of `tx`, which is a connection or a session.
 
-    def store(app: Any, events: Sequence[Event]) -> Uncommitted:
-        outbox_of(app).write(tx, *events)
-        return watch(tx, lambda: block.is_open)
-
+    A SQLAlchemy session may commit inside the block. If it then changes nothing more, the tasks
+    after that commit are stored when the block ends without an exception.
+    """
     attach_hooks()
-    block = Block(store)
-    with reported_if_unseen(), entered(block):
+    block = plain_block if session_of(tx) is None else session_block
+    with reported_if_unseen(), block(tx):
         yield
 
 
@@ -95,49 +92,14 @@ def using(tx: Any) -> Iterator[None]:
 async def ausing(tx: Any) -> AsyncIterator[None]:
     """Like `using`, for an asynchronous connection or session.
 
-    `delay()` cannot await, so the tasks are written when the block ends. Put the block inside its
-    transaction. A SQLAlchemy session's savepoints undo their tasks. With a connection, enter the
-    block again inside the savepoint.
+    `delay()` cannot await, so the tasks are written before each commit of a SQLAlchemy session, and
+    when the block ends. With a connection, put the block inside its transaction, and enter it again
+    inside a savepoint.
     """
-
-    def store(app: Any, events: Sequence[Event]) -> Uncommitted:
-        writes.append(savepoints.write(app, events))
-        return lambda: block.is_open
-
-    async def finish() -> None:
-        if writes and await _transaction_id(tx) != began:
-            raise TransactionEndedError(
-                "the tasks of ausing were not stored, because no transaction spans the block "
-                "(hint: begin before the block, and commit after it)"
-            )
-        for write in writes:
-            await write
-        savepoints.report()
-
     attach_hooks()
-    writes: list[Any] = []
-    block, began = Block(store), await _transaction_id(tx)
-    savepoints = Savepoints(tx)
-    try:
-        with entered(block), savepoints.watched():
-            yield
-    except Exception:
-        try:  # the caller can catch the exception, and commit
-            await finish()
-        except Exception as error:
-            logging.getLogger("postrider").warning("the tasks of a failed block were not stored: %s", error)
-        raise
-    else:
-        await finish()
-    finally:
-        for write in writes:
-            write.close()
-
-
-async def _transaction_id(tx: Any) -> object:
-    if type(tx).__module__.startswith("pymongo."):
-        return tx._transaction.opts  # PyMongo makes a new object for each transaction
-    return await adapt_async(tx).transaction_id()
+    block = async_connection_block if session_of(tx) is None else async_session_block
+    async with block(tx):
+        yield
 
 
 def enqueue(

@@ -72,6 +72,10 @@ class SessionGuard:
             self._connection = connection  # the application can commit it without the session
             event.listen(connection, "commit", self._committed)
 
+    def expect_commit(self) -> None:
+        """Note an event whose change may have committed earlier, so that its loss is reported."""
+        self._lone_event = True
+
     def _committed(self, _: Any) -> None:
         self._lone_event = False
 
