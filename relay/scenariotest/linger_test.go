@@ -1,8 +1,10 @@
 package scenariotest
 
 import (
+	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -99,3 +101,38 @@ func TestLinger_AnIdleRelaySendsAtOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestLinger_ASlowBacklogIsRecordedInBatches(t *testing.T) {
+	t.Parallel()
+	// The first event of one key fails this often. After that, its backlog is read as held rows.
+	for name, failures := range map[string]int64{"alone": 0, "beside a key that waits": 1000, "beside a key that catches up": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				var calls atomic.Int64
+				w := newWorld(t, memory.ServerConfig{PerEvent: 5 * time.Millisecond, Verdict: func(e relay.Event) error {
+					if e.Key == "failing" && calls.Add(1) <= failures {
+						return relay.Rejected(errors.New("not now"))
+					}
+					return nil
+				}})
+				w.write("orders", []string{"failing"}, 200)
+				w.write("orders", keys(100), 100)
+				n := w.node(nil, func(cfg *relay.Config) { cfg.Brokers["default"] = singleCalls{w.broker.Connect()} })
+				time.Sleep(2 * time.Second)
+				commits, sent := n.in.Calls("Settle"), len(w.broker.Log())
+				time.Sleep(3 * time.Second)
+				commits, sent = n.in.Calls("Settle")-commits, len(w.broker.Log())-sent
+				if commits < 15 || commits > 40 || sent < 2000 {
+					t.Errorf("%d commits for %d events in 3 s, want about 30 for 2400", commits, sent)
+				}
+				n.stop()
+			})
+		})
+	}
+}
+
+// singleCalls is a broker that handles four events at once, each in a call of its own.
+type singleCalls struct{ relay.Broker }
+
+func (singleCalls) Concurrency() int { return 4 }

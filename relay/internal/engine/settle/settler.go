@@ -63,6 +63,9 @@ func (s *Settler) MarkedBehind() int { return s.behind }
 // FitsOneCommit reports whether the next settlement takes all outcomes that have gathered.
 func (s *Settler) FitsOneCommit() bool { return s.next.Len() <= settleRows }
 
+// DecidesAKey reports whether a key can go on only after the next settlement, as after a failure.
+func (s *Settler) DecidesAKey() bool { return len(s.next.then) > 0 }
+
 // pending is one settlement, with what waits for its commit.
 type pending struct {
 	Outcomes
@@ -74,7 +77,7 @@ func (p *pending) empty() bool { return p.Len() == 0 && len(p.then) == 0 }
 
 // Traffic describes the pump's work, from which the settler decides how long outcomes gather.
 type Traffic struct {
-	Rate     int  // rows that arrived in the last second
+	Rows     int  // that arrived in the last second, or that wait to be sent if those are more
 	Busy     bool // a batch or a read is in flight, so more outcomes are likely
 	Awaited  bool // some work continues only after the next commit
 	Streamed bool // rows come from a stream and the buffer has room, so the unsettled ones delay no read
@@ -181,13 +184,13 @@ func (s *Settler) Step(now time.Time, t Traffic) {
 // gatherTime is how long outcomes gather. It grows with their rate, which leaves the processor
 // to the writers. It is zero if no other outcome is likely to come.
 func (s *Settler) gatherTime(t Traffic) time.Duration {
-	byRate := min(time.Duration(t.Rate)*5*time.Microsecond, longestLinger)
+	byRate := min(time.Duration(t.Rows)*5*time.Microsecond, longestLinger)
 	switch {
 	case len(s.next.untaken) > 0: // a split waits for the commit
-	case t.Rate >= pace.BusyRows && !t.Awaited && s.next.Len() < s.batch:
+	case t.Rows >= pace.BusyRows && !t.Awaited && s.next.Len() < s.batch:
 		wait := readsPerSettle * cmp.Or(s.linger, pace.Linger)
 		if t.Streamed {
-			wait = max(wait, min(streamedPatience*wait, streamedRows*time.Second/time.Duration(t.Rate)))
+			wait = max(wait, min(streamedPatience*wait, streamedRows*time.Second/time.Duration(t.Rows)))
 		}
 		return max(byRate, steadyLinger, min(wait, settleWithin))
 	case t.Busy:

@@ -28,7 +28,7 @@ func TestSettler_LingersOnlyWhileMoreOutcomesAreLikely(t *testing.T) {
 	} {
 		s.linger = setting
 		for load, linger := range map[Traffic]time.Duration{
-			{}: 0, {Busy: true}: busyLinger, {Rate: 100}: steady[0], {Rate: 100, Awaited: true}: 0, {Rate: 1e6}: steady[1],
+			{}: 0, {Busy: true}: busyLinger, {Rows: 100}: steady[0], {Rows: 100, Awaited: true}: 0, {Rows: 1e6}: steady[1],
 		} {
 			want(t, fmt.Sprintf("linger %v, %+v", setting, load), s.gatherTime(load), linger)
 		}
@@ -40,14 +40,14 @@ func TestSettler_LingersForAHundredRowsBesideAStream(t *testing.T) {
 	const ms = time.Millisecond
 	s := &Settler{batch: 8}
 	for load, linger := range map[Traffic]time.Duration{
-		{Rate: 10}: 0, {Rate: 50}: 500 * ms, {Rate: 400}: 250 * ms, {Rate: 10_000}: 100 * ms, {Rate: 400, Awaited: true}: 0,
+		{Rows: 10}: 0, {Rows: 50}: 500 * ms, {Rows: 400}: 250 * ms, {Rows: 10_000}: 100 * ms, {Rows: 400, Awaited: true}: 0,
 	} {
 		load.Streamed = true
 		want(t, fmt.Sprintf("%+v", load), s.gatherTime(load), linger)
 	}
 	for setting, linger := range map[time.Duration]time.Duration{spec.NoLinger: steadyLinger, 5 * ms: 100 * ms, time.Minute: settleWithin} {
 		s.linger = setting
-		want(t, fmt.Sprint("linger ", setting), s.gatherTime(Traffic{Rate: 100, Streamed: true}), linger)
+		want(t, fmt.Sprint("linger ", setting), s.gatherTime(Traffic{Rows: 100, Streamed: true}), linger)
 	}
 }
 
