@@ -1,0 +1,54 @@
+-- 16 parameters
+WITH RECURSIVE heads(topic, floor) AS (
+	(SELECT topic, id FROM "public"."outbox" o WHERE held IS NULL AND (available_at IS NULL OR available_at <= queued_at) ORDER BY topic, id LIMIT 1)
+	UNION ALL
+	SELECT head.* FROM heads n CROSS JOIN LATERAL (
+		SELECT o.topic, o.id FROM "public"."outbox" o WHERE o.topic > n.topic AND held IS NULL AND (available_at IS NULL OR available_at <= queued_at) ORDER BY o.topic, o.id LIMIT 1
+	) head
+),
+fresh AS MATERIALIZED (
+	SELECT topic, id, held IS NULL AND (available_at IS NULL OR available_at <= queued_at) AS hot, CASE WHEN o.held IS NULL AND o.available_at > o.queued_at THEN o.available_at END AS due
+	FROM "public"."outbox" o WHERE o.id > $9::bigint AND $9 > 0 ORDER BY o.id LIMIT 2000
+),
+names(topic, floor) AS (
+	SELECT topic, min(floor) FROM (
+		SELECT * FROM unnest($7::text[], $8::bigint[]) AS known(topic, floor) WHERE floor <= $9
+		UNION ALL
+		SELECT topic, id FROM fresh WHERE hot
+		UNION ALL
+		SELECT topic, CASE WHEN $9 = 0 THEN floor ELSE greatest(floor, $9 + 1) END FROM heads
+		WHERE $9 = 0 OR (SELECT count(*) FROM fresh) = 2000
+	) t GROUP BY topic
+), topics AS MATERIALIZED (
+	SELECT topic, floor FROM names
+	WHERE topic IS NOT NULL AND topic NOT IN (SELECT unnest($10::text[]))
+	ORDER BY random()
+),
+quota AS MATERIALIZED (
+	SELECT count(*) AS topics, greatest(1, $2::bigint / greatest(count(*), 1)) AS rows FROM topics
+)
+SELECT kind, id, event_id, generation, topic, CASE WHEN kind <> 4 THEN key END, CASE WHEN kind <> 4 THEN type END,
+	schema_version, subject_version,
+	CASE WHEN kind = 1 THEN payload END, CASE WHEN kind <> 4 THEN content_type END, CASE WHEN kind = 1 THEN headers END,
+	created_at, queued_at, available_at, attempts, last_error, NULL::int FROM (
+	SELECT r.* FROM topics t CROSS JOIN LATERAL (
+		SELECT o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.schema_version, o.subject_version,
+	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, CASE WHEN 200::bigint + coalesce(octet_length(payload), 0) + octet_length(key) + CASE WHEN pg_column_size(headers) > 1000 OR pg_column_compression(headers) IS NOT NULL
+	THEN octet_length(headers::text) ELSE coalesce(pg_column_size(headers), 0) END
+	+ coalesce(octet_length(type), 0) + coalesce(octet_length(content_type), 0) > $3::bigint THEN 4 WHEN CASE WHEN o.key = '' OR $16::bool AND NOT (SELECT EXISTS (SELECT FROM "public"."outbox" h WHERE h.held IS NOT NULL)) THEN false ELSE coalesce((SELECT true FROM "public"."outbox" h WHERE h.held IS NOT NULL AND h.topic = o.topic
+		AND (h.key, h.id) >= (o.key, $14::bigint) AND h.key <= o.key ORDER BY h.key, h.id LIMIT 1), false) END THEN 2 ELSE 1 END AS kind FROM "public"."outbox" o
+		WHERE (o.topic, o.id) >= (t.topic, t.floor) AND o.topic <= t.topic AND held IS NULL AND (available_at IS NULL OR available_at <= queued_at) AND get_bit($6::bytea, get_byte(sha256(
+	CASE WHEN o.key = '' THEN uuid_send(o.event_id) ELSE convert_to(o.key, 'UTF8') END), 0)) = 1
+			AND width_bucket(o.id, $1::bigint[]) % 2 <> 1
+		ORDER BY o.topic, o.id LIMIT (SELECT rows FROM quota)
+	) r LIMIT $2
+) c
+UNION ALL
+SELECT 3, (SELECT rows FROM quota), NULL, NULL, NULL, NULL, NULL, NULL, NULL,
+	(SELECT string_agg(int8send(o.id) || uuid_send(o.event_id), '') FROM "public"."outbox" o WHERE o.id = ANY ($4::bigint[])),
+	NULL, NULL, clock_timestamp(), statement_timestamp(), NULL, NULL,
+	json_build_object('primary', NOT pg_is_in_recovery() AND current_setting('transaction_read_only') = 'off', 'paused', (SELECT json_build_object(
+		'pauses', json_agg(json_build_object('kind', c.kind, 'name', c.name, 'by', c.by, 'reason', c.reason,
+			'since', (extract(epoch FROM c.since) * 1000000)::bigint)) FILTER (WHERE c.kind <> 'branches'),
+		'records', json_object_agg(c.name, c.reason) FILTER (WHERE c.kind = 'branches'))
+	FROM "public"."outbox_control" c WHERE NOT (kind = 'topic' AND by = 'postrider/branches') HAVING count(*) > 0), 'armed', CASE WHEN $5::bigint < 0 THEN setval('"public"."outbox_bell"'::regclass, 0) <> 0 END)::text, NULL
