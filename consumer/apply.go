@@ -202,7 +202,7 @@ func (c *Consumer) judge(err error) error {
 	case relay.IsUnavailable(err):
 		return err
 	}
-	switch c.db.Classify(err) {
+	switch c.db.ClassifyHandler(err) {
 	case inboxdb.Refused:
 		return &refusal{classRejected, err}
 	case inboxdb.Unavailable: // the database, or another server that the handler talks to

@@ -23,7 +23,7 @@ type transaction = inboxdb.Tx[Event]
 // What an error of apply means is said by its mark:
 //
 //   - none, or relay.Rejected: wait and try again, Config.MaxAttempts times;
-//   - relay.Unavailable, relay.RetryAfter, or an error of a connection: try again for as
+//   - relay.Unavailable, relay.RetryAfter, a failed connection or a timeout: try again for as
 //     long as it takes;
 //   - relay.Permanent: a dead letter at once.
 func SQL(db *sql.DB, apply func(ctx context.Context, tx *sql.Tx, e Event) error) Handler {

@@ -127,6 +127,8 @@ func (*memoryDB) Classify(err error) inboxdb.Class {
 	return inboxdb.Refused
 }
 
+func (db *memoryDB) ClassifyHandler(err error) inboxdb.Class { return db.Classify(err) }
+
 func (*memoryDB) Explain(err error) error { return err }
 
 type memoryTx struct {

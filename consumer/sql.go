@@ -62,6 +62,8 @@ func (s *sqlInbox) Begin(ctx context.Context) (transaction, error) {
 
 func (s *sqlInbox) Classify(err error) inboxdb.Class { return s.dialect.Classify(err) }
 
+func (s *sqlInbox) ClassifyHandler(err error) inboxdb.Class { return s.dialect.ClassifyHandler(err) }
+
 func (s *sqlInbox) Explain(err error) error {
 	if _, explained := errors.AsType[*inbox.TableError](err); explained {
 		return err

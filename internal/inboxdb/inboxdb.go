@@ -43,8 +43,11 @@ type Config struct {
 type DB[E any] interface {
 	// Begin starts a transaction, which the consumer ends with one Commit or one Rollback.
 	Begin(ctx context.Context) (Tx[E], error)
-	// Classify sorts an error of the database or of the handler. An unknown error is Refused.
+	// Classify sorts an error of the database. An unknown error is Refused.
 	Classify(err error) Class
+	// ClassifyHandler sorts an error of the handler, which may come from the database, from another
+	// server or from neither. An outage needs evidence of a connection or of a timeout.
+	ClassifyHandler(err error) Class
 	// Explain adds the remedy to an error with which the database refused the start-up check.
 	Explain(err error) error
 }

@@ -75,8 +75,15 @@ var outageCodes = []int{6, 7, 18, 50, 64, 89, 91, 133, 134, 189, 262, 319, 9001,
 
 func (*database[E]) Classify(err error) inboxdb.Class { return Classify(err) }
 
-// Classify looks for outages before conflicts, because the driver calls them transient too.
-func Classify(err error) inboxdb.Class {
+func (*database[E]) ClassifyHandler(err error) inboxdb.Class {
+	return classify(err, new(sqldialect.Dialect).ClassifyHandler) // the handler may talk to other servers
+}
+
+// Classify sorts an error of the driver.
+func Classify(err error) inboxdb.Class { return classify(err, new(sqldialect.Dialect).Classify) }
+
+// classify looks for outages before conflicts, because the driver calls them transient too.
+func classify(err error, otherwise func(error) inboxdb.Class) inboxdb.Class {
 	_, noServer := errors.AsType[topology.ServerSelectionError](err)
 	_, noConnection := errors.AsType[topology.ConnectionError](err)
 	abort, aborted := errors.AsType[*abortedError](err)
@@ -89,7 +96,7 @@ func Classify(err error) inboxdb.Class {
 	case mongoapp.HasLabel(err, mongoapp.Transient):
 		return inboxdb.Busy
 	}
-	return new(sqldialect.Dialect).Classify(err) // the handler may talk to other servers
+	return otherwise(err)
 }
 
 func (d *database[E]) Explain(err error) error {

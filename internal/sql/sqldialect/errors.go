@@ -1,13 +1,8 @@
 package sqldialect
 
 import (
-	"context"
-	"database/sql"
-	"database/sql/driver"
 	"errors"
-	"io"
 	"net"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,38 +20,39 @@ const (
 	Unavailable              // the database, or another server, cannot be reached or used now
 )
 
-// Classify sorts an error of any driver, or of code that calls one. An unknown error counts as
-// Refused, so that nothing is retried forever only because its error is unusual.
+// Classify sorts an error of any driver. An unknown error counts as Refused, so that nothing is
+// retried forever only because its error is unusual.
 func (d *Dialect) Classify(err error) Class {
-	if kind := sqlcode.Postgres(err); kind != sqlcode.None {
-		return classOf(kind)
+	if class, known := d.classifyAnswer(err); known {
+		return class
 	}
-	if d.classify != nil {
-		if class, known := d.classify(err); known {
-			return class
-		}
-	}
-	for _, known := range []error{
-		driver.ErrBadConn, sql.ErrConnDone, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed,
-		context.DeadlineExceeded, context.Canceled, os.ErrDeadlineExceeded,
-	} {
-		if errors.Is(err, known) {
-			return Unavailable
-		}
-	}
-	if _, ok := errors.AsType[net.Error](err); ok {
-		return Unavailable
-	}
-	if wrapsText(err, "conn closed") { // pgconn.ErrConnClosed; this package imports no driver
-		return Unavailable
-	}
-	if safe, ok := errors.AsType[interface { // pgx sent nothing, because the connection was closed
-		error
-		SafeToRetry() bool
-	}](err); ok && safe.SafeToRetry() && safe.Error() != "conn busy" { // the caller left a query open
+	// A driver uses files, URLs and streams only to reach its database, so their errors are no refusal.
+	if isEOF(err) || wraps[net.Error](err) || showsOutage(err) {
 		return Unavailable
 	}
 	return Refused
+}
+
+// ClassifyHandler is Classify for an error of the application's code, which also reads files and
+// decodes payloads. A missing file or an early end of some input is no outage there.
+func (d *Dialect) ClassifyHandler(err error) Class {
+	if class, known := d.classifyAnswer(err); known {
+		return class
+	}
+	if showsOutage(err) {
+		return Unavailable
+	}
+	return Refused
+}
+
+func (d *Dialect) classifyAnswer(err error) (class Class, known bool) {
+	if kind := sqlcode.Postgres(err); kind != sqlcode.None {
+		return classOf(kind), true
+	}
+	if d.classify == nil {
+		return Refused, false
+	}
+	return d.classify(err)
 }
 
 // IsInvalidRow reports whether a row has failed a check of its table, or does not fit into an index.

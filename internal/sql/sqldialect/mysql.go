@@ -101,5 +101,6 @@ func classifyMySQL(err error) (class Class, known bool) {
 	if kind := sqlcode.Of(err); kind != sqlcode.None {
 		return classOf(kind), true
 	}
-	return Unavailable, strings.Contains(err.Error(), "invalid connection") // the connection broke
+	const broken = "invalid connection" // mysql.ErrInvalidConn
+	return Unavailable, wrapsText(err, broken) || strings.HasSuffix(err.Error(), ": "+broken)
 }
