@@ -264,9 +264,6 @@ func TestNew_RefusesWhatCannotWork(t *testing.T) {
 	}
 	svc, err := postrider.New(sqlite.SQL(db), postrider.Config{})
 	testutil.Must(t, err)
-	if err := svc.Migrate(t.Context()); err == nil || !strings.Contains(err.Error(), "in memory") {
-		t.Errorf("Migrate in memory: %v", err)
-	}
 	if err := svc.WriteJSON(t.Context(), nil, "orders", "", "", 1); err == nil {
 		t.Error("an event was written without a transaction")
 	}

@@ -203,8 +203,9 @@ func readObjects(ctx context.Context, tx transaction) (map[string]string, error)
 // Migrate creates or upgrades the outbox and inbox tables, as "postrider migrate up" does.
 // Both keep the same record, so they can be mixed, and several processes can call Migrate at
 // once. It switches the file to WAL mode. With Config.URL the file must exist; it may be empty.
+// Unlike a relay, it accepts a Config.DB that is in memory.
 func (s *Store) Migrate(ctx context.Context) error {
-	if err := s.findFile(ctx); err != nil {
+	if err := s.findFile(ctx); err != nil && !errors.Is(err, errInMemory) {
 		return fmt.Errorf("migrate: %w", err)
 	}
 	return schema.Up(ctx, outbox.SQLite, s.db.cfg.Names, outbox.MigrationOptions{}, func(step func(schema.Session) error) error {
