@@ -2,6 +2,7 @@ package postrider
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/outbox"
@@ -34,20 +35,39 @@ type Database[T any] interface {
 // writeFunc inserts events in a transaction of the pool.
 type writeFunc[T any] = func(context.Context, T, ...outbox.Event) error
 
-// newWriter returns the database's own writer, or else that of its SQL dialect.
-func newWriter[T any](db Database[T], cfg outbox.Config) (writeFunc[T], error) {
+// newWriters returns the functions behind Write and WriteTx. They use the database's own writer,
+// or else that of its SQL dialect.
+func newWriters[T any](db Database[T], cfg outbox.Config) (writeFunc[T], writeFunc[outbox.Tx], error) {
 	if own, ok := db.(interface {
 		NewWriter(outbox.Config) (writeFunc[T], error)
 	}); ok {
-		return own.NewWriter(cfg)
+		write, err := own.NewWriter(cfg)
+		return write, recordOnly(cfg), err
 	}
 	w, err := outbox.NewWriter(db.Dialect(), cfg)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	return func(ctx context.Context, tx T, events ...outbox.Event) error {
 		return w.Write(ctx, db.Tx(tx), events...)
-	}, nil
+	}, w.Write, nil
+}
+
+// recordOnly returns WriteTx for a database without SQL.
+func recordOnly(cfg outbox.Config) writeFunc[outbox.Tx] {
+	return func(ctx context.Context, tx outbox.Tx, events ...outbox.Event) error {
+		recorder, ok := tx.(interface {
+			RecordEvents(context.Context, []outbox.Event) error
+		})
+		if !ok {
+			return fmt.Errorf("%w: this database has no SQL (hint: call Write with its session)", outbox.ErrNoTransaction)
+		}
+		events, err := cfg.Prepare(ctx, events...)
+		if err != nil {
+			return err
+		}
+		return recorder.RecordEvents(ctx, events)
+	}
 }
 
 // Store is a relay's store that can create its tables.

@@ -15,12 +15,15 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/jackc/pgx/v5/stdlib"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/postrider/postrider"
+	"github.com/postrider/postrider/database/mongodb"
 	"github.com/postrider/postrider/database/mysql"
 	"github.com/postrider/postrider/database/postgres"
 	"github.com/postrider/postrider/database/sqlite"
 	"github.com/postrider/postrider/internal/test/leaktest"
+	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	mysqlstore "github.com/postrider/postrider/store/mysql"
@@ -123,6 +126,26 @@ func mysqlApp(t *testing.T) app[*sql.Tx] {
 
 func sqliteApp(t *testing.T) app[*sql.Tx] {
 	return sqlApp(t, "sqlite", filepath.Join(t.TempDir(), "app.db"), func(db *sql.DB) postrider.Database[*sql.Tx] { return sqlite.SQL(db) })
+}
+
+// mongoApp has neither exec nor count.
+func mongoApp(t *testing.T) (app[*mongo.Session], *mongo.Database) {
+	url := testenv.MongoDB(t).Database(t)
+	db := mongotest.Open(t, url)
+	return app[*mongo.Session]{
+		database: mongodb.Database(db, url),
+		begin: func() (*mongo.Session, func(bool)) {
+			session, err := db.Client().StartSession()
+			testutil.Must(t, err)
+			testutil.Must(t, session.StartTransaction())
+			return session, func(commit bool) {
+				defer session.EndSession(t.Context())
+				if commit {
+					testutil.Must(t, session.CommitTransaction(t.Context()))
+				}
+			}
+		},
+	}, db
 }
 
 // patient is a context that turns a deadlock into a failure.

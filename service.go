@@ -22,14 +22,21 @@ type Service[T any] struct {
 	db      Database[T]
 	store   Store
 	write   writeFunc[T]
-	relay   *relay.Relay // nil without a broker
+	writeTx writeFunc[outbox.Tx]
+	relay   *relay.Relay      // nil without a broker or local handlers
+	local   *localHandlers[T] // nil without Config.Local
 	brokers map[string]relay.Broker
 	limit   *consumer.Limit // nil if the pool has no limit
 
-	schemaChecked atomic.Bool // checkSchema has succeeded
+	schemaChecked atomic.Bool    // checkSchema has succeeded
+	working       sync.WaitGroup // the Run or Drain in progress
+	released      sync.Once
 
 	mu            sync.Mutex
-	started       bool
+	started       bool // Run was called
+	draining      bool
+	closed        bool
+	interrupt     func() // stops the Run or Drain in progress
 	subscriptions []*Subscription[T]
 }
 
@@ -38,23 +45,32 @@ func New[T any](db Database[T], cfg Config) (*Service[T], error) {
 	if db == nil {
 		return nil, errors.New("postrider: no database given")
 	}
+	if err := cfg.validate(); err != nil {
+		return nil, fmt.Errorf("postrider: %w", err)
+	}
 	cfg = cfg.withDefaults()
-	s := &Service[T]{cfg: cfg, db: db}
+	s := &Service[T]{cfg: cfg, db: db, interrupt: func() {}}
 	var err error
 	if s.store, err = db.NewStore(cfg.Names); err != nil {
 		return nil, fmt.Errorf("postrider: database: %w", err)
 	}
-	if s.write, err = newWriter(db, cfg.writerConfig()); err != nil {
+	if s.write, s.writeTx, err = newWriters(db, cfg.writerConfig()); err != nil {
 		return nil, fmt.Errorf("postrider: writer: %w", err)
 	}
-	if rc := cfg.relayConfig(s.store); len(rc.Brokers) > 0 {
+	if conns := db.MaxConns(); conns > 0 {
+		s.limit = consumer.NewLimit(conns / 2) // the other half stays with the application
+	}
+	var rc relay.Config
+	if cfg.Local == "" {
+		rc = cfg.relayConfig(s.store, nil)
+	} else if rc, err = s.useLocal(); err != nil {
+		return nil, fmt.Errorf("postrider: local handlers: %w", err)
+	}
+	if len(rc.Brokers) > 0 {
 		if s.relay, err = relay.New(rc); err != nil {
 			return nil, fmt.Errorf("postrider: relay: %w", err)
 		}
 		s.brokers = rc.Brokers
-	}
-	if conns := db.MaxConns(); conns > 0 {
-		s.limit = consumer.NewLimit(conns / 2) // the other half stays with the application
 	}
 	return s, nil
 }
@@ -88,8 +104,15 @@ func (s *Service[T]) WriteJSON(ctx context.Context, tx T, topic, key, eventType 
 	return s.Write(ctx, tx, event)
 }
 
+// WriteTx is Write for a transaction of another type than the pool's: that of GORM or ent, or an
+// outboxtest.Recorder. [outbox.Tx] says where each library keeps it. On MongoDB, it takes only a
+// Recorder.
+func (s *Service[T]) WriteTx(ctx context.Context, tx outbox.Tx, events ...outbox.Event) error {
+	return s.writeTx(ctx, tx, events...)
+}
+
 // Relay returns the relay, for its status or for admin.Handler. It returns nil if the service
-// has no broker. Do not call the relay's Run method.
+// has neither a broker nor local handlers. Do not call the relay's Run method.
 func (s *Service[T]) Relay() *relay.Relay { return s.relay }
 
 // withHint adds an error's hint to its text. The command prints hints itself, but an
@@ -99,89 +122,6 @@ func withHint(err error) error {
 		return fmt.Errorf("%w (hint: %s)", err, hint)
 	}
 	return err
-}
-
-// closeTimeout bounds the closing of one broker or client.
-const closeTimeout = 5 * time.Second
-
-// Run runs the relay and the subscriptions until ctx ends. It then waits for the publishes and
-// handlers in progress, by default for up to 20 seconds. Finally it closes the brokers, the
-// clients and the relay's database connections, and returns nil. Close the pool only after Run
-// has returned. Run can be called once.
-//
-// An unreachable database or broker is logged and retried without limit. Run returns an error
-// if waiting cannot help, for example if a table or a privilege is missing at the start. It
-// then stops all its parts and also logs the error, so "go svc.Run(ctx)" does not hide it.
-func (s *Service[T]) Run(ctx context.Context) error {
-	s.mu.Lock()
-	again := s.started
-	s.started = true
-	s.mu.Unlock()
-	err := errors.New("this service has already been run")
-	if !again {
-		err = s.run(ctx)
-	}
-	if err == nil {
-		return nil
-	}
-	s.cfg.Logger.Error("postrider stopped", "error", err)
-	return fmt.Errorf("postrider: %w", err)
-}
-
-func (s *Service[T]) run(ctx context.Context) error {
-	defer s.close(context.WithoutCancel(ctx))
-	var parts []func(context.Context) error
-	if s.relay != nil {
-		parts = append(parts, s.relay.Run)
-	}
-	for _, sub := range s.subscriptions {
-		if sub.Len() == 0 { // every event would become a dead letter
-			return fmt.Errorf("subscription %q has no handler (hint: call postrider.On before Run)", sub.name)
-		}
-		parts = append(parts, sub.Consumer.Run)
-	}
-	if len(parts) == 0 {
-		return errors.New("nothing to run (hint: set Config.Broker or call Subscribe)")
-	}
-	if err := s.awaitSchema(ctx); err != nil || ctx.Err() != nil {
-		return err
-	}
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	errs := make([]error, len(parts))
-	var running sync.WaitGroup
-	for i, part := range parts {
-		running.Go(func() {
-			defer stop()
-			errs[i] = withHint(part(ctx))
-		})
-	}
-	running.Wait()
-	return errors.Join(errs...)
-}
-
-// close releases what the service owns. A failure loses no event, so it is only logged.
-func (s *Service[T]) close(ctx context.Context) {
-	var closing sync.WaitGroup
-	release := func(what string, closer func(context.Context) error) {
-		closing.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, closeTimeout)
-			defer cancel()
-			if err := closer(ctx); err != nil {
-				s.cfg.Logger.Warn("cannot close "+what, "error", err)
-			}
-		})
-	}
-	for _, sub := range s.subscriptions {
-		release("the client of subscription "+sub.name, sub.client.Close)
-	}
-	for name, broker := range s.brokers {
-		if broker != nil {
-			release("broker "+name, broker.Close)
-		}
-	}
-	release("the store", func(context.Context) error { return s.store.Close() })
-	closing.Wait()
 }
 
 const (

@@ -79,11 +79,20 @@ func (c *Consumer) finish(ctx, stop context.Context, j *job) bool {
 
 // try runs one transaction: the handler's, or the burial of an event that is dead.
 func (c *Consumer) try(ctx context.Context, j *job, dead *refusal) error {
-	e, began := j.event, time.Now()
-	e.Attempt = c.tries.get(e.ID) + 1
 	if dead != nil {
 		return c.buried(ctx, j, dead)
 	}
+	e := j.event
+	e.Attempt = c.tries.get(e.ID) + 1
+	return c.apply(ctx, j, e)
+}
+
+// errAppliedInPart is for an event that has an inbox row, although its transaction ended under its handler.
+var errAppliedInPart = &refusal{classPermanent, fmt.Errorf("applied in part, or by another copy: %w", inbox.ErrTransactionEnded)}
+
+// apply runs the handler's transaction. e is the job's event with the number of this attempt.
+func (c *Consumer) apply(ctx context.Context, j *job, e Event) error {
+	began := time.Now()
 	ctx, end := c.cfg.Trace(ctx, e)
 	applied, err := c.transact(ctx, &e, j.witness, func(ctx context.Context, tx transaction) error {
 		return protect(func() error { return tx.Apply(ctx, e) })
@@ -97,18 +106,22 @@ func (c *Consumer) try(ctx context.Context, j *job, dead *refusal) error {
 		c.checkpoints.gate.record(j, applied)
 	}
 	if !applied && j.torn {
-		return &refusal{classPermanent, fmt.Errorf("applied in part, or by another copy: %w", inbox.ErrTransactionEnded)}
+		return errAppliedInPart
 	}
 	if !applied {
 		c.counts.repeated.Add(1)
 		return nil
 	}
+	c.countApplied(&e, began)
+	return nil
+}
+
+func (c *Consumer) countApplied(e *Event, began time.Time) {
 	c.counts.applied.Add(1)
 	c.counts.applyTime.Observe(time.Since(began))
 	if !e.Created.IsZero() {
 		c.counts.lag.Observe(max(time.Since(e.Created), 0))
 	}
-	return nil
 }
 
 // transact inserts the inbox row and runs do in one transaction, and commits it. It
@@ -153,7 +166,15 @@ func (c *Consumer) inTransaction(ctx context.Context, do func(context.Context, t
 	if err != nil {
 		return fmt.Errorf("begin a transaction: %w", err)
 	}
-	if err := do(ctx, tx); err != nil {
+	returned := false
+	defer func() {
+		if !returned { // the handler has ended its goroutine, as t.Fatal does
+			_ = c.rollBack(ctx, tx, nil)
+		}
+	}()
+	err = do(ctx, tx)
+	returned = true
+	if err != nil {
 		return c.rollBack(ctx, tx, err)
 	}
 	if err := tx.Commit(ctx); err != nil {

@@ -53,7 +53,7 @@ func New(cfg Config) (*Consumer, error) {
 	}
 	log := cfg.Logger.With("consumer", cfg.Name)
 	cfg.Logger = log
-	return &Consumer{
+	c := &Consumer{
 		cfg: cfg, db: db, started: time.Now(), ownDecode: ownDecode,
 		hand:   newHand(cfg.Messages, cfg.Memory),
 		places: newPlaces(cfg.Concurrency),
@@ -62,7 +62,11 @@ func New(cfg Config) (*Consumer, error) {
 		recovered: newHand(cfg.Messages, cfg.Memory), recovery: outage.Tracker{What: "the source's log", Log: log},
 		// A source that has nothing to say is no trouble, so both begin well.
 		source: outage.Tracker{What: "source", Log: log}, database: outage.Tracker{What: "database", Log: log},
-	}, nil
+	}
+	if caller, ok := cfg.Client.(inboxdb.Caller[Delivery, Event]); ok {
+		c.attach(caller)
+	}
+	return c, nil
 }
 
 // Run consumes until ctx ends. Then it receives no more, hands back what has not
@@ -201,13 +205,16 @@ func (c *Consumer) extend(ctx context.Context, e Extender) {
 
 func text(err error) string { return relay.CleanText(err.Error(), 1000) }
 
+// checkID is the id that a check inserts into the inbox.
+const checkID = "postrider:check"
+
 // errChecked ends the transaction of a check, so that nothing of it stays.
 var errChecked = errors.New("checked")
 
 // check writes to the tables as the consumer will, and rolls back. It waits while
 // the database is away, and returns an error if it answers that it cannot be used.
 func (c *Consumer) check(ctx context.Context) error {
-	e := Event{ID: "postrider:check", Topic: "check"}
+	e := Event{ID: checkID, Topic: "check"}
 	for ctx.Err() == nil {
 		began := time.Now()
 		_, err := c.transact(ctx, &e, witness{}, func(ctx context.Context, tx transaction) error {

@@ -45,7 +45,8 @@ type Event struct {
 	// Replay is how often an operator has sent the event again; 0 is a first delivery.
 	// A handler sees a replay only after the inbox has forgotten the event.
 	Replay int
-	// Attempt counts the tries of this process: 1, and more after a rejection.
+	// Attempt counts the tries of this process: 1, and more after a rejection. For a local
+	// handler of a postrider.Service, it counts those of all processes.
 	Attempt int
 }
 

@@ -7,10 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
-	"sync"
 
+	"github.com/postrider/postrider/internal/typetable"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -22,32 +21,20 @@ import (
 // types that the consumer does not need.
 //
 // The zero value is ready to use. A Mux is safe for concurrent use.
-type Mux[T any] struct {
-	mu       sync.RWMutex
-	handlers map[string]func(context.Context, T, Event) error
-	patterns []string // the keys of handlers that contain "*", longest first
-}
+type Mux[T any] struct{ handlers[T] }
+
+type handlers[T any] = typetable.Holder[func(context.Context, T, Event) error]
 
 // Handle registers the handler for an event type. In eventType, * matches any text. An exact
 // type wins over patterns, a longer pattern wins over a shorter one, and of two equally long
 // patterns the first registered wins. Handle panics if eventType is already registered or the
 // handler is nil.
 func (m *Mux[T]) Handle(eventType string, handler func(ctx context.Context, tx T, e Event) error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	if handler == nil {
 		panic(fmt.Sprintf("consumer: nil handler for event type %q", eventType))
 	}
-	if m.handlers[eventType] != nil {
+	if !typetable.Of(m).Add(eventType, handler) {
 		panic(fmt.Sprintf("consumer: event type %q is registered twice", eventType))
-	}
-	if m.handlers == nil {
-		m.handlers = map[string]func(context.Context, T, Event) error{}
-	}
-	m.handlers[eventType] = handler
-	if strings.Contains(eventType, "*") {
-		m.patterns = append(m.patterns, eventType)
-		slices.SortStableFunc(m.patterns, func(a, b string) int { return len(b) - len(a) })
 	}
 }
 
@@ -56,37 +43,20 @@ func (m *Mux[T]) Handle(eventType string, handler func(ctx context.Context, tx T
 func (m *Mux[T]) Ignore(eventTypes ...string) {
 	for _, eventType := range eventTypes {
 		m.Handle(eventType, func(context.Context, T, Event) error { return nil })
+		typetable.Of(m).MarkWithoutTx(eventType)
 	}
 }
 
 // Len returns the number of registered types and patterns.
-func (m *Mux[T]) Len() int {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	return len(m.handlers)
-}
+func (m *Mux[T]) Len() int { return typetable.Of(m).Len() }
 
 // Apply calls the handler for the event's type. If there is none, it returns an error that is
 // marked with [relay.Permanent].
 func (m *Mux[T]) Apply(ctx context.Context, tx T, e Event) error {
-	if handler := m.find(e.Type); handler != nil {
-		return handler(ctx, tx, e)
+	if entry, found := typetable.Of(m).Find(e.Type); found {
+		return entry.Handler(ctx, tx, e)
 	}
 	return relay.Permanent(fmt.Errorf("no handler for event type %q (hint: register one, or ignore the type)", e.Type))
-}
-
-func (m *Mux[T]) find(eventType string) func(context.Context, T, Event) error {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if handler := m.handlers[eventType]; handler != nil {
-		return handler
-	}
-	for _, pattern := range m.patterns {
-		if relay.MatchTopic(pattern, eventType) {
-			return m.handlers[pattern]
-		}
-	}
-	return nil
 }
 
 // On registers a handler that gets the payload decoded from JSON into a P. It chooses events

@@ -8,6 +8,7 @@ package mongodb
 import (
 	"context"
 	"errors"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/postrider/postrider/mongoinbox"
 	"github.com/postrider/postrider/mongooutbox"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/outbox/inbox"
 	store "github.com/postrider/postrider/store/mongodb"
 )
 
@@ -41,17 +43,32 @@ func (d database) NewStore(names outbox.Names) (postrider.Store, error) {
 	if d.db == nil {
 		return nil, mongoapp.ErrNoDatabase
 	}
-	names.Schema = d.db.Name()
-	cfg := StoreConfig{URL: d.url, Names: names}
-	for _, option := range d.options {
-		option(&cfg)
-	}
+	cfg := d.storeConfig(names)
 	if cfg.URLFunc != nil {
 		cfg.URL = ""
 	} else if cfg.URL == "" {
 		return nil, errors.New("the URL is empty (hint: pass the string that was given to ApplyURI)")
 	}
 	return store.New(cfg)
+}
+
+func (d database) storeConfig(names outbox.Names) StoreConfig {
+	names.Schema = d.db.Name()
+	cfg := StoreConfig{URL: d.url, Names: names}
+	for _, option := range d.options {
+		option(&cfg)
+	}
+	return cfg
+}
+
+func (d database) HistoryRetention() time.Duration { return d.storeConfig(outbox.Names{}).Retention }
+
+func (d database) PruneInbox(ctx context.Context, names outbox.Names, consumer string, r inbox.Retention) (int64, error) {
+	box, err := mongoinbox.New(d.db, inbox.Config{Names: names})
+	if err != nil {
+		return 0, err
+	}
+	return box.Prune(ctx, consumer, r)
 }
 
 // NewWriter is the method that postrider.Database asks of a database without SQL.

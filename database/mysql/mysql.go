@@ -7,6 +7,7 @@ package mysql
 import (
 	"database/sql"
 	"errors"
+	"time"
 
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/database/internal/sqldb"
@@ -21,11 +22,9 @@ type StoreConfig = store.Config
 // has no way to read it back. The options can change the store's configuration. For a password
 // that rotates, pass an empty dsn and set URLFunc in an option.
 func SQL(db *sql.DB, dsn string, options ...func(*StoreConfig)) postrider.Database[*sql.Tx] {
-	return sqldb.New(db, outbox.MySQL, func(names outbox.Names) (postrider.Store, error) {
-		cfg := StoreConfig{DSN: dsn, Names: names}
-		for _, option := range options {
-			option(&cfg)
-		}
+	retention := func() time.Duration { return sqldb.With(StoreConfig{DSN: dsn}, options).Retention }
+	return sqldb.New(db, outbox.MySQL, retention, func(names outbox.Names) (postrider.Store, error) {
+		cfg := sqldb.With(StoreConfig{DSN: dsn, Names: names}, options)
 		if cfg.URL != "" || cfg.URLFunc != nil {
 			cfg.DSN = ""
 		} else if cfg.DSN == "" {

@@ -27,7 +27,8 @@ import (
 // With the driver of pgx v5, dsn may be empty. The relay then copies the settings from a
 // connection of db. Hooks that were given to stdlib.OpenDB do not run on the relay's connections.
 func SQL(db *sql.DB, dsn string, options ...func(*StoreConfig)) postrider.Database[*sql.Tx] {
-	return sqldb.New(db, outbox.Postgres, func(names outbox.Names) (postrider.Store, error) {
+	retention := func() time.Duration { return sqldb.With(StoreConfig{}, options).Retention }
+	return sqldb.New(db, outbox.Postgres, retention, func(names outbox.Names) (postrider.Store, error) {
 		cfg, complete := configure(names, options)
 		// Importing the drivers to compare types would register them in every application.
 		switch driver := fmt.Sprintf("%T", db.Driver()); {

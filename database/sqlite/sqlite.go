@@ -6,6 +6,7 @@ package sqlite
 
 import (
 	"database/sql"
+	"time"
 
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/database/internal/sqldb"
@@ -16,16 +17,16 @@ import (
 // StoreConfig is the configuration of the relay's store, such as the retention of the history.
 type StoreConfig = store.Config
 
-// SQL returns the database of db, which must be a file. The service switches the file to WAL
-// mode. If the pool has more than one connection, give them a busy timeout: otherwise the
+// SQL returns the database of db. It may be in memory only if the service runs no relay. The
+// service switches a file to WAL mode.
+//
+// If the pool has more than one connection, give them a busy timeout: otherwise the
 // application's writes fail while the relay writes. The options can change the store's
 // configuration.
 func SQL(db *sql.DB, options ...func(*StoreConfig)) postrider.Database[*sql.Tx] {
-	return sqldb.New(db, outbox.SQLite, func(names outbox.Names) (postrider.Store, error) {
-		cfg := StoreConfig{DB: db, Names: names}
-		for _, option := range options {
-			option(&cfg)
-		}
+	retention := func() time.Duration { return sqldb.With(StoreConfig{DB: db}, options).Retention }
+	return sqldb.New(db, outbox.SQLite, retention, func(names outbox.Names) (postrider.Store, error) {
+		cfg := sqldb.With(StoreConfig{DB: db, Names: names}, options)
 		return store.New(cfg)
 	})
 }

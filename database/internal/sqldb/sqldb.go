@@ -5,25 +5,29 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"time"
 
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/outbox/inbox"
 )
 
 // QueryCurrentSchema selects the current schema of a PostgreSQL session, or "" if it has none.
 const QueryCurrentSchema = `SELECT coalesce(pg_catalog.current_schema()::text, '')`
 
 type database struct {
-	db       *sql.DB
-	dialect  outbox.Dialect
-	newStore func(outbox.Names) (postrider.Store, error)
+	db        *sql.DB
+	dialect   outbox.Dialect
+	newStore  func(outbox.Names) (postrider.Store, error)
+	retention func() time.Duration
 }
 
-// New returns the database of db. newStore is not called if db is nil.
-func New(db *sql.DB, dialect outbox.Dialect, newStore func(outbox.Names) (postrider.Store, error)) postrider.Database[*sql.Tx] {
-	return database{db, dialect, newStore}
+// New returns the database of db. retention returns that of the store's configuration. newStore
+// is not called if db is nil.
+func New(db *sql.DB, dialect outbox.Dialect, retention func() time.Duration, newStore func(outbox.Names) (postrider.Store, error)) postrider.Database[*sql.Tx] {
+	return database{db, dialect, newStore, retention}
 }
 
 func (d database) Dialect() outbox.Dialect { return d.dialect }
@@ -56,4 +60,22 @@ func (d database) MaxConns() int {
 		return 1 // a file has one writer at a time, whatever the size of the pool
 	}
 	return d.db.Stats().MaxOpenConnections
+}
+
+func (d database) HistoryRetention() time.Duration { return d.retention() }
+
+func (d database) PruneInbox(ctx context.Context, names outbox.Names, consumer string, r inbox.Retention) (int64, error) {
+	box, err := inbox.New(d.dialect, inbox.Config{Names: names})
+	if err != nil {
+		return 0, err
+	}
+	return box.Prune(ctx, d.db, consumer, r)
+}
+
+// With returns a store's configuration as the options leave it.
+func With[C any](cfg C, options []func(*C)) C {
+	for _, option := range options {
+		option(&cfg)
+	}
+	return cfg
 }

@@ -1,0 +1,114 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/outbox/inbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// direct implements [inboxdb.Direct], for the handlers that a relay calls without a broker.
+type direct struct {
+	c     *Consumer
+	slots chan struct{}
+}
+
+// attach hands the consumer and its limit to a client that makes the attempts itself.
+func (c *Consumer) attach(caller inboxdb.Caller[Delivery, Event]) {
+	d := direct{c: c}
+	if c.cfg.Limit != nil {
+		d.slots = c.cfg.Limit.slots
+		c.cfg.Limit = nil
+	}
+	caller.Attach(d)
+}
+
+func (d direct) Slots() chan struct{} { return d.slots }
+
+func (d direct) Decode(delivery Delivery) (Event, error) {
+	d.c.counts.received.Add(1)
+	return d.c.decode(&delivery)
+}
+
+// Try repeats a transaction that another was in the way of, because the relay would take that
+// for an outage of the whole topic.
+func (d direct) Try(ctx context.Context, e Event) error {
+	j := &job{event: e}
+	err := d.c.apply(ctx, j, e)
+	for d.isConflict(err) && wait(ctx, nil, d.c.hindered(j, time.Now(), err)) {
+		err = d.c.apply(ctx, j, e)
+	}
+	// The next attempt, perhaps of another process, would take the row for a success.
+	if err != nil && j.torn && d.probe(ctx, e.ID) == nil {
+		err = errAppliedInPart
+	}
+	return d.outcome(&e, err)
+}
+
+func (d direct) isConflict(err error) bool {
+	if _, refused := errors.AsType[*refusal](err); refused || err == nil {
+		return false
+	}
+	return !relay.IsUnavailable(err) && d.c.db.Classify(err) == inboxdb.Busy
+}
+
+func (d direct) TryWithoutTx(ctx context.Context, e Event, call func(context.Context) error) error {
+	began := time.Now()
+	ctx, end := d.c.cfg.Trace(ctx, e)
+	err := protect(func() error { return call(ctx) })
+	end(err == nil, err)
+	if err != nil {
+		return d.outcome(&e, d.c.judge(err))
+	}
+	d.c.countApplied(&e, began)
+	return nil
+}
+
+// outcome logs a failure, and marks it for the relay. A panic uses one attempt, as an exception
+// does in the other libraries.
+func (d direct) outcome(e *Event, err error) error {
+	if err == nil {
+		return nil
+	}
+	r, refused := errors.AsType[*refusal](err)
+	if !refused {
+		d.c.counts.hindered.Add(1)
+		return relay.RetryAfter(err, relay.RetryDelay(err))
+	}
+	d.c.counts.rejected.Add(1)
+	attrs := []any{"topic", e.Topic, "type", e.Type, "key", d.c.safeKey(e), "event", e.ID, "attempt", e.Attempt, "error", conceal(r, e)}
+	if p, ok := errors.AsType[*panicError](r); ok {
+		d.c.cfg.Logger.Error("handler panicked", append(attrs, "stack", string(p.stack))...)
+	} else {
+		d.c.cfg.Logger.Warn("handler failed", attrs...)
+	}
+	if r.class == classPermanent {
+		return relay.Declined(r.err)
+	}
+	return relay.Rejected(r.err)
+}
+
+func (d direct) Check(ctx context.Context) error {
+	err := d.probe(ctx, checkID)
+	if err == nil || errors.Is(err, errChecked) {
+		return nil
+	}
+	if d.c.db.Classify(err) != inboxdb.Refused || ctx.Err() != nil {
+		return nil // the events wait for the database
+	}
+	return fmt.Errorf("handlers of %q: database cannot be used: %w", d.c.cfg.Name, d.c.db.Explain(err))
+}
+
+// probe returns nil if the inbox has the id, and errChecked if it could insert it. It changes nothing.
+func (d direct) probe(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	defer cancel()
+	return d.c.inTransaction(ctx, func(ctx context.Context, tx transaction) error {
+		_, err := tx.Process(ctx, inbox.Message{ID: id}, func(context.Context) error { return errChecked })
+		return err
+	})
+}

@@ -1,0 +1,173 @@
+package local
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/internal/handlerretry"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/outbox/inbox"
+	"github.com/postrider/postrider/relay"
+)
+
+const timeout = 30 * time.Second
+
+// offer gives an event to the calls as a relay does, and checks the result.
+func offer(t *testing.T, cs *calls, event string, inTx bool, handle func(context.Context) error, want error) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(relay.WithRequestTimeout(t.Context(), timeout), timeout*3/2)
+	defer cancel()
+	if err := cs.run(ctx, callID{event: event}, inTx, handle); !errors.Is(err, want) {
+		t.Errorf("event %s: got %v, want %v", event, err, want)
+	}
+}
+
+// takes returns a handler that ignores its context. Time is simulated.
+func takes(d time.Duration, result error) func(context.Context) error {
+	return func(context.Context) error {
+		time.Sleep(d)
+		return result
+	}
+}
+
+var errBug = relay.Rejected(errors.New("bug"))
+
+func TestCalls_ALateOutcomeServesOneRepeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cs := newCalls(2, nil)
+		offer(t, cs, "joined", false, takes(timeout*5/2, nil), errNoAnswer)
+		offer(t, cs, "joined", false, takes(0, errBug), errNoAnswer)
+		offer(t, cs, "joined", false, takes(0, errBug), nil)
+
+		offer(t, cs, "kept", false, takes(2*timeout, errBug), errNoAnswer)
+		time.Sleep(2 * timeout)
+		offer(t, cs, "kept", false, takes(0, nil), errBug)
+		offer(t, cs, "kept", false, takes(0, nil), nil)
+
+		offer(t, cs, "forgotten", false, takes(2*timeout, errBug), errNoAnswer)
+		time.Sleep(2*timeout + keepOutcome)
+		offer(t, cs, "forgotten", false, takes(0, nil), nil)
+	})
+}
+
+func TestCalls_ACallThatItsContextEndedIsMadeAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cs := newCalls(1, nil)
+		offer(t, cs, "slow", false, func(ctx context.Context) error {
+			<-ctx.Done()
+			return relay.Unavailable(ctx.Err())
+		}, errNoAnswer)
+		synctest.Wait()
+		offer(t, cs, "slow", false, takes(0, nil), nil)
+
+		ctx, stop := context.WithCancel(relay.WithRequestTimeout(t.Context(), timeout))
+		defer stop()
+		err := cs.run(ctx, callID{event: "stopped"}, false, func(context.Context) error {
+			stop()
+			return errBug
+		})
+		if !errors.Is(err, context.Canceled) {
+			t.Errorf("after a stop: %v", err)
+		}
+		synctest.Wait()
+		offer(t, cs, "stopped", false, takes(0, nil), nil)
+	})
+}
+
+func TestCalls_HungCallsKeepTheirPlaces(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cs := newCalls(2, make(chan struct{}, 1))
+		go offer(t, cs, "a", true, takes(time.Hour, nil), errNoAnswer)
+		synctest.Wait()
+		offer(t, cs, "b", true, takes(0, nil), relay.ErrNotSent)
+		time.Sleep(timeout)
+		offer(t, cs, "b", true, takes(0, nil), errHung)
+		offer(t, cs, "c", false, takes(0, nil), nil)
+		offer(t, cs, "d", false, takes(time.Hour, nil), errNoAnswer)
+		offer(t, cs, "d", false, takes(0, nil), errHung)
+		offer(t, cs, "e", false, takes(0, nil), errHung)
+
+		if err := cs.close(t.Context()); err != nil || len(cs.places)+len(cs.slots) > 0 {
+			t.Errorf("close returned %v with %d places and %d slots taken", err, len(cs.places), len(cs.slots))
+		}
+		offer(t, cs, "e", false, takes(0, nil), errClosed)
+	})
+}
+
+func TestCompleteRoutes(t *testing.T) {
+	own, long := relay.Retry{First: time.Minute}, relay.Retry{Longest: handlerretry.LongestWait}
+	for name, c := range map[string]struct {
+		route            relay.Route
+		option, attempts int
+		retry            relay.Retry
+	}{
+		"defaults":     {relay.Route{}, 0, handlerretry.MaxAttempts, long},
+		"the option":   {relay.Route{}, 3, 3, relay.Retry{}},
+		"no limit":     {relay.Route{}, -1, 0, relay.Retry{}},
+		"own attempts": {relay.Route{MaxAttempts: 5}, 3, 5, relay.Retry{}},
+		"own waits":    {relay.Route{Retry: own}, 0, handlerretry.ShortAttempts, own},
+	} {
+		forked := c.route
+		forked.Branches = []relay.Branch{{Name: "here"}, {Name: "there", Route: relay.Route{Broker: "kafka"}}}
+		cfg := relay.Config{Routes: []relay.Route{c.route, forked}}
+		if err := CompleteRoutes(&cfg, c.option); err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range []relay.Route{cfg.Routes[0], cfg.Routes[1].Branches[0].Route} {
+			if r.Broker != BrokerName || r.OnFailure != relay.OnFailureDeadLetter || r.MaxAttempts != c.attempts || r.Retry != c.retry {
+				t.Errorf("%s: %+v", name, r)
+			}
+		}
+		if other := cfg.Routes[1].Branches[1]; other.MaxAttempts != 0 || other.OnFailure != "" || forked.Branches[0].Broker != "" {
+			t.Errorf("%s: another broker's branch or the caller's slice was changed", name)
+		}
+	}
+}
+
+const day = 24 * time.Hour
+
+// weekOfHistory is a database whose outbox is unreadable, then has an old event, and then is empty.
+type weekOfHistory struct {
+	reports atomic.Int64
+	kept    []time.Duration
+	stop    func()
+}
+
+func (*weekOfHistory) HistoryRetention() time.Duration { return 7 * day }
+
+func (w *weekOfHistory) Report(context.Context) (relay.Report, error) {
+	switch w.reports.Add(1) {
+	case 1:
+		return relay.Report{}, errors.New("no answer")
+	case 2:
+		return relay.Report{OldestPendingSeconds: (30 * day).Seconds()}, nil
+	}
+	w.stop()
+	return relay.Report{}, nil
+}
+
+func (w *weekOfHistory) PruneInbox(_ context.Context, _ outbox.Names, _ string, r inbox.Retention) (int64, error) {
+	age, err := r.Age()
+	w.kept = append(w.kept, age)
+	return 0, err
+}
+
+func TestPruner_KeepsWhatCanComeAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		db := &weekOfHistory{stop: stop}
+		p := &Pruner{Inbox: db, Outbox: db, Logger: slog.New(slog.DiscardHandler)}
+		err := p.Run(ctx)
+		p.PruneIfDue(t.Context())
+		if want := []time.Duration{44 * day, 14 * day}; err != nil || !slices.Equal(db.kept, want) {
+			t.Errorf("kept %v (error: %v), want %v", db.kept, err, want)
+		}
+	})
+}

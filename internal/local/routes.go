@@ -1,0 +1,67 @@
+package local
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/postrider/postrider/internal/handlerretry"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/wire"
+)
+
+// BrokerName is the name by which routes send to the handlers.
+const BrokerName = "local"
+
+// CompleteRoutes gives a handler's defaults to each route and branch that sends to the handlers.
+// Unless there is a broker "default", so do those that name no broker. maxAttempts is for the
+// routes that set none: 0 is the default schedule, and a negative number is no limit.
+func CompleteRoutes(cfg *relay.Config, maxAttempts int) error {
+	unnamed := "default"
+	if cfg.Brokers[unnamed] == nil {
+		unnamed = BrokerName
+	}
+	var errs []error
+	complete := func(r *relay.Route, around relay.Route) {
+		sends := !r.Drop && len(r.Branches) == 0
+		if sends && cmp.Or(r.Broker, around.Broker, unnamed) == BrokerName {
+			errs = append(errs, completeRoute(r, around, maxAttempts))
+		}
+	}
+	cfg.Routes = slices.Clone(cfg.Routes) // they are the application's
+	for i := range cfg.Routes {
+		r := &cfg.Routes[i]
+		complete(r, relay.Route{})
+		r.Branches = slices.Clone(r.Branches)
+		for j := range r.Branches {
+			complete(&r.Branches[j].Route, *r)
+		}
+	}
+	if len(errs) == 0 {
+		return fmt.Errorf("no route leads to the handlers (hint: list their topics in Config.LocalTopics, or give a route the broker %q)", BrokerName)
+	}
+	return errors.Join(errs...)
+}
+
+// completeRoute takes the enclosing route of a branch as around.
+func completeRoute(r *relay.Route, around relay.Route, maxAttempts int) error {
+	switch format := cmp.Or(r.Format, around.Format); format {
+	case "", wire.CloudEvents, wire.Structured:
+	default:
+		return fmt.Errorf("a route to the handlers has the format %q: want cloudevents or structured", format)
+	}
+	r.Broker = BrokerName
+	r.OnFailure = cmp.Or(r.OnFailure, around.OnFailure, relay.OnFailureDeadLetter)
+	r.Retry = cmp.Or(r.Retry, around.Retry)
+	switch attempts := cmp.Or(r.MaxAttempts, around.MaxAttempts, maxAttempts); {
+	case attempts != 0:
+		r.MaxAttempts = max(attempts, 0)
+	case r.Retry != relay.Retry{}:
+		r.MaxAttempts = handlerretry.ShortAttempts
+	default:
+		r.MaxAttempts = handlerretry.MaxAttempts
+		r.Retry.Longest = handlerretry.LongestWait
+	}
+	return nil
+}
