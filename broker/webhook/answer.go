@@ -4,16 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"html"
 	"io"
 	"net/http"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/excerpt"
 	"github.com/postrider/postrider/internal/protocol/retryafter"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/relay"
@@ -68,7 +65,7 @@ func (c *call) post(ctx context.Context, t *target, e *relay.Event) error {
 		}
 		return err
 	}
-	if text := excerpt(body, r, e); text != "" {
+	if text := quote(body, r, e); text != "" {
 		return fmt.Errorf("%w: %s", err, text)
 	}
 	return err
@@ -173,24 +170,8 @@ func retryAfter(h http.Header, now time.Time) time.Duration {
 	return retryafter.Parse(h, now, longestWait)
 }
 
-const (
-	excerptBytes = 200
-	// A word of opaqueBytes or more that has a digit may be a secret, or event data in another encoding.
-	opaqueBytes = 16
-)
-
-var word = regexp.MustCompile(`[\pL\pN]{4,}`)
-
-// excerpt returns the start of a response body for an error message, or "" if it is not text.
-//
-// An error page can quote single fields of the payload, the URL and the credentials, which the
-// relay's own masking does not find. So every word that the request contains is masked too,
-// whatever its case and its escapes.
-func excerpt(body []byte, r *http.Request, e *relay.Event) string {
-	text := strings.ToValidUTF8(string(body), "")
-	if len(body)-len(text) >= utf8.UTFMax || strings.Contains(text, "\x00") { // reading may have cut the last character
-		return ""
-	}
+// quote returns the start of a response body, without the words of its request.
+func quote(body []byte, r *http.Request, e *relay.Event) string {
 	user, password, _ := r.BasicAuth()
 	_, credentials, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	private := map[string]string{
@@ -203,39 +184,5 @@ func excerpt(body []byte, r *http.Request, e *relay.Event) string {
 	for name, values := range r.Header {
 		private[name] = strings.Join(values, " ")
 	}
-	text = relay.Conceal(errors.New(text), &relay.Event{Key: e.Key, Payload: e.Payload, Headers: private})
-	payload := unescape(string(e.Payload))
-	text = relay.Conceal(errors.New(unescape(text)), &relay.Event{Payload: []byte(payload), Headers: private})
-	sent := []string{e.Key, string(e.Payload), payload}
-	for _, values := range []map[string]string{private, e.Headers} {
-		for _, value := range values {
-			sent = append(sent, value, unescape(value))
-		}
-	}
-	known := strings.ToLower(strings.Join(sent, " "))
-	text = relay.CleanText(strings.Join(strings.Fields(text), " "), excerptBytes+2*opaqueBytes)
-	return relay.CleanText(word.ReplaceAllStringFunc(text, func(w string) string {
-		if len(w) >= opaqueBytes && strings.ContainsAny(w, "0123456789") || strings.Contains(known, strings.ToLower(w)) {
-			return "***"
-		}
-		return w
-	}), excerptBytes)
-}
-
-var hexEscape = regexp.MustCompile(`\\+u[[:xdigit:]]{4}|(\\+x|%)[[:xdigit:]]{2}`)
-
-// unescape decodes the escapes by which JSON, string literals, URLs and HTML spell characters.
-func unescape(text string) string {
-	text = html.UnescapeString(text)
-	if !strings.ContainsAny(text, `\%`) {
-		return text
-	}
-	return hexEscape.ReplaceAllStringFunc(text, func(sequence string) string {
-		digits := strings.TrimLeft(sequence, `\ux%`)
-		code, _ := strconv.ParseUint(digits, 16, 16) // the pattern admits only hexadecimal digits
-		if len(digits) == 2 {
-			return string([]byte{byte(code)})
-		}
-		return string(rune(code))
-	})
+	return excerpt.Of(body, e, private)
 }

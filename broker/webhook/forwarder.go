@@ -25,7 +25,7 @@ func forwardingFailure(kind error, t *target, answer *http.Response, r *http.Req
 	if kind == nil || text == "" || t.foreign {
 		return nil
 	}
-	if cause := excerpt([]byte(text[:min(len(text), answerBytes)]), r, e); cause != "" {
+	if cause := quote([]byte(text[:min(len(text), answerBytes)]), r, e); cause != "" {
 		return &forwardingError{cause, kind}
 	}
 	return nil

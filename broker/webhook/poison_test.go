@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/excerpt"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 )
@@ -101,9 +102,9 @@ func TestExcerpt(t *testing.T) {
 		r.Header.Get("Authorization"):    "***",
 		"got eyJuYW1lIjoiTcO8bGxlciIs":   "got ***",
 		"\x1f\x8b\x08\x00":               "",
-		strings.Repeat("x", answerBytes): strings.Repeat("x", excerptBytes-len("…")) + "…",
+		strings.Repeat("x", answerBytes): strings.Repeat("x", excerpt.MaxBytes-len("…")) + "…",
 	} {
-		if got := excerpt([]byte(body), r, e); got != want {
+		if got := quote([]byte(body), r, e); got != want {
 			t.Errorf("%q: %q, want %q", body, got, want)
 		}
 	}
@@ -122,7 +123,7 @@ func TestExcerpt_MasksThePayloadInOtherSpellings(t *testing.T) {
 		{"Müller", "M%C3%BCller"},
 	} {
 		e := &relay.Event{Payload: []byte(`{"name":"` + c.written + `"}`)}
-		if got := excerpt([]byte("unknown customer "+c.quoted), r, e); got != "unknown customer ***" {
+		if got := quote([]byte("unknown customer "+c.quoted), r, e); got != "unknown customer ***" {
 			t.Errorf("%s quoted as %s: %q", c.written, c.quoted, got)
 		}
 	}
