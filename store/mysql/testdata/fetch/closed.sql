@@ -1,0 +1,1 @@
+SELECT o.id, o.`key` <> '' AND EXISTS (SELECT 1 FROM `outbox` h FORCE INDEX (`outbox_hot`) WHERE h.topic = o.topic AND h.state = 2 AND h.held_key = o.`key`) FROM `outbox` o FORCE INDEX (PRIMARY) WHERE ?

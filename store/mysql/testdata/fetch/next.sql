@@ -1,0 +1,4 @@
+SELECT TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), (SELECT MIN(o.due_at) FROM `outbox` o FORCE INDEX (`outbox_retry`)
+		WHERE o.state = 2 AND o.due_at > UTC_TIMESTAMP(6) AND o.due_at <= UTC_TIMESTAMP(6) + INTERVAL ? MICROSECOND)),
+	TIMESTAMPDIFF(MICROSECOND, UTC_TIMESTAMP(6), (SELECT MIN(o.due_at) FROM `outbox` o FORCE INDEX (`outbox_retry`)
+		WHERE o.state = 1 AND o.due_at > UTC_TIMESTAMP(6)))

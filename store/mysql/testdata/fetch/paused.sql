@@ -1,0 +1,1 @@
+SELECT c.kind, c.name, c.`by`, c.reason, c.since, CAST(CONV(LEFT(SHA2(CONCAT_WS(' ', LENGTH(c.kind), LENGTH(c.name), LENGTH(c.`by`), c.since, c.kind, c.name, c.`by`, c.reason), 256), 15), 16, 10) AS SIGNED) FROM `outbox_control` c WHERE NOT (c.kind = 'topic' AND c.`by` = 'postrider/branches')

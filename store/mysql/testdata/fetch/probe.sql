@@ -1,0 +1,1 @@
+SELECT o.id, o.event_id FROM `outbox` o FORCE INDEX (PRIMARY) WHERE ?

@@ -1,0 +1,3 @@
+SELECT o.id, o.event_id, o.generation, o.topic, o.`key`, IF(LENGTH(o.type) > /* limit */ 9223372036854775807, NULL, o.type), o.schema_version, o.subject_version, IF(LENGTH(o.payload) > /* limit */ 9223372036854775807, NULL, o.payload), IF(LENGTH(o.content_type) > /* limit */ 9223372036854775807, NULL, o.content_type), IF(LENGTH(o.headers) > /* limit */ 9223372036854775807, NULL, o.headers), o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, GREATEST(COALESCE(LENGTH(o.payload), 0), COALESCE(LENGTH(o.headers), 0), COALESCE(LENGTH(o.type), 0), COALESCE(LENGTH(o.content_type), 0)) FROM `outbox` o FORCE INDEX (`outbox_hot`)
+WHERE o.topic = ? AND o.state = 0 AND o.held_key = '' ? ?
+ORDER BY o.id LIMIT ?

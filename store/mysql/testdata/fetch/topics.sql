@@ -1,0 +1,2 @@
+SELECT o.topic FROM `outbox` o FORCE INDEX (`outbox_hot`)
+WHERE o.topic > '' GROUP BY o.topic LIMIT ?

@@ -1,0 +1,1 @@
+SELECT kind, name, by, reason, since FROM "main"."outbox_control" WHERE (kind <> 'topic' OR by <> 'postrider/branches') AND kind < 'branches' UNION ALL SELECT kind, name, by, reason, since FROM "main"."outbox_control" WHERE (kind <> 'topic' OR by <> 'postrider/branches') AND kind > 'branches'
