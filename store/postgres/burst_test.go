@@ -97,10 +97,10 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 	run("copy", settleSettings, store.settler.copyStatement(all))
 	run("split", splitSettings, store.splitter.moveStatement(branches.PartOf(splitOf([]relay.Row{{Ref: ref, Key: relay.Key{Topic: "t"}}})), "", nil))
 	run("topics of copies", settleSettings, store.splitter.topicsOfCopies([]string{"t"}, new([]string)))
-	run("promote", settleSettings, statement{sql: store.db.sql.promote, params: []param{limit}})
+	run("promote", settleSettings, statement{sql: store.db.cfg.expand(queryPromote("")), params: []param{limit}})
 	_, err := store.Fetch(t.Context(), storetest.RaiseFloors(t, store, relay.FetchQuery{}, relay.IntID(1)))
 	must(t, err)
 	run("schedule floor", fetchSettings, store.fetcher.raiseSchedule(store.fetcher.inUse.Load(), nil))
-	run("promote with floors", settleSettings, store.fetcher.promotion(int32(batch)))
+	run("promote with floors", settleSettings, store.fetcher.promotion(int32(batch), ""))
 	return read
 }

@@ -18,10 +18,10 @@ func TestFetch_SendsTheRecordedStatements(t *testing.T) {
 	t.Parallel()
 	s, err := New(Config{URL: "postgres://localhost/shop"})
 	must(t, err)
-	open := &opened{fetch: fetchSQL(s.db.cfg.Names, identities[0])}
+	open := &opened{fetch: &fetchTexts{cfg: s.db.cfg, identity: identities[0]}}
 	files := map[string]string{
 		"compete.sql": s.db.sql.compete, "floors.sql": s.db.sql.floors, "read-keys.sql": s.db.sql.readKeys,
-		"observation.sql": s.db.sql.observation, "schedule-floor.sql": s.db.sql.scheduleFloor, "tail-look-up.sql": s.db.sql.lookUp,
+		"observation.sql": s.db.sql.observation, "schedule-floor.sql": s.db.sql.scheduleFloor, "tail-look-up.sql": s.db.cfg.lookUpStatement(t.Context(), nil).sql,
 	}
 	for form, formName := range []string{generalForm: "general", plainForm: "plain", peekForm: "peek", rangesForm: "ranges", shortForm: "short"} {
 		options := []string{"floors", "lanes", "no_records", "busy_keys", "without_keys"}

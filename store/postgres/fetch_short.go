@@ -22,34 +22,40 @@ import (
 // Index: outbox_hot, outbox_pkey for the probes, outbox_held for closed keys. Locks: as queryFetch.
 //
 // Parameters: the first six of queryPlain.
-const (
-	shortEvents = `(
-SELECT CASE WHEN ` + plainSize + ` <= $3::bigint THEN ROW(/columns/, /closed/) END FROM {{outbox}} o
-WHERE /hot/ /lanes/ AND /not in flight/ ORDER BY o.topic, o.id LIMIT $2)`
+func shortEvents(p fetchParts) string {
+	return `(
+SELECT CASE WHEN ` + plainSize + ` <= $3::bigint THEN ROW(` + rowColumns + `, ` + p.closed + `) END FROM {{outbox}} o
+WHERE ` + hotRows + ` ` + p.lanes + ` AND ` + p.wanted + ` ORDER BY o.topic, o.id LIMIT $2)`
+}
 
-	shortOthers = `
+func shortOthers(p fetchParts) string {
+	return `
 UNION ALL
 SELECT ROW(o.id, o.event_id) FROM {{outbox}} o WHERE o.id = ANY ($4::bigint[])
 UNION ALL
-SELECT ROW(c.kind, c.name, c.by, c.reason, c.since) FROM ` + toldControls + `
+SELECT ROW(c.kind, c.name, c.by, c.reason, c.since) FROM ` + p.controls + `
 UNION ALL
 SELECT `
+}
 
-	// shortStatus has the clock last, so that the time of all look-ups counts.
-	shortStatus = isPrimary + `, statement_timestamp(), clock_timestamp()`
-)
+// shortStatus has the clock last, so that the time of all look-ups counts.
+const shortStatus = isPrimary + `, statement_timestamp(), clock_timestamp()`
 
 // queryPeek says nothing about what waits or is scheduled.
-const queryPeek = shortEvents + shortOthers + `ROW(CASE ` + whenDisarming + ` END, ` + shortStatus + `)`
+func queryPeek(p fetchParts) string {
+	return shortEvents(p) + shortOthers(p) + `ROW(CASE ` + whenDisarming(p) + ` END, ` + shortStatus + `)`
+}
 
 // queryShort adds what a whole fetch tells while nothing falls due: the server, whether any row
 // waits for a retry, and the time of the first scheduled row.
 //
 // Index: also outbox_retry and outbox_scheduled.
-const queryShort = `WITH one AS MATERIALIZED ` + shortEvents + ` TABLE one` + shortOthers + `ROW(/identity/,
+func queryShort(p fetchParts) string {
+	return `WITH one AS MATERIALIZED ` + shortEvents(p) + ` TABLE one` + shortOthers(p) + `ROW(` + p.identity + `,
 	(SELECT true FROM {{outbox}} o WHERE o.held IS NOT NULL AND o.retry_at IS NOT NULL ORDER BY o.retry_at LIMIT 1),
 	(SELECT o.available_at FROM {{outbox}} o WHERE ` + scheduledRows + ` AND o.available_at < 'infinity' ORDER BY o.available_at LIMIT 1),
-	` + fetchArming + `, ` + shortStatus + `)`
+	` + fetchArming(p) + `, ` + shortStatus + `)`
+}
 
 // shortRows bounds what queryShort reads in vain when a backlog begins, and the rows in flight
 // that it passes over.

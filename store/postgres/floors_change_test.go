@@ -150,7 +150,7 @@ func TestFetch_TookIncludesTheSearchForDueKeys(t *testing.T) {
 	if reader.out.Took != 30*time.Millisecond {
 		t.Errorf("took %v, want 30ms", reader.out.Took)
 	}
-	if strings.Index(fetchStatus, "'took'") < strings.Index(fetchStatus, "'next'") {
+	if status := fetchStatus(fetchParts{}); strings.Index(status, "'took'") < strings.Index(status, "'next'") {
 		t.Error("the statement reads the clock before its searches have ended")
 	}
 }

@@ -61,9 +61,9 @@ const queryBuryUnpromotable = `
 WITH moved AS (
 	DELETE FROM {{outbox}} o
 	WHERE o.held IS NULL AND o.available_at > o.queued_at AND o.available_at <= statement_timestamp() AND octet_length(o.topic) > 2600
-	RETURNING /columns/
+	RETURNING ` + rowColumns + `
 )
 INSERT INTO {{dead}} (id, event_id, generation, topic, key, type, schema_version, subject_version,
 	payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, cause_class, cause)
-SELECT /columns/, 'permanent', 'the event can be neither sent nor held: its topic is longer than 255 bytes'
+SELECT ` + rowColumns + `, 'permanent', 'the event can be neither sent nor held: its topic is longer than 255 bytes'
 FROM moved o` + replaceDead

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -40,8 +39,8 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 		return 0, wrap("promote", err)
 	}
 	var promoted int
-	move := s.fetcher.promotion(int32(min(max(limit, 1), 1<<20)))
-	move.sql, move.affected = strings.ReplaceAll(move.sql, "/*added*/", added), &promoted
+	move := s.fetcher.promotion(int32(min(max(limit, 1), 1<<20)), added)
+	move.affected = &promoted
 	if err = s.db.run(ctx, settleSettings, move); sqlcode.Postgres(err) == sqlcode.TooLarge {
 		err = s.db.run(ctx, settleSettings, statement{sql: s.db.sql.buryUnpromotable}, move)
 	}

@@ -86,7 +86,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	}
 	table := tables[s.db.cfg.bare("{{name:outbox}}")]
 	open := &opened{
-		fetch: fetchSQL(s.db.cfg.Names, expression), identity: expression,
+		fetch: &fetchTexts{cfg: s.db.cfg, identity: expression}, identity: expression,
 		table: uint32(table.oid),
 		utf8:  facts.Encoding == "UTF8",
 
@@ -336,12 +336,16 @@ func (t table) lacksColumns() string {
 }
 
 // idSequence is the sequence behind the outbox's ids, as q. It has no row if the column owns none.
-const idSequence = `pg_sequence q WHERE q.seqrelid = pg_get_serial_sequence(/table/, 'id')::regclass`
+func idSequence(table string) string {
+	return `pg_sequence q WHERE q.seqrelid = pg_get_serial_sequence(` + table + `, 'id')::regclass`
+}
 
 // querySequence returns the sequence's name and cache, and whether the role may read it.
 // Locks: none on tables.
-const querySequence = `
-SELECT q.seqrelid::regclass::text, q.seqcache, has_sequence_privilege(q.seqrelid, 'SELECT') FROM ` + idSequence
+func querySequence(table string) string {
+	return `
+SELECT q.seqrelid::regclass::text, q.seqcache, has_sequence_privilege(q.seqrelid, 'SELECT') FROM ` + idSequence(table)
+}
 
 // querySequenceBehind returns a row if the outbox has an id that the sequence has yet to
 // draw. A sequence ignores snapshots, so it is never older than the rows.

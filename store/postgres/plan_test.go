@@ -211,12 +211,12 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 		}
 	}
 	limit := int4Param(batch)
-	forbid(t, "promote", s, store.explain(t, settleSettings, statement{sql: store.db.sql.promote, params: []param{limit}}), batch)
+	forbid(t, "promote", s, store.explain(t, settleSettings, statement{sql: store.db.cfg.expand(queryPromote("")), params: []param{limit}}), batch)
 	forbid(t, "schedule floor", s, store.explain(t, fetchSettings, store.fetcher.raiseSchedule(&horizon.Floors{High: relay.IntID(10)}, nil)), batch)
 	known, high, err := store.Floors(t.Context(), relay.FloorQuery{}) // an empty table has none
 	must(t, err)
 	store.fetcher.inUse.Store(&horizon.Floors{Topics: known, High: high})
-	forbid(t, "promote with floors", s, store.explain(t, settleSettings, store.fetcher.promotion(batch)), batch)
+	forbid(t, "promote with floors", s, store.explain(t, settleSettings, store.fetcher.promotion(batch, "")), batch)
 	forbid(t, "held floor", s, store.explain(t, fetchSettings, store.db.sql.findHeldFloor(horizon.Horizon{}, true, nil, nil)), floorKeys)
 	forbid(t, "compete", s, store.explain(t, settleSettings, store.claimStatement(t.Context(), batch, nil)), 2*batch)
 	forbid(t, "copy", s, store.explain(t, settleSettings, store.settler.copyStatement(relay.Settlement{Delivered: refs})), batch)

@@ -9,13 +9,13 @@ import (
 )
 
 // queries are the statements with the names of the tables filled in. The fetch's
-// are made by Open. Their texts are in queries*.go, by theme, each with the
+// are made by fetchTexts. Their texts are in queries*.go, by theme, each with the
 // index it uses and the lock it takes.
 type queries struct {
 	readKeys, heldKeys                       string
 	keep, copy, drop, mark, bury             string
-	promote, added, buryUnpromotable         string
-	promoteAbove, scheduleFloor              string
+	added, buryUnpromotable                  string
+	scheduleFloor                            string
 	join, rivals, members, renew, fenced     string
 	evict, evictLanes, claim, release        string
 	ringState                                string
@@ -25,38 +25,37 @@ type queries struct {
 	forgetBeat                               string
 	orphanLanes                              string
 	compete, arm, pause                      string
-	report, lookUp                           string
+	report                                   string
 	sequence                                 string
 	writers, observation, floors             string
 	heldFloor, fence                         string
-	split, shareRecords, ownRecords          string
+	shareRecords, ownRecords                 string
 	setRecords, dropControls, topicsOfCopies string
 
-	records, allRecords, toldControls, toldPauses string
+	records, allRecords string
 }
 
 func newQueries(c Config) queries {
 	x := func(sql string) string {
-		return c.expand(strings.NewReplacer("/hot/", hotRows, "/columns/", rowColumns, "/largest/", largestPart, "/headers/", headerSize, "/payload/", historyPayload(c.History),
-			"/sendable/", sendable, "/lane/", strings.ReplaceAll(inLane, "$6", "$2"),
-			"/bell/", literal(c.expand("{{bell}}")), "/table/", literal(c.expand("{{outbox}}"))).Replace(sql))
+		return c.expand(strings.ReplaceAll(sql, "/payload/", historyPayload(c.History)))
 	}
+	table := c.literalName("{{outbox}}")
 	return queries{
 		readKeys: x(queryReadKeys), heldKeys: x(queryHeldKeys),
 		keep: x(queryKeep), copy: x(queryCopy), drop: x(queryDrop), mark: x(queryMark), bury: x(queryBury),
-		promote: x(queryPromote), added: x(queryAdded), buryUnpromotable: x(queryBuryUnpromotable),
-		promoteAbove: x(queryPromoteAbove), scheduleFloor: x(queryScheduleFloor),
-		join: x(queryJoin), rivals: x(queryRivals), members: x(queryMembers), renew: x(queryRenew), fenced: x(queryFenced),
+		added: x(queryAdded(table)), buryUnpromotable: x(queryBuryUnpromotable),
+		scheduleFloor: x(queryScheduleFloor),
+		join:          x(queryJoin), rivals: x(queryRivals), members: x(queryMembers), renew: x(queryRenew), fenced: x(queryFenced),
 		evict: x(queryEvict), evictLanes: x(queryEvictLanes), claim: x(queryClaim), release: x(queryRelease),
 		ringState: x(queryRingState), ring: newRingQueries(c), allLanes: x(queryAllLanes), pair: x(queryPair),
 		pruneDead: x(queryPruneDead), beats: x(queryBeats), forget: x(queryForget), lockLanes: x(queryLockLanes),
 		orphanLanes: x(queryOrphanLanes), forgetBeat: x(queryForgetBeat),
-		compete: x(queryCompete), arm: x(queryArm), pause: x(queryPause), lookUp: x(queryLookUp),
-		report: x(queryReport), writers: x(queryWriters), observation: x(queryObservation), floors: x(queryFloors),
-		sequence: x(querySequence), heldFloor: x(queryHeldFloor), fence: x(queryFence),
-		split: x(querySplit), shareRecords: x(queryShareRecords), ownRecords: x(queryOwnRecords), setRecords: x(querySetRecords),
+		compete: x(queryCompete), arm: x(queryArm(c.literalName("{{bell}}"))), pause: x(queryPause),
+		report: x(queryReport), writers: x(queryWriters(table)), observation: x(queryObservation(table, "$1", "$2")), floors: x(queryFloors),
+		sequence: x(querySequence(table)), heldFloor: x(queryHeldFloor), fence: x(queryFence),
+		shareRecords: x(queryShareRecords), ownRecords: x(queryOwnRecords), setRecords: x(querySetRecords),
 		dropControls: x(queryDropControls), topicsOfCopies: x(queryTopicsOfCopies),
-		records: x(queryRecords), allRecords: x(queryAllRecords), toldControls: x(toldControls), toldPauses: x(toldPauses),
+		records: x(queryRecords), allRecords: x(queryAllRecords),
 	}
 }
 
@@ -129,33 +128,39 @@ const (
 // key the lower id.
 //
 // Index: outbox_scheduled, outbox_pkey. Locks: FOR UPDATE on the promoted rows.
-const queryPromote = `
-WITH ` + promoteDue + promoteMove
+func queryPromote(added string) string {
+	return `
+WITH ` + promoteDue + promoteMove(added)
+}
 
 // A further condition on the rows may stand between promoteDue and promoteMove.
 const promoteDue = `due AS MATERIALIZED (
 	SELECT o.id FROM {{outbox}} o
 	WHERE ` + scheduledRows + ` AND o.available_at <= statement_timestamp()`
 
-const promoteMove = `
+func promoteMove(added string) string {
+	return `
 	ORDER BY o.available_at, o.id LIMIT $1::int FOR UPDATE
 ),
-moved AS (DELETE FROM {{outbox}} o USING due WHERE o.id = ANY (ARRAY[due.id]) RETURNING /columns/ /*added*/)
+moved AS (DELETE FROM {{outbox}} o USING due WHERE o.id = ANY (ARRAY[due.id]) RETURNING ` + rowColumns + ` ` + added + `)
 INSERT INTO {{outbox}} (event_id, generation, topic, key, type, schema_version, subject_version,
-	payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error /*added*/)
+	payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error ` + added + `)
 OVERRIDING SYSTEM VALUE
 SELECT event_id, generation, topic, key, type, schema_version, subject_version,
-	payload, content_type, headers, created_at, greatest(clock_timestamp(), available_at), available_at, attempts, last_error /*added*/
+	payload, content_type, headers, created_at, greatest(clock_timestamp(), available_at), available_at, attempts, last_error ` + added + `
 FROM moved o ORDER BY available_at, id`
+}
 
 // queryAdded lists the columns that the outbox's owner has added, each behind a comma, for
-// /*added*/ in queryPromote. Locks: none on tables.
+// queryPromote and querySplit. Locks: none on tables.
 //
 // $1 outboxColumns.
-const queryAdded = `
+func queryAdded(table string) string {
+	return `
 SELECT string_agg(', ' || quote_ident(attname), '' ORDER BY attnum) FROM pg_attribute
-WHERE attrelid = /table/::regclass AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
+WHERE attrelid = ` + table + `::regclass AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
 	AND attname NOT IN (SELECT split_part(unnest($1::text[]), ' ', 1))`
+}
 
 // queryRingState finds a part of the history whose newest row is older than the
 // retention. Index: the parts' primary keys, backwards. Locks: ACCESS SHARE.
@@ -231,24 +236,24 @@ const heldTopics = `closed(topic) AS (
 //
 // $2 to $4 as for namesKnown, $5 the scheduleFloor.
 var queryReport = `
-WITH RECURSIVE ` + namesAt("$2", "$3", "$4") + `,
+WITH RECURSIVE ` + namesKnown("$2", "$3", "$4") + `,
 ` + heldTopics + `,
 states AS (
 	SELECT t.topic, 1 AS kind, c.* FROM names t CROSS JOIN LATERAL (
 		SELECT count(*) AS n, (
 			SELECT min(at) FROM (
 				SELECT greatest(o.queued_at, o.available_at) AS at FROM {{outbox}} o
-				WHERE (o.topic, o.id) >= (t.topic, t.floor) AND o.topic <= t.topic AND /hot/ ORDER BY o.topic, o.id LIMIT least($1::int, 500)
+				WHERE (o.topic, o.id) >= (t.topic, t.floor) AND o.topic <= t.topic AND ` + hotRows + ` ORDER BY o.topic, o.id LIMIT least($1::int, 500)
 			) first
 		) AS oldest, count(*) >= $1 AS cut, 0::bigint AS blocked FROM (
 			SELECT FROM {{outbox}} o
-			WHERE (o.topic, o.id) >= (t.topic, t.floor) AND o.topic <= t.topic AND /hot/ ORDER BY o.topic, o.id LIMIT $1
+			WHERE (o.topic, o.id) >= (t.topic, t.floor) AND o.topic <= t.topic AND ` + hotRows + ` ORDER BY o.topic, o.id LIMIT $1
 		) s
 	) c WHERE c.n > 0
 	UNION ALL
 	SELECT t.topic, 2, c.* FROM closed t CROSS JOIN LATERAL (
 		SELECT count(*), min(at), count(*) >= $1, count(DISTINCT key) FILTER (WHERE blocked) FROM (
-			SELECT greatest(o.queued_at, o.available_at) AS at, o.key, NOT /sendable/ AS blocked FROM {{outbox}} o
+			SELECT greatest(o.queued_at, o.available_at) AS at, o.key, NOT ` + sendable + ` AS blocked FROM {{outbox}} o
 			WHERE o.topic >= t.topic AND o.topic <= t.topic AND o.held IS NOT NULL ORDER BY o.topic, o.key, o.id LIMIT $1
 		) s
 	) c WHERE t.topic IS NOT NULL
@@ -311,9 +316,10 @@ const queryTailWatch = `SET client_connection_check_interval = '1s'; SELECT`
 //
 // Index: outbox_pkey; outbox_held for closed keys. Locks: ACCESS SHARE.
 //
-// $1 ids.
-const queryLookUp = `
-SELECT o.id, o.event_id, o.held IS NOT NULL, ` + closedKey + `, o.attempts, o.last_error, NULL::timestamptz,
+// $1 ids. sample is as for closedKey.
+func queryLookUp(controls, sample string) string {
+	return `
+SELECT o.id, o.event_id, o.held IS NOT NULL, ` + closedKey(nothingHeld, keyLookUp, sample) + `, o.attempts, o.last_error, NULL::timestamptz,
 	sha256(record_send(ROW(o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.schema_version, o.subject_version,
 		o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at)))
 FROM {{outbox}} o WHERE o.id = ANY ($1::bigint[])
@@ -321,4 +327,5 @@ UNION ALL
 SELECT NULL, NULL, NULL, NULL, NULL, json_build_object(
 	'primary', NOT pg_is_in_recovery() AND current_setting('transaction_read_only') = 'off',
 	'snapshot', pg_current_snapshot()::text,
-	'paused', ` + fetchPaused + `)::text, clock_timestamp(), NULL`
+	'paused', ` + fetchPaused(controls) + `)::text, clock_timestamp(), NULL`
+}

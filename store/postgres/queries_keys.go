@@ -27,8 +27,8 @@ WITH keys AS MATERIALIZED (
 held AS MATERIALIZED (
 	SELECT k.place, k.floor, r.*, row_number() OVER (PARTITION BY k.place ORDER BY r.id) AS n
 	FROM keys k CROSS JOIN LATERAL (
-		SELECT /columns/, o.held,
-			CASE WHEN NOT /sendable/ THEN true
+		SELECT ` + rowColumns + `, o.held,
+			CASE WHEN NOT ` + sendable + ` THEN true
 				ELSE coalesce(o.retry_at > statement_timestamp()
 					AND o.retry_at <= statement_timestamp() + $4::bigint * interval '1 microsecond', false) END AS waits, o.retry_at
 		FROM (SELECT h.* ` + heldRowsOf("k", "$8") + ` LIMIT $3::int + 1) o
@@ -43,7 +43,7 @@ front AS MATERIALIZED (
 	FROM (
 		SELECT o.topic, o.key, o.id FROM ranges r CROSS JOIN LATERAL (
 			SELECT o.topic, o.key, o.id FROM {{outbox}} o
-			WHERE o.topic = ANY (ARRAY[r.topic]) AND o.id >= r.low AND o.id < r.high AND /hot/
+			WHERE o.topic = ANY (ARRAY[r.topic]) AND o.id >= r.low AND o.id < r.high AND ` + hotRows + `
 			ORDER BY o.topic, o.id OFFSET 0
 		) o
 	) h JOIN keys k ON k.topic = h.topic AND k.key = h.key
@@ -56,13 +56,13 @@ stops AS MATERIALIZED (
 ),
 loose AS MATERIALIZED (
 	SELECT k.place, r.* FROM keys k CROSS JOIN LATERAL (
-		(SELECT /columns/ FROM {{outbox}} o
-		WHERE o.held IS NOT NULL AND /sendable/ AND o.topic = k.topic AND o.key = ''
+		(SELECT ` + rowColumns + ` FROM {{outbox}} o
+		WHERE o.held IS NOT NULL AND ` + sendable + ` AND o.topic = k.topic AND o.key = ''
 			AND o.retry_at >= $9::timestamptz AND o.retry_at <= statement_timestamp()
 		ORDER BY o.retry_at LIMIT $3 + 1)
 		UNION ALL
-		(SELECT /columns/ FROM {{outbox}} o
-		WHERE o.held IS NOT NULL AND /sendable/ AND o.topic = k.topic AND o.key = ''
+		(SELECT ` + rowColumns + ` FROM {{outbox}} o
+		WHERE o.held IS NOT NULL AND ` + sendable + ` AND o.topic = k.topic AND o.key = ''
 			AND o.retry_at > statement_timestamp() + $4 * interval '1 microsecond'
 		ORDER BY o.retry_at DESC LIMIT $3 + 1)
 	) r
@@ -80,7 +80,7 @@ rows AS (
 ),
 sized AS (
 	SELECT *, sum(CASE WHEN largest <= $6::bigint THEN largest ELSE 0 END) OVER w AS total, row_number() OVER w AS nth
-	FROM (SELECT *, /largest/ AS largest FROM (SELECT *, /headers/ AS header_size FROM rows OFFSET 0) r) r
+	FROM (SELECT *, ` + largestPart + ` AS largest FROM (SELECT *, ` + headerSize + ` AS header_size FROM rows OFFSET 0) r) r
 	WINDOW w AS (ORDER BY place, id ROWS UNBOUNDED PRECEDING)
 )
 SELECT 1, place::int, NULL::int, NULL::bool, NULL::bool, NULL::bigint, NULL::bool, ` + sentWithin("$6", "true") + `
@@ -89,11 +89,11 @@ UNION ALL
 SELECT 2, k.place::int,
 	(SELECT count(*) FROM rows r WHERE r.place = k.place)::int,
 	(SELECT true ` + heldRowsOf("k", "$8") + ` LIMIT 1) IS NULL,
-	CASE WHEN k.key <> '' THEN (SELECT NOT /sendable/ FROM held h WHERE h.place = k.place AND h.n = 1)
-		ELSE (SELECT true FROM (SELECT /sendable/ AS sendable ` + heldRowsOf("k", "$8") + ` OFFSET 0) o WHERE sendable LIMIT 1) IS NULL END,
+	CASE WHEN k.key <> '' THEN (SELECT NOT ` + sendable + ` FROM held h WHERE h.place = k.place AND h.n = 1)
+		ELSE (SELECT true FROM (SELECT ` + sendable + ` AS sendable ` + heldRowsOf("k", "$8") + ` OFFSET 0) o WHERE sendable LIMIT 1) IS NULL END,
 	ceil(extract(epoch FROM CASE WHEN k.key <> ''
-		THEN (SELECT h.retry_at FROM held h WHERE h.place = k.place AND h.n = 1 AND h.waits AND /sendable/)
-		ELSE (SELECT o.retry_at FROM {{outbox}} o WHERE o.held IS NOT NULL AND /sendable/ AND o.topic = k.topic AND o.key = ''
+		THEN (SELECT h.retry_at FROM held h WHERE h.place = k.place AND h.n = 1 AND h.waits AND ` + sendable + `)
+		ELSE (SELECT o.retry_at FROM {{outbox}} o WHERE o.held IS NOT NULL AND ` + sendable + ` AND o.topic = k.topic AND o.key = ''
 			AND o.retry_at > statement_timestamp() AND o.retry_at <= statement_timestamp() + $4 * interval '1 microsecond'
 			ORDER BY o.retry_at LIMIT 1)
 		END - statement_timestamp()) * 1000000)::bigint,
@@ -120,10 +120,10 @@ WITH RECURSIVE heads(looked, found, topic, key, ready) AS (
 	UNION ALL
 	SELECT h.looked + 1, h.found + n.ready::int, n.topic, n.key, n.ready FROM heads h CROSS JOIN LATERAL (
 		SELECT o.topic, o.key, CASE
-			WHEN o.key = '' THEN EXISTS (SELECT FROM {{outbox}} e WHERE e.held IS NOT NULL AND /sendable/
+			WHEN o.key = '' THEN EXISTS (SELECT FROM {{outbox}} e WHERE e.held IS NOT NULL AND ` + sendable + `
 				AND e.topic = o.topic AND e.key = '' AND (e.retry_at <= statement_timestamp()
 					OR e.retry_at > statement_timestamp() + $4::bigint * interval '1 microsecond'))
-			WHEN NOT /sendable/ THEN false
+			WHEN NOT ` + sendable + ` THEN false
 			ELSE coalesce(o.retry_at <= statement_timestamp()
 				OR o.retry_at > statement_timestamp() + $4 * interval '1 microsecond', true) END AS ready
 		FROM {{outbox}} o

@@ -43,16 +43,18 @@ SELECT n.name, (
 // Locks: ACCESS SHARE on the hub's pauses. setval writes the doorbell's sequence.
 //
 // $1 arm for so many milliseconds (0 not at all, -1 disarm).
-const queryHubStatus = `
+func queryHubStatus(identity, bell string) string {
+	return `
 SELECT clock_timestamp(), json_build_object(
-	'server', /identity/,
+	'server', ` + identity + `,
 	'primary', NOT pg_is_in_recovery() AND current_setting('transaction_read_only') = 'off',
-	'paused', ` + fetchPaused + `,
+	'paused', ` + fetchPaused(toldControls) + `,
 	'armed', CASE
-		WHEN $1::bigint < 0 THEN setval(/bell/::regclass, 0) <> 0
+		WHEN $1::bigint < 0 THEN setval(` + bell + `::regclass, 0) <> 0
 		WHEN $1 > 0 AND pg_notification_queue_usage() <= ` + queueLimit + `
-		THEN setval(/bell/::regclass, (extract(epoch FROM clock_timestamp()) * 1000)::bigint + $1) > 0 END
+		THEN setval(` + bell + `::regclass, (extract(epoch FROM clock_timestamp()) * 1000)::bigint + $1) > 0 END
 	)::text`
+}
 
 // queryTidy replaces the notes of a schema by what is true: one note if it has events or
 // pauses, one that is not pending if it has only dead letters, else none. The records and
@@ -64,26 +66,28 @@ SELECT clock_timestamp(), json_build_object(
 // ACCESS SHARE on the schema's tables.
 //
 // $1 the schema, $2 replace even a note that is right.
-const queryTidy = `
+func queryTidy(notes string) string {
+	return `
 WITH truth AS MATERIALIZED (
 	SELECT CASE WHEN (SELECT max(id) FROM {{outbox}}) IS NOT NULL
 		OR EXISTS (SELECT FROM {{control}} WHERE by <> '` + relay.GuardAuthor + `') THEN true
 		WHEN (SELECT max(id) FROM {{dead}}) IS NOT NULL THEN false END AS pending
 ),
 seen AS MATERIALIZED (
-	SELECT ctid AS place, pending FROM /notes/ WHERE pending = ANY ('{f,t}') AND schema_name = $1::text
+	SELECT ctid AS place, pending FROM ` + notes + ` WHERE pending = ANY ('{f,t}') AND schema_name = $1::text
 	LIMIT 20000 FOR UPDATE SKIP LOCKED
 ),
 stale AS MATERIALIZED (
 	SELECT FROM truth t WHERE $2::bool OR (SELECT count(*) <> 1 OR bool_or(s.pending IS DISTINCT FROM t.pending) FROM seen s)
 ),
 gone AS (
-	DELETE FROM /notes/ WHERE ctid = ANY (ARRAY(SELECT place FROM seen, stale))
+	DELETE FROM ` + notes + ` WHERE ctid = ANY (ARRAY(SELECT place FROM seen, stale))
 ),
 made AS (
-	INSERT INTO /notes/ (pending, schema_name) SELECT pending, $1 FROM truth, stale WHERE pending IS NOT NULL
+	INSERT INTO ` + notes + ` (pending, schema_name) SELECT pending, $1 FROM truth, stale WHERE pending IS NOT NULL
 )
 SELECT true FROM stale`
+}
 
 // queryOrphans removes the notes of schemas that have no outbox any more.
 //

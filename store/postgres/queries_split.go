@@ -79,7 +79,7 @@ earlier AS MATERIALIZED (
 	SELECT topic, key, min(id) AS id FROM (
 		SELECT t.topic, t.n, o.key, o.id FROM (SELECT topic, n, max(id) AS id FROM named GROUP BY topic, n) t CROSS JOIN LATERAL (
 			SELECT o.key, o.id FROM {{outbox}} o
-			WHERE o.topic = ANY (ARRAY[t.topic]) AND o.id >= ($13::bigint[])[t.n + 1] AND o.id < t.id AND /hot/
+			WHERE o.topic = ANY (ARRAY[t.topic]) AND o.id >= ($13::bigint[])[t.n + 1] AND o.id < t.id AND ` + hotRows + `
 			ORDER BY o.topic, o.id OFFSET 0
 		) o
 		UNION ALL
@@ -105,7 +105,8 @@ earlier AS MATERIALIZED (
 // $1 to $6 as inRuns, $7 the topics, $8 the suffixes of the copies. The rest have the subscripts of
 // $4: $9 the row's place in the order, $10 and $11 the bounds of its slice of $12, which has
 // subscripts of $8, and $16 its topicNumber.
-var querySplit = `
+func querySplit(added string) string {
+	return `
 WITH ` + earlierRows + `,
 gone AS (
 	DELETE FROM {{outbox}} o USING ` + inRuns + ` AND ` + hasTopic + ` AND NOT EXISTS (SELECT FROM earlier)
@@ -113,10 +114,10 @@ gone AS (
 ),
 made AS (
 	INSERT INTO {{outbox}} (event_id, generation, topic, key, type, schema_version, subject_version,
-		payload, content_type, headers, created_at, queued_at, available_at /*added*/)
+		payload, content_type, headers, created_at, queued_at, available_at ` + added + `)
 	OVERRIDING SYSTEM VALUE
 	SELECT event_id, generation, topic || ($8::text[])[postrider_branch], key, type, schema_version, subject_version,
-		payload, content_type, headers, created_at, greatest(queued_at, available_at), available_at /*added*/
+		payload, content_type, headers, created_at, greatest(queued_at, available_at), available_at ` + added + `
 	FROM (
 		SELECT *, unnest(($12::int[])[($10::int[])[postrider_at]:($11::int[])[postrider_at]]) AS postrider_branch FROM gone
 	) copies ORDER BY postrider_branch, ($9::int[])[postrider_at]
@@ -125,3 +126,4 @@ made AS (
 SELECT count(*), (SELECT count(*) FROM made) = coalesce(sum(($11::int[])[postrider_at] - ($10::int[])[postrider_at] + 1), 0), NULL::text, NULL::text FROM gone
 UNION ALL
 SELECT id, NULL, key, topic FROM earlier`
+}

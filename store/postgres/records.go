@@ -4,9 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
-	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
 )
@@ -85,12 +83,4 @@ func readRecord(into *[]relay.Control) func([][]byte) error {
 		*into = append(*into, record)
 		return nil
 	}
-}
-
-// controlsFor leaves the records out of a statement with fetchPaused, if the relay does not want them.
-func (q *queries) controlsFor(ctx context.Context, sql string) string {
-	if ability.ListsRecords(ctx) {
-		return sql
-	}
-	return strings.ReplaceAll(sql, q.toldControls, q.toldPauses)
 }

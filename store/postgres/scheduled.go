@@ -4,7 +4,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5/pgtype"
 
@@ -51,7 +50,7 @@ func scheduleStart(floor string) string {
 //
 // $1 the last horizon or 0, $2 its floor.
 var queryScheduleFloor = `
-WITH ` + strings.ReplaceAll(freshAbove, "$9", "$1") + `
+WITH ` + freshAbove("$1") + `
 SELECT coalesce((
 	SELECT o.available_at FROM {{outbox}} o WHERE ` + scheduledRows + ` AND o.available_at >= ` + scheduleStart("$2") + `
 	ORDER BY o.available_at LIMIT 1
@@ -72,24 +71,27 @@ func (fe *fetcher) raiseSchedule(old *horizon.Floors, into *scheduleFloor) state
 //
 // $1 limit, $2 the horizon of the floors, $3 the floor, $4 and $5 the bounds of the current
 // horizon's edge, $6 its table, $7 the events of its edge.
-var queryPromoteAbove = `
-WITH ` + strings.ReplaceAll(freshAbove, "$9", "$2") + `,
+func queryPromoteAbove(table, added string) string {
+	return `
+WITH ` + freshAbove("$2") + `,
 checked AS MATERIALIZED (
-	SELECT FROM (` + strings.NewReplacer("$1", "$4", "$2", "$5").Replace(queryObservation) + `) seen(identity, drawn)
+	SELECT FROM (` + queryObservation(table, "$4", "$5") + `) seen(identity, drawn)
 	WHERE identity = $6::text AND drawn >= $5
 		AND (SELECT count(*) FILTER (WHERE o.event_id <> ALL ($7::uuid[])) FROM {{outbox}} o WHERE o.id > $4 AND o.id <= $5) = 0
-), ` + promoteDue + ` AND o.available_at >= ` + scheduleStart(`coalesce((SELECT $3::timestamptz FROM checked), '-infinity')`) + promoteMove
+), ` + promoteDue + ` AND o.available_at >= ` + scheduleStart(`coalesce((SELECT $3::timestamptz FROM checked), '-infinity')`) + promoteMove(added)
+}
 
 // promotion returns the statement that promotes up to limit rows, with a floor if fetches use
-// floors. It has /*added*/ yet to be filled in.
-func (fe *fetcher) promotion(limit int32) statement {
+// floors. added is the result of queryAdded.
+func (fe *fetcher) promotion(limit int32, added string) statement {
 	floors, proven := fe.inUse.Load(), fe.proof.Current()
 	if !proven.Vouches(floors) {
-		return statement{sql: fe.db.sql.promote, params: []param{int4Param(limit)}}
+		return statement{sql: fe.db.cfg.expand(queryPromote(added)), params: []param{int4Param(limit)}}
 	}
 	expected := proven.Expected()
 	edge := slices.Collect(maps.Keys(expected.Edge))
-	return statement{sql: fe.db.sql.promoteAbove, params: []param{
+	sql := fe.db.cfg.expand(queryPromoteAbove(fe.db.cfg.literalName("{{outbox}}"), added))
+	return statement{sql: sql, params: []param{
 		int4Param(limit), int8Param(floors.High.Int()), fe.schedule.Load().under(floors),
 		int8Param(proven.ID - horizon.EdgeIDs), int8Param(proven.ID), textParam(expected.Table),
 		uuidArray(len(edge), func(i int) [16]byte { return edge[i] }),

@@ -66,7 +66,7 @@ func TestFloors_KeepEveryReadOffThePromotedRows(t *testing.T) {
 	entries("report", fetchSettings, store.fetcher.count(reportRows, store.fetcher.forReport(), new(relay.Report)))
 	entries("floor", fetchSettings, store.fetcher.raiseSchedule(store.fetcher.inUse.Load(), new(scheduleFloor)))
 	s.Exec(t, scheduleDue, "due", 2002)
-	entries("promote", settleSettings, store.fetcher.promotion(10))
+	entries("promote", settleSettings, store.fetcher.promotion(10, ""))
 	if got := promoteAll(t, store, q); got != "due" {
 		t.Errorf("ready rows %q", got)
 	}

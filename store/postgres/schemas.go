@@ -111,8 +111,7 @@ func (s *Schemas) Open(ctx context.Context) (relay.Server, error) {
 	if open == nil {
 		return relay.Server{}, errNotOpen
 	}
-	s.statusSQL = s.hub.db.cfg.expand(strings.NewReplacer(
-		"/identity/", open.identity, "/bell/", literal(s.hub.db.cfg.expand("{{bell}}"))).Replace(queryHubStatus))
+	s.statusSQL = s.hub.db.cfg.expand(queryHubStatus(open.identity, s.hub.db.cfg.literalName("{{bell}}")))
 	s.mu.Lock()
 	if server.Identity != s.identity {
 		s.tenants = nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -176,6 +175,6 @@ func (s *Schemas) tidy(ctx context.Context, store *Store) error {
 }
 
 func (s *Schemas) tidying(store *Store, anew bool) statement {
-	sql := store.db.cfg.expand(strings.ReplaceAll(queryTidy, "/notes/", s.hub.db.cfg.expand("{{outbox_note}}")))
+	sql := store.db.cfg.expand(queryTidy(s.hub.db.cfg.expand("{{outbox_note}}")))
 	return statement{sql: sql, params: []param{textParam(store.db.cfg.Names.Schema), boolParam(anew)}}
 }

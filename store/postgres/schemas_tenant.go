@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -144,9 +143,8 @@ func (s *Schemas) storeOf(ctx context.Context, t *tenant) (*Store, error) {
 	store.policies.guardPolicies()
 	// Its fetch says which table it has read and, in the hub's terms, on which server: see fetchFrom.
 	open := store.db.opened.Load()
-	open.fetch = fetchSQL(c.Names, "to_regclass("+literal(c.expand("{{outbox}}"))+")::oid || ' ' || split_part("+hub.identity+", '@', 1)")
-	// The texts are long, and each of thousands of tenants would keep its own.
-	maps.DeleteFunc(open.fetch, func(v fetchVariant, _ string) bool { return v.floors || v.short() || v.form == rangesForm })
+	identity := "to_regclass(" + c.literalName("{{outbox}}") + ")::oid || ' ' || split_part(" + hub.identity + ", '@', 1)"
+	open.fetch = &fetchTexts{cfg: c, identity: identity, ofTenant: true}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.store, t.sequence = store, open.sequence

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
@@ -164,7 +163,7 @@ func (sp *splitter) moveStatement(part branches.Part, added string, floors *hori
 	params = append(params, int8Array(len(topics), func(i int) int64 { return floors.Of(topics[i]) }),
 		int8Param(held.id), boolParam(held.askFirst || sp.fetcher.heldRead.Load() > fewRetried),
 		int4Array(len(topic), func(i int) int32 { return topic[i] }))
-	return statement{sql: strings.ReplaceAll(sp.db.sql.split, "/*added*/", added), params: params}
+	return statement{sql: sp.db.cfg.expand(querySplit(added)), params: params}
 }
 
 // sender runs statements in one round trip.

@@ -29,7 +29,7 @@ type Store struct {
 
 // opened is what Open learned about the server.
 type opened struct {
-	fetch map[fetchVariant]string
+	fetch *fetchTexts
 	// identity is the expression that tells this server from others.
 	identity string
 	// table is the outbox's oid, which names the doorbell's channel.
@@ -88,6 +88,9 @@ func New(c Config) (*Store, error) {
 
 // expand fills the names of the tables into a statement.
 func (c Config) expand(sql string) string { return c.Names.Expand(outbox.Postgres, sql) }
+
+// literalName returns a name such as {{outbox}} as a string literal, for a cast to regclass.
+func (c Config) literalName(name string) string { return literal(c.expand(name)) }
 
 // literal quotes a string as SQL does.
 func literal(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }

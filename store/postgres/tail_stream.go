@@ -11,8 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/busykeys"
 	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/limits"
 )
@@ -176,6 +178,14 @@ func (st *stream) awaitWriters(ctx context.Context) error {
 	return nil
 }
 
+func (c Config) lookUpStatement(ctx context.Context, ids []relay.RowID) statement {
+	params, sampleParam := []param{idArray(ids)}, ""
+	if sample := busykeys.Sample(ids); sample != nil {
+		params, sampleParam = append(params, idArray(sample)), "$2"
+	}
+	return statement{sql: c.expand(queryLookUp(controlsOf(!ability.ListsRecords(ctx)), sampleParam)), params: params}
+}
+
 // lookedUp is the answer of queryLookUp.
 type lookedUp struct {
 	rows     map[relay.RowID]rowState
@@ -206,7 +216,8 @@ func lookUp(ctx context.Context, db *client, rows []logged) (lookedUp, error) {
 	for i := range rows {
 		ids[i] = rows[i].ID
 	}
-	st := statement{sql: db.sql.controlsFor(ctx, db.sql.lookUp), params: []param{idArray(ids)}, row: func(v [][]byte) error {
+	st := db.cfg.lookUpStatement(ctx, ids)
+	st.row = func(v [][]byte) error {
 		if v[0] == nil {
 			out.now = timestamp(v[6])
 			return json.Unmarshal(v[5], &status)
@@ -216,8 +227,8 @@ func lookUp(ctx context.Context, db *client, rows []logged) (lookedUp, error) {
 		copy(state.digest[:], v[7])
 		out.rows[relay.IntID(int8Value(v[0]))] = state
 		return nil
-	}}
-	err := db.poll(ctx, lookUpSettings, db.cfg.oncePerBusyKey(st, keyLookUp, ids))
+	}
+	err := db.poll(ctx, lookUpSettings, st)
 	if err != nil {
 		return out, err
 	}

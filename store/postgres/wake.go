@@ -36,9 +36,11 @@ const (
 
 // queryArm rings for the inserts of the next $1 milliseconds. Locks: ROW
 // EXCLUSIVE on the sequence.
-const queryArm = `
-SELECT setval(/bell/::regclass, (extract(epoch FROM clock_timestamp()) * 1000)::bigint + $1::bigint) > 0
+func queryArm(bell string) string {
+	return `
+SELECT setval(` + bell + `::regclass, (extract(epoch FROM clock_timestamp()) * 1000)::bigint + $1::bigint) > 0
 WHERE pg_notification_queue_usage() <= ` + queueLimit
+}
 
 // queryBellTrigger returns the oid of the table $1, or NULL, and whether its trigger $2 fires.
 // Locks: none on tables.
