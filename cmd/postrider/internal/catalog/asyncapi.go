@@ -16,6 +16,7 @@ import (
 type document struct {
 	AsyncAPI   string               `json:"asyncapi"`
 	Info       map[string]any       `json:"info"`
+	Strict     bool                 `json:"x-postrider-strict,omitempty"`
 	Channels   map[string]*channel  `json:"channels"`
 	Operations map[string]operation `json:"operations"`
 }
@@ -47,15 +48,13 @@ type message struct {
 func (d Description) AsyncAPI() ([]byte, error) {
 	doc := document{
 		AsyncAPI: "3.0.0", Info: map[string]any{"title": "Events of the outbox", "version": "1"},
-		Channels: map[string]*channel{}, Operations: map[string]operation{},
+		Channels: map[string]*channel{}, Operations: map[string]operation{}, Strict: d.Mode() == Strict,
 	}
 	var ch *channel
+	var topic string
 	for _, k := range d.Kinds() {
-		if ch == nil || ch.Address != k.Topic {
-			ch = &channel{Address: k.Topic, Messages: map[string]message{}}
-			if strings.Contains(k.Topic, placeholder) {
-				ch.Parameters = map[string]struct{}{"id": {}}
-			}
+		if ch == nil || topic != k.Topic {
+			ch, topic = newChannel(k.Topic), k.Topic
 			id := freeID(doc.Channels, k.Topic)
 			doc.Channels[id] = ch
 			doc.Operations[id] = operation{"send", map[string]string{"$ref": "#/channels/" + id}}
@@ -70,6 +69,22 @@ func (d Description) AsyncAPI() ([]byte, error) {
 	}
 	text, err := json.MarshalIndent(doc, "", "  ")
 	return append(text, '\n'), err
+}
+
+var parameter = regexp.MustCompile(`\{id\d*\}`)
+
+// newChannel gives each id of a topic its own parameter: id, id2 and so on.
+func newChannel(topic string) *channel {
+	ch := &channel{Parameters: map[string]struct{}{}, Messages: map[string]message{}}
+	ch.Address = parameter.ReplaceAllStringFunc(topic, func(string) string {
+		name := "id"
+		if n := len(ch.Parameters); n > 0 {
+			name = fmt.Sprint(name, n+1)
+		}
+		ch.Parameters[name] = struct{}{}
+		return "{" + name + "}"
+	})
+	return ch
 }
 
 func (e Entry) message(k Kind, form string) message {
@@ -112,7 +127,10 @@ func Parse(text []byte) (Description, error) {
 	if !strings.HasPrefix(doc.AsyncAPI, "3.") {
 		return nil, errors.New("not an AsyncAPI 3 document")
 	}
-	d := Description{}
+	d, mode := Description{}, Sampled
+	if doc.Strict {
+		mode = Strict
+	}
 	for id, ch := range doc.Channels {
 		if ch == nil || ch.Address == "" {
 			return nil, fmt.Errorf("channel %q has no address", id)
@@ -126,10 +144,10 @@ func Parse(text []byte) (Description, error) {
 			if m.Payload != nil && !m.Payload.valid() {
 				return nil, fmt.Errorf("message %q has a field without a JSON type, or requires a field that it does not describe", name)
 			}
-			k := Kind{ch.Address, m.Name, m.Version}
+			k := Kind{parameter.ReplaceAllString(ch.Address, placeholder), m.Name, m.Version}
 			forms := map[string]int{form: m.Events}
 			maps.Copy(forms, d[k].forms)
-			d[k] = Entry{forms: forms, payload: cmp.Or(d[k].payload, m.Payload)}
+			d[k] = Entry{mode: mode, forms: forms, payload: cmp.Or(d[k].payload, m.Payload)}
 		}
 	}
 	if len(d) == 0 {

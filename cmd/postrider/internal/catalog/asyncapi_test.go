@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testenv"
@@ -40,14 +41,19 @@ func TestAsyncAPI_ItsParserAcceptsTheFileAndAValidatorEveryEvent(t *testing.T) {
 	for _, e := range all {
 		payloads[e.typ] = append(payloads[e.typ], json.RawMessage(e.payload))
 	}
-	input, err := json.Marshal(map[string]any{"document": string(fileOf(t, append(all, otherPayloads...))), "payloads": payloads})
+	described := slices.Concat(all, otherPayloads)
+	strictFile, err := strictly(t, described).Describe().AsyncAPI()
 	testutil.Must(t, err)
+	for _, file := range [][]byte{fileOf(t, described), strictFile} {
+		input, err := json.Marshal(map[string]any{"document": string(file), "payloads": payloads})
+		testutil.Must(t, err)
 
-	cmd := exec.CommandContext(t.Context(), "node", "testdata/asyncapi/validate.cjs")
-	cmd.Env = append(os.Environ(), "NODE_PATH="+modules)
-	cmd.Stdin = bytes.NewReader(input)
-	output, err := cmd.CombinedOutput()
-	if err != nil || string(output) != fmt.Sprintf("%d valid events\n", len(all)) {
-		t.Errorf("%v: %.4000s", err, output)
+		cmd := exec.CommandContext(t.Context(), "node", "testdata/asyncapi/validate.cjs")
+		cmd.Env = append(os.Environ(), "NODE_PATH="+modules)
+		cmd.Stdin = bytes.NewReader(input)
+		output, err := cmd.CombinedOutput()
+		if err != nil || string(output) != fmt.Sprintf("%d valid events\n", len(all)) {
+			t.Errorf("%v: %.4000s", err, output)
+		}
 	}
 }

@@ -1,11 +1,11 @@
 // Package catalog describes the events that an outbox has seen, and compares them with an earlier
 // description.
 //
-// [Read] samples the events, and merges the JSON payloads of each kind into a shape, which counts
+// [Catalog.Read] samples the events, and merges the JSON payloads of each kind into a shape, which counts
 // types and names and keeps no value. A shape still has names that are data, such as the users in
 // a map. So all output comes from a schema, which is a shape without those names. [Catalog.Check]
 // compares the earlier schemas with the shapes, so that its verdict does not depend on which names
-// the present sample would hide.
+// the present sample would hide. A [Strict] catalog samples and hides nothing.
 package catalog
 
 import (
@@ -19,6 +19,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/outbox"
 )
 
 // Kind names the events that share a contract. Its topic and type have "{id}" in place of ids.
@@ -68,13 +69,34 @@ type sample struct {
 
 func newSample() *sample { return &sample{forms: map[string]int{}} }
 
+// Mode says what the events of a catalog are taken for.
+type Mode int
+
+const (
+	// Sampled is for production, whose events are many and may have secrets.
+	Sampled Mode = iota
+	// Strict is for the events of a test run.
+	Strict
+)
+
 // Catalog is a sample of an outbox's events.
 type Catalog struct {
+	mode    Mode
 	samples map[Kind]*sample
 	// fields is the sum of the samples' fields.
 	fields int
 	// Notes say which events the sample had to leave out.
 	Notes []string
+}
+
+// NewCatalog returns an empty catalog.
+func NewCatalog(mode Mode) *Catalog { return &Catalog{mode: mode, samples: map[Kind]*sample{}} }
+
+// Add adds an event that comes from no database.
+func (c *Catalog) Add(e outbox.Event) {
+	k := kindOf(operate.Event{Topic: e.Topic, Key: e.Key, Type: e.Type, SchemaVersion: int(e.SchemaVersion)})
+	headers, _ := json.Marshal(e.Headers)
+	c.add(k, e.Key, operate.Content{Payload: e.Payload, ContentType: e.ContentType, Headers: headers})
 }
 
 // Empty reports whether no event was sampled.
@@ -96,9 +118,14 @@ func (c *Catalog) sampleOf(k Kind) *sample {
 // add samples one event.
 func (c *Catalog) add(k Kind, key string, content operate.Content) {
 	s := c.sampleOf(k)
-	form, value := decode(content)
+	form, value := decode(content, c.mode)
 	s.forms[form]++
 	if !isJSON(form) {
+		return
+	}
+	if c.mode == Strict {
+		w := walker{strict: true}
+		w.add(&s.payload, value, 0)
 		return
 	}
 	room := min(maxFieldsOfKind-s.fields, maxFields-c.fields)
@@ -109,7 +136,7 @@ func (c *Catalog) add(k Kind, key string, content operate.Content) {
 }
 
 // decode returns the form of a payload, and its value if it is JSON.
-func decode(content operate.Content) (form string, value any) {
+func decode(content operate.Content, mode Mode) (form string, value any) {
 	if content.Payload == nil {
 		return formTombstone, nil
 	}
@@ -122,7 +149,8 @@ func decode(content operate.Content) (form string, value any) {
 		return form, nil
 	}
 	// The listed size can be that of a compressed column.
-	if len(content.Payload) > maxPayload || bytes.Count(content.Payload, []byte("{")) > maxObjects {
+	tooLarge := len(content.Payload) > maxPayload || bytes.Count(content.Payload, []byte("{")) > maxObjects
+	if tooLarge && mode == Sampled {
 		return formUnread, nil
 	}
 	decoder := json.NewDecoder(bytes.NewReader(content.Payload))

@@ -38,6 +38,9 @@ func (d Description) versions() map[Kind][]int {
 // A version that the description lacks has not been raised unless it is the highest, and so must
 // fit the next version above it.
 func (c *Catalog) Check(earlier Description) (findings []Finding, compared int) {
+	if c.mode == Strict {
+		return c.checkStrictly(earlier)
+	}
 	samples, _ := c.folded(earlier)
 	known, checked := earlier.versions(), map[Kind]bool{}
 	for _, k := range sortedKinds(samples) {

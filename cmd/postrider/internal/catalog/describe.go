@@ -17,6 +17,7 @@ type Description map[Kind]Entry
 
 // Entry describes the events of one kind.
 type Entry struct {
+	mode Mode
 	// forms counts the events by the form of their payload.
 	forms map[string]int
 	// payload is nil unless some payload was JSON.
@@ -36,6 +37,9 @@ type schema struct {
 
 // Describe returns what the sample shows.
 func (c *Catalog) Describe() Description {
+	if c.mode == Strict {
+		return c.describeStrictly()
+	}
 	samples, unsure := c.folded(nil)
 	d := Description{}
 	for k, s := range samples {
@@ -98,6 +102,14 @@ func (s *shape) without(fields map[string]*schema) *shape {
 		}
 	}
 	return others
+}
+
+// Mode returns that of the catalog which was described.
+func (d Description) Mode() Mode {
+	for _, e := range d {
+		return e.mode
+	}
+	return Sampled
 }
 
 // Kinds returns the described kinds in order.

@@ -89,8 +89,8 @@ func (h *history) CountDelivered(context.Context, int) (int64, error) {
 
 func read(t *testing.T, source Source) *Catalog {
 	t.Helper()
-	c, err := Read(t.Context(), source)
-	testutil.Must(t, err)
+	c := NewCatalog(Sampled)
+	testutil.Must(t, c.Read(t.Context(), source))
 	return c
 }
 

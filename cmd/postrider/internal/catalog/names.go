@@ -44,10 +44,13 @@ func isID(text string) bool {
 	return hasDigit(text) && (idSpelling.MatchString(text) || hexDigits.MatchString(text))
 }
 
+func identifies(name string) bool {
+	return isID(name) || slices.ContainsFunc(suffix.FindAllString(name, -1), isRandom)
+}
+
 // isData also takes "$ref" for data, because AsyncAPI's parser fails on a property of that name.
 func isData(name string) bool {
-	identifies := isID(name) || slices.ContainsFunc(suffix.FindAllString(name, -1), isRandom)
-	return !isSpeltAsField(name) || identifies || name == "$ref"
+	return !isSpeltAsField(name) || identifies(name) || name == "$ref"
 }
 
 func isSpeltAsField(name string) bool {

@@ -46,10 +46,10 @@ type Source interface {
 	CountDelivered(ctx context.Context, limit int) (int64, error)
 }
 
-// Read samples the waiting, dead and delivered events of an outbox.
-func Read(ctx context.Context, source Source) (*Catalog, error) {
+// Read samples the waiting, dead and delivered events of an outbox. A strict catalog reads them all.
+func (c *Catalog) Read(ctx context.Context, source Source) error {
 	r := reading{
-		source: source, catalog: &Catalog{samples: map[Kind]*sample{}},
+		source: source, catalog: c, readsAll: c.mode == Strict,
 		taken: map[identity]bool{}, known: map[Kind]bool{}, topics: map[string]int{},
 	}
 	// In this order, an event that a relay moves meanwhile is found in its next state.
@@ -58,10 +58,10 @@ func Read(ctx context.Context, source Source) (*Catalog, error) {
 		if _, refused := errors.AsType[operate.Refusal](err); refused && state == operate.Delivered {
 			r.catalog.note(err.Error()) // an adopted table need not keep its sent rows
 		} else if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return r.catalog, nil
+	return nil
 }
 
 // identity is shared by an event's copies for branches, and by its replays. Writers can repeat an
@@ -82,10 +82,11 @@ func (a amount) plus(b amount) amount { return amount{a.events + b.events, a.byt
 
 // reading chooses the events of a catalog.
 type reading struct {
-	source  Source
-	catalog *Catalog
-	taken   map[identity]bool
-	known   map[Kind]bool
+	source   Source
+	catalog  *Catalog
+	readsAll bool
+	taken    map[identity]bool
+	known    map[Kind]bool
 	// used is what each kind has taken from the present state, so that old dead or scheduled
 	// events cannot crowd out the delivered ones.
 	used  map[Kind]amount
@@ -100,7 +101,7 @@ func (r *reading) readState(ctx context.Context, state operate.State) error {
 	var except []operate.Kind
 	excepted := map[operate.Kind]bool{}
 	searchable := false
-	for listed := 0; listed < maxListed; {
+	for listed := 0; r.readsAll || listed < maxListed; {
 		page, more, err := r.source.OlderEvents(ctx, state, last, except)
 		if err != nil {
 			return err
@@ -146,7 +147,7 @@ func (r *reading) readPage(ctx context.Context, page []operate.Event) error {
 			continue
 		}
 		r.taken[identityOf(k, e)] = true
-		if e.Bytes > maxPayload {
+		if e.Bytes > maxPayload && !r.readsAll {
 			r.count(k, amount{events: 1})
 			r.catalog.sampleOf(k).forms[formUnread]++
 			continue
@@ -200,7 +201,7 @@ func (r *reading) wants(k Kind, e operate.Event) bool {
 	case r.full(k):
 		r.catalog.note("the sample has only the newest events of the frequent types")
 		return false
-	case r.known[k]:
+	case r.known[k], r.readsAll:
 	case len(r.known) == maxKinds || r.topics[k.Type] == maxTopics:
 		r.catalog.note(fmt.Sprintf("some events are left out because there are over %d kinds, or %d of one type", maxKinds, maxTopics))
 		return false
@@ -209,6 +210,9 @@ func (r *reading) wants(k Kind, e operate.Event) bool {
 }
 
 func (r *reading) full(k Kind) bool {
+	if r.readsAll {
+		return false
+	}
 	limit := amount{sampleEvents, sampleBytes}
 	if r.total.events >= totalEvents || r.total.bytes >= totalBytes {
 		limit = amount{leanEvents, leanBytes}

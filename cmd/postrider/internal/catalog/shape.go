@@ -16,7 +16,7 @@ const (
 )
 
 // jsonTypes names the bits of a typeSet.
-var jsonTypes = []string{"object", "array", "string", "number", "boolean", "null"}
+var jsonTypes = []string{"object", "array", "string", "integer", "number", "boolean", "null"}
 
 type typeSet uint8
 
@@ -24,6 +24,7 @@ const (
 	typeObject typeSet = 1 << iota
 	typeArray
 	typeString
+	typeInteger // only a strict catalog tells it from other numbers
 	typeNumber
 	typeBoolean
 	typeNull
@@ -36,6 +37,17 @@ func (t typeSet) names() (names []string) {
 		}
 	}
 	return names
+}
+
+func (t typeSet) String() string { return strings.Join(t.names(), " or ") }
+
+func typesNamed(names []string) (t typeSet) {
+	for i, name := range jsonTypes {
+		if slices.Contains(names, name) {
+			t |= 1 << i
+		}
+	}
+	return t
 }
 
 // shape summarizes the values that were found at one place in the payloads.
@@ -66,6 +78,8 @@ type walker struct {
 	keys, texts map[string]bool
 	// room is how many shapes it may add.
 	room int
+	// strict lifts all bounds, and takes only ids for data.
+	strict bool
 }
 
 func newWalker(k Kind, key string, headers json.RawMessage, payload any, room int) *walker {
@@ -107,7 +121,11 @@ func (w *walker) add(s *shape, value any, depth int) {
 	case bool:
 		s.types |= typeBoolean
 	case json.Number:
-		s.types |= typeNumber
+		if w.strict && !strings.ContainsAny(string(v), ".eE") {
+			s.types |= typeInteger
+		} else {
+			s.types |= typeNumber
+		}
 	case string:
 		s.types |= typeString
 	case []any:
@@ -137,6 +155,8 @@ func (w *walker) addMembers(s *shape, object map[string]any, depth int) {
 	for _, name := range names {
 		switch {
 		case s.members[name] != nil:
+		case w.strict && !namesAnID(name):
+			s.members[name] = w.orNew(nil, depth)
 		case isData(name):
 			s.rest = w.orNew(s.rest, depth)
 		case len(s.members) >= maxMembers || w.room <= 0:
@@ -164,6 +184,9 @@ func (w *walker) addMembers(s *shape, object map[string]any, depth int) {
 func (w *walker) orNew(child *shape, depth int) *shape {
 	if child != nil {
 		return child
+	}
+	if w.strict {
+		return &shape{}
 	}
 	w.room--
 	return &shape{cut: depth+1 >= maxDepth || w.room < 0}

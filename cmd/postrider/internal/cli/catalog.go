@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/catalog"
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/eventinput"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
@@ -19,7 +21,8 @@ type catalogCommand struct {
 	term   *terminal
 	loader *configLoader
 
-	format, against string
+	format, against, jsonl string
+	strict                 bool
 }
 
 func newCatalogCommand(a *app) *cobra.Command {
@@ -27,8 +30,19 @@ func newCatalogCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "catalog", Args: cobra.NoArgs, RunE: c.run}
 	cmd.Flags().StringVar(&c.format, "format", "table", "output format: table, or asyncapi for AsyncAPI 3 in JSON")
 	cmd.Flags().StringVar(&c.against, "against", "", "check the events against this `FILE` from --format asyncapi, and exit with 1 on a breaking change")
+	cmd.Flags().BoolVar(&c.strict, "strict", false, "for the events of a test run: read all, hide only ids, and require everything in the file again")
+	cmd.Flags().StringVar(&c.jsonl, "jsonl", "", "read recorded events from this file or folder `PATH`, instead of a database")
 	return cmd
 }
+
+func (c *catalogCommand) mode() catalog.Mode {
+	if c.strict {
+		return catalog.Strict
+	}
+	return catalog.Sampled
+}
+
+const recordTheTests = "record the events of your tests, and pass their folder to --jsonl; see docs/guides/catalog.md"
 
 func (c *catalogCommand) run(cmd *cobra.Command, _ []string) error {
 	if c.format != "table" && c.format != "asyncapi" {
@@ -47,15 +61,21 @@ func (c *catalogCommand) run(cmd *cobra.Command, _ []string) error {
 		if err != nil {
 			return wrongWithHint(`"postrider catalog --format asyncapi" writes the file`, "--against %s: %w", input.Quote(c.against), err)
 		}
+		if earlier.Mode() != c.mode() {
+			return wrongWithHint("use --strict both to write the file and to check it, or for neither",
+				"--against %s: the file was written in the other mode", input.Quote(c.against))
+		}
 	}
-	seen, err := c.read(cmd.Context())
-	if err != nil {
+	seen, recorded := catalog.NewCatalog(c.mode()), cmd.Flags().Changed("jsonl")
+	if err := c.read(cmd.Context(), seen, recorded); err != nil {
 		return err
 	}
 	for _, note := range seen.Notes {
 		fmt.Fprintln(c.term.stderr, "note: "+oneLine(note))
 	}
 	switch {
+	case seen.Empty() && (c.strict || recorded):
+		return relay.Hint(errors.New("no event was found"), recordTheTests)
 	case checking:
 		return c.check(seen, earlier)
 	case seen.Empty():
@@ -73,16 +93,19 @@ func (c *catalogCommand) run(cmd *cobra.Command, _ []string) error {
 	return err
 }
 
-func (c *catalogCommand) read(ctx context.Context) (seen *catalog.Catalog, _ error) {
+func (c *catalogCommand) read(ctx context.Context, into *catalog.Catalog, recorded bool) error {
+	if recorded {
+		ignoreTime := func(string) (time.Time, error) { return time.Time{}, nil }
+		if err := (eventinput.Lines{ParseTime: ignoreTime}).Each(c.jsonl, into.Add); err != nil {
+			return wrongWithHint(recordTheTests, "--jsonl: %w", err)
+		}
+		return nil
+	}
 	d, _, err := c.loader.oneDatabase()
 	if err != nil {
-		return nil, err
-	}
-	err = c.loader.conn.withReader(ctx, d, func(reader operate.Reader) (err error) {
-		seen, err = catalog.Read(ctx, reader)
 		return err
-	})
-	return seen, err
+	}
+	return c.loader.conn.withReader(ctx, d, func(reader operate.Reader) error { return into.Read(ctx, reader) })
 }
 
 func (c *catalogCommand) printTables(d catalog.Description) {
@@ -106,9 +129,8 @@ func (c *catalogCommand) printTables(d catalog.Description) {
 }
 
 func (c *catalogCommand) check(seen *catalog.Catalog, earlier catalog.Description) error {
-	const useTestDatabase = "use the database of the test run, whose tests must commit their events and keep them"
 	if seen.Empty() {
-		return relay.Hint(errors.New("the outbox has no event to check"), useTestDatabase)
+		return relay.Hint(errors.New("the outbox has no event to check"), recordTheTests)
 	}
 	findings, compared := seen.Check(earlier)
 	breaking := 0
@@ -118,9 +140,9 @@ func (c *catalogCommand) check(seen *catalog.Catalog, earlier catalog.Descriptio
 		}
 		fmt.Fprintln(c.term.stdout, oneLine(fmt.Sprintf("%s: %s: %s", f.Verdict, f.Kind, f.Text)))
 	}
-	if !seen.Overlaps(earlier) {
+	if !c.strict && !seen.Overlaps(earlier) {
 		return relay.Hint(errors.New("the outbox has no event of any type in the file"),
-			useTestDatabase+"; if every type was replaced, write the file again")
+			"if every type was replaced, write the file again; otherwise "+recordTheTests)
 	}
 	if breaking > 0 {
 		return relay.Hint(errors.New(english.Plural(breaking, "breaking change", "")),

@@ -144,3 +144,28 @@ func TestCatalog_RefusesACheckThatWouldProveNothing(t *testing.T) {
 		clitest.Contains(t, clitest.Exits(t, clitest.ExitMistake, other, append([]string{"catalog"}, args...)...).Errors, want)
 	}
 }
+
+func TestCatalog_ChecksRecordedEventsStrictly(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	catalog := func(code int, args ...string) clitest.Result {
+		t.Helper()
+		return clitest.Exits(t, code, nil, append([]string{"catalog", "--jsonl", dir}, args...)...)
+	}
+	clitest.Contains(t, catalog(clitest.ExitFailed, "--format", "asyncapi").Errors, "no event was found")
+	clitest.Contains(t, clitest.Fails(t, clitest.NewFileDB(t).Migrated(t).Env(), "catalog", "--strict"), "no event was found")
+
+	const line = `{"topic": "orders", "id": "0190f0c2-7d1e-7c3a-9f00-3b1c2d4e5f60", "at": "1h", "payload": {"%s": 1}}` + "\r\n"
+	clitest.PutFile(t, dir, "a.jsonl", fmt.Sprintf("\ufeff"+line+"\n"+line, "id", "cents"))
+	second := clitest.PutFile(t, dir, "b.jsonl", fmt.Sprintf(line, "coupon"))
+	strict := clitest.PutFile(t, dir, "strict.json", catalog(0, "--strict", "--format", "asyncapi").Out)
+	sampled := clitest.PutFile(t, dir, "sampled.json", catalog(0, "--format", "asyncapi").Out)
+	clitest.Contains(t, catalog(0, "--strict", "--against", strict).Out, "no breaking change in 1 of 1 type")
+	clitest.Contains(t, catalog(clitest.ExitMistake, "--strict", "--against", sampled).Errors, "the other mode")
+	clitest.Contains(t, catalog(clitest.ExitMistake, "--against", strict).Errors, "the other mode")
+
+	clitest.WriteFile(t, second, fmt.Sprintf(line, "voucher"))
+	clitest.Contains(t, catalog(clitest.ExitFailed, "--strict", "--against", strict).Out, "breaking: orders: coupon is gone")
+	clitest.WriteFile(t, second, line[:20])
+	clitest.Contains(t, catalog(clitest.ExitMistake, "--strict").Errors, "b.jsonl, line 1: not valid JSON")
+}

@@ -1,0 +1,144 @@
+package catalog
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// The events of a test run have no secrets and are no sample. So a strict catalog guesses neither
+// which names are data nor which fields are optional, and its check has one rule: whatever the file
+// describes must be seen again, and nothing may newly be null.
+
+// namesAnID reports whether a member's name can differ from one run of the same tests to the next.
+// "$ref" is there for the reason that isData gives.
+func namesAnID(name string) bool {
+	_, afterAt, _ := strings.Cut(name, "@")
+	isNumber := hasDigit(name) && !strings.ContainsFunc(name, unicode.IsLetter)
+	isMailAddress := domain.MatchString(afterAt) && name[0] != '@'
+	if isNumber || isMailAddress {
+		return true
+	}
+	return identifies(name) || name == "$ref"
+}
+
+func describeAll(s *shape) *schema {
+	if s == nil || s.values == 0 {
+		return nil
+	}
+	out := &schema{Type: s.types.names(), Properties: map[string]*schema{}, Additional: describeAll(s.rest), Items: describeAll(s.items)}
+	for _, name := range slices.Sorted(maps.Keys(s.members)) {
+		out.Properties[name] = describeAll(s.members[name])
+		if s.members[name].values == s.objects {
+			out.Required = append(out.Required, name)
+		}
+	}
+	return out
+}
+
+func (c *Catalog) describeStrictly() Description {
+	d := Description{}
+	for k, s := range c.samples {
+		d[k] = Entry{mode: Strict, forms: s.forms, payload: describeAll(&s.payload)}
+	}
+	return d
+}
+
+func (c *Catalog) checkStrictly(earlier Description) (findings []Finding, compared int) {
+	known, raised := earlier.versions(), map[Kind]bool{}
+	for _, k := range sortedKinds(c.samples) {
+		check := strictComparison{comparison{kind: k}}
+		versions := known[k.unversioned()]
+		switch {
+		case slices.Contains(versions, k.Version):
+			compared++
+			check.payloads(earlier[k], c.samples[k])
+		case versions != nil && k.Version > slices.Max(versions):
+			raised[k.unversioned()] = true
+			check.report(New, "the version was raised")
+		default:
+			check.report(New, "the file lacks this type")
+		}
+		findings = append(findings, check.findings...)
+	}
+	for _, k := range earlier.Kinds() {
+		if c.samples[k] == nil && !raised[k.unversioned()] {
+			findings = append(findings, Finding{Breaking, k, "no event was seen"})
+		}
+	}
+	return findings, compared
+}
+
+type strictComparison struct{ comparison }
+
+func (c *strictComparison) payloads(was Entry, now *sample) {
+	for _, form := range slices.Sorted(maps.Keys(was.forms)) {
+		if now.forms[form] == 0 {
+			c.report(Breaking, "no payload is %s", form)
+		}
+	}
+	for _, form := range slices.Sorted(maps.Keys(now.forms)) {
+		_, known := was.forms[form]
+		switch {
+		case known:
+		case form == formTombstone: // it is a payload's null
+			c.report(Breaking, "the payload can now be %s", form)
+		default:
+			c.report(Changed, "the payload can now be %s", form)
+		}
+	}
+	if was.payload == nil {
+		c.report(Unchecked, "only the content type is compared")
+	} else if now.payload.values > 0 {
+		c.place("", was.payload, &now.payload)
+	}
+}
+
+// place compares the values at one path. Either side may be nil.
+func (c *strictComparison) place(at path, was *schema, now *shape) {
+	switch {
+	case was == nil && now == nil:
+		return
+	case was == nil:
+		c.report(New, "%s was added", at)
+		return
+	case now == nil:
+		c.report(Breaking, "%s is gone", at)
+		return
+	}
+	before := typesNamed(was.Type)
+	c.types(at, before, now.types)
+	if before&now.types&typeArray != 0 {
+		c.place(at+"[]", was.Items, now.items)
+	}
+	if before&now.types&typeObject != 0 {
+		c.object(at, was, now)
+	}
+}
+
+func (c *strictComparison) types(at path, before, now typeSet) {
+	lost, added := before&^now&^typeNull, now&^before // a null that is gone breaks no consumer
+	switch {
+	case lost != 0:
+		c.report(Breaking, "%s was %s, and is now %s", at, before, now)
+	case added&typeNull != 0:
+		c.report(Breaking, "%s can now be null", at)
+	case added != 0:
+		c.report(Changed, "%s was %s, and is now %s", at, before, now)
+	}
+}
+
+func (c *strictComparison) object(at path, was *schema, now *shape) {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(was.Properties)), maps.Keys(now.members))
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		c.place(at.member(name), was.Properties[name], now.members[name])
+	}
+	c.place(at.member("*"), was.Additional, now.rest)
+	for _, name := range was.Required {
+		if member := now.members[name]; member != nil && member.values < now.objects {
+			c.report(Changed, "%s is missing in %d of %d cases", at.member(name), now.objects-member.values, now.objects)
+		}
+	}
+}
