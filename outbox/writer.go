@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+
+	"github.com/postrider/postrider/outbox/internal/tap"
 )
 
 // Write makes rows in four steps, of which only the last one talks to the
@@ -94,6 +96,9 @@ func (c Config) Prepare(ctx context.Context, events ...Event) ([]Event, error) {
 		}
 		e.Headers = c.withTrace(e.Headers, trace)
 		rows[i] = e
+	}
+	if record, ok := tap.Events.Load().(func([]Event) error); ok {
+		return rows, record(rows)
 	}
 	return rows, nil
 }

@@ -34,6 +34,7 @@ func TestCode_NoPackageState(t *testing.T) {
 		"internal/test/testenv.taken":          true, // ports are held as long as the process lives
 
 		"cmd/postrider/internal/test/clitest.entry": true, // TestMain sets it, which avoids an import cycle
+		"outbox/internal/tap.Events":                true, // one line of a test binary reaches all its writers
 	}
 	for _, p := range packages(t) {
 		vars := map[string]bool{}

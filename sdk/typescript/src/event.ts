@@ -58,6 +58,13 @@ export interface Row {
 
 export const contentTypeJson = "application/json";
 
+/** Where `recordEvents` puts its function. A test runner can load this module more than once. */
+export const tap = Symbol.for("postrider.tap");
+
+export interface Tapped {
+  [tap]?: (rows: Row[]) => void;
+}
+
 type Entries = [string, string][];
 
 /** Returns a function that validates events and completes them to rows. */
@@ -77,6 +84,7 @@ export function completer(options: OutboxOptions): (events: readonly OutboxEvent
       }
       rows.push(row);
     }
+    (globalThis as Tapped)[tap]?.(rows);
     return rows;
   };
 }

@@ -8,6 +8,7 @@ import type { DialectOption } from "./session.js";
 
 export { assertJob, assertNoJob, type JobMatch, type WrittenJob, writtenJobs } from "./testing-jobs.js";
 export { deliver, type DeliverOptions } from "./deliver.js";
+export { recordEvents } from "./recording.js";
 
 /** An event as it was written. */
 export interface WrittenEvent extends Omit<Row, "headers" | "subjectVersion"> {

@@ -1,8 +1,11 @@
 // The helpers for an application's tests.
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import Fastify from "fastify";
 import type { ReceivedEvent } from "postrider";
 import { Outbox } from "postrider/pg";
-import { assertNotWritten, assertWritten, deliver, Recorder } from "postrider/testing";
+import { assertNotWritten, assertWritten, deliver, Recorder, recordEvents } from "postrider/testing";
 import { fastifyWebhook } from "postrider/webhook";
 import { Webhook } from "standardwebhooks";
 import { expect, test } from "vitest";
@@ -31,4 +34,22 @@ test("deliver keeps every field, and fails unless the events are accepted", asyn
   expect(got[0]).toMatchObject({ ...odd, headers: { ...odd.headers, "postrider-topic": "é" } });
   await expect(deliver(events, app.server)).rejects.toThrow("answered 401");
   await expect(deliver([], app.server, { secret })).rejects.toThrow("no event");
+});
+
+test("recordEvents saves events as the vectors say", async ({ onTestFinished }) => {
+  const folder = mkdtempSync(join(tmpdir(), "recorded-"));
+  onTestFinished(() => {
+    Reflect.deleteProperty(globalThis, Symbol.for("postrider.tap"));
+    rmSync(folder, { recursive: true });
+  });
+  recordEvents(folder);
+  for (const event of [
+    { key: "é\n", type: "order.placed", schemaVersion: 2, headers: { tenant: "a" }, payload: { id: 1 } },
+    { contentType: "text/plain", payload: Buffer.of() },
+    { key: 17, payload: null },
+  ]) {
+    await new Outbox().write(new Recorder().transaction(), { topic: "orders", ...event });
+  }
+  const vectors = readFileSync(new URL("../../vectors/recorded.jsonl", import.meta.url), "utf8");
+  expect(readdirSync(folder).map((name) => readFileSync(join(folder, name), "utf8"))).toEqual([vectors]);
 });

@@ -6,7 +6,7 @@ from datetime import datetime, timedelta, timezone
 from functools import cache
 from itertools import chain
 from operator import itemgetter
-from typing import Any
+from typing import Any, ClassVar
 
 from ._drivers import AsyncTransaction, Transaction, adapt, adapt_async
 from ._drivers.base import Args, AsyncDriver, Driver
@@ -73,6 +73,8 @@ class Outbox:
     events carry the current OpenTelemetry trace, if that library is installed. It can also be
     a function that puts `traceparent` and `tracestate` into the dictionary that it is given.
     """
+
+    _taps: ClassVar[list[Callable[[Sequence[Event]], None]]] = []  # see testing.record_events
 
     def __init__(
         self,
@@ -141,6 +143,8 @@ class Outbox:
                     e.available_at and _time(e.available_at, dialect),
                 )
             )
+        for tap in self._taps:
+            tap(events)
         return rows
 
     def _with_trace(self, headers: Mapping[str, str], trace: dict[str, str]) -> Mapping[str, str]:

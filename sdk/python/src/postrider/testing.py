@@ -14,8 +14,16 @@ from ._drivers.base import Args, AsyncDriver, Driver
 from ._event import Event, key_text, new_id
 from ._names import Dialect, Names, render
 from ._outbox import Outbox, Row
+from ._recording import record_events
 
-__all__ = ["AsyncFakeTransaction", "Events", "FakeTransaction", "OutboxEvents", "outbox_events"]
+__all__ = [
+    "AsyncFakeTransaction",
+    "Events",
+    "FakeTransaction",
+    "OutboxEvents",
+    "outbox_events",
+    "record_events",
+]
 
 
 class Events(list[Event]):

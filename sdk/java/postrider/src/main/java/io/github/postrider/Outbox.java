@@ -75,6 +75,7 @@ public final class Outbox {
       Map<String, String> headers = rules.withTrace(event.headers(), currentTrace);
       rows.add(new Insert.Row(id, event, headers.isEmpty() ? null : Json.write(headers)));
     }
+    Recording.note(events);
     return rows;
   }
 

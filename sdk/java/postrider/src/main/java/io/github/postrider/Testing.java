@@ -4,6 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.Objects.requireNonNullElse;
 
 import java.net.URLEncoder;
+import java.nio.file.Path;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
@@ -23,6 +24,14 @@ import org.jspecify.annotations.Nullable;
 /** Helpers for an application's tests. They work with any test framework, and need no relay or broker. */
 public final class Testing {
   private Testing() {}
+
+  /**
+   * Saves every event that this JVM writes from now on, committed or not, for {@code postrider catalog
+   * --jsonl}. Each JVM adds a file, so remove the directory before a run.
+   */
+  public static void recordEvents(Path directory) {
+    Recording.current = new Recording(directory);
+  }
 
   /** Creates all tables in a database that has none, such as {@code jdbc:sqlite::memory:}, and commits. */
   public static void createTables(Connection connection, Names names) throws SQLException {
