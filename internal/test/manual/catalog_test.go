@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/outbox"
 )
 
 const djangoSettings = `from postrider.testing import record_events
@@ -82,7 +83,7 @@ func TestCatalog_ChecksProjectsWhoseTestsRollBack(t *testing.T) {
 			map[string]string{"shop.py": djangoShop, "tests.py": djangoTests, "settings.py": djangoSettings + lineOfGuide("record_events")})
 	})
 	t.Run("go", func(t *testing.T) { // The repository's workspace provides the modules.
-		url := testenv.Postgres(t).Database(t, testenv.Migrated())
+		url := testenv.Postgres(t).Database(t, testenv.Migrated(outbox.Names{}))
 		setup := "package shop\nimport \"github.com/postrider/postrider/outbox/outboxtest\"\n" + lineOfGuide("func init")
 		renameAField(t, fmt.Sprintf(`DATABASE_URL='%s' go test -C '%s' -vet=off -count=1 "$PWD"/*.go`, url, root),
 			map[string]string{"go.mod": "module shop", "shop.go": goShop, "shop_test.go": goTests, "setup_test.go": setup})
