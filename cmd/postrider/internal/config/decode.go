@@ -44,7 +44,7 @@ func decodeStruct(value any, target reflect.Value, path string, problems *Proble
 	}
 	for _, name := range slices.Sorted(maps.Keys(tree)) {
 		if !slices.ContainsFunc(fields, func(f field) bool { return f.name == name }) {
-			problems.add(join(path, printable(name)), "unknown field%s", cmp.Or(misplaced(name, target.Type()), suggest(name, fields)))
+			problems.add(join(path, printable(name)), "unknown field%s", cmp.Or(misplaced(name, target.Type()), didYouMean(name, fields)))
 		}
 	}
 	for _, f := range fields {

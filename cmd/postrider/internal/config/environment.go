@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/suggest"
 	"github.com/postrider/postrider/internal/conn/connstr"
 	"github.com/postrider/postrider/internal/input"
 )
@@ -178,7 +179,7 @@ func nearestVariable(name string) string {
 		if _, setting, ok := strings.Cut(candidate, "_AVRO__"); ok { // VERSION or PASSWORD alone means something else
 			last = "AVRO" + setting
 		}
-		if d := min(edits(typed, squeeze(candidate)), edits(typed, squeeze(last))); d < least {
+		if d := min(suggest.Distance(typed, squeeze(candidate)), suggest.Distance(typed, squeeze(last))); d < least {
 			best, least = candidate, d
 		}
 	}

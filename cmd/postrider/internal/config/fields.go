@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/suggest"
 )
 
 // field is a field of a configuration struct with what its tags say.
@@ -71,41 +73,16 @@ func sections() []string {
 	return names
 }
 
-// suggest names the field that was probably meant.
-func suggest(name string, fields []field) string {
-	best, distance := "", 3
-	for _, f := range fields {
-		if d := edits(strings.ToLower(name), f.name); d < distance {
-			best, distance = f.name, d
-		}
+// didYouMean names the field that was probably meant.
+func didYouMean(name string, fields []field) string {
+	names := make([]string, len(fields))
+	for i, f := range fields {
+		names[i] = f.name
 	}
-	if best == "" {
-		return ""
+	if meant := suggest.Nearest(name, names); meant != "" {
+		return " (did you mean " + meant + "?)"
 	}
-	return " (did you mean " + best + "?)"
-}
-
-// edits is the Levenshtein distance, cut short for names that nobody mistypes.
-func edits(a, b string) int {
-	if len(a) > 40 {
-		return len(a)
-	}
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := diagonal
-			if a[i] != b[j] {
-				cost = 1 + min(diagonal, row[j], row[j+1])
-			}
-			diagonal, row[j+1] = row[j+1], cost
-		}
-	}
-	return row[len(b)]
+	return ""
 }
 
 func join(path, name string) string {

@@ -16,7 +16,7 @@ func Nearest(word string, names []string) string {
 	word = strings.ToLower(word)
 	best, bestScore := "", 0
 	for _, name := range names {
-		edits := distance(word, name)
+		edits := Distance(word, name)
 		score := 2 * edits
 		switch {
 		case edits > 1 && strings.HasPrefix(name, word):
@@ -31,9 +31,12 @@ func Nearest(word string, names []string) string {
 	return best
 }
 
-// distance counts the insertions, deletions, replacements and swaps of adjacent bytes that
-// turn a into b.
-func distance(a, b string) int {
+// Distance counts the insertions, deletions, replacements and swaps of adjacent bytes that
+// turn a into b. For a word that is too long to be a mistyped name, it returns the length.
+func Distance(a, b string) int {
+	if len(a) > longest {
+		return len(a)
+	}
 	d := make([][]int, len(a)+1)
 	for i := range d {
 		d[i] = make([]int, len(b)+1)
