@@ -112,6 +112,9 @@ func givenPostgres(given string) (*PG, error) {
 	if err != nil {
 		return nil, fmt.Errorf("POSTRIDER_TEST_POSTGRES: %w", err)
 	}
+	if u.RawQuery == "" { // tests append "&name=value"
+		u.RawQuery = "sslmode=prefer"
+	}
 	pg := &PG{server: server{name: "PostgreSQL"}, admin: *u}
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	defer cancel()
