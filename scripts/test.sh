@@ -49,16 +49,12 @@ slowest="./cmd/postrider/internal/test/chaos $commands ./store/adopted ./store/p
 slowest=$slowest' ./internal/test/sdkjava ./internal/test/sdkpython ./internal/test/sdktypescript'
 slowest_with_servers="$commands ./store/adopted ./store/mysql ./store/postgres ./internal/operate ./internal/test/sdkjava"
 slowest_with_servers=$slowest_with_servers' ./internal/test/sdkpython ./internal/test/sdktypescript ./store/mongodb ./cmd/postrider/internal/test/chaos'
-# These simulations take minutes under the race detector, which only the run of their area uses.
-simulations='RejectedKeysStarve|Paused_ByABroker|Memory_IsBounded|S44_NoError|DownForAllMoves|S97_OneHanging|S98_StopIsNever|Linger_Bounds|Budget_BoundsTheLoad|Failover_DeliveryResumes|Ambiguous_.*UsesNoAttempt|Drain_EndsWhenAStatement'
-simulations=$simulations'|Takeover_WrongEvidence|CannotReachABrokerGives|APeerThatNeverTried|S102_AnOutageCounts'
-simulations=$simulations'|OnlyASlowKeysBacklog|Partial_MoreFailingKeys|Partial_ASearchInAnOutage|Partial_AReceiverThatRefusesBursts|Ambiguous_PoisonEventsUseUp|S72_EveryVectorOfOutcomes'
-simulations=$simulations'|Tenants_ManyBusyOnes|Tenants_ABacklogBeyond|Tenants_SkippedRowsStayInOrder'
-simulations=$simulations'|BusyKeysDelayNo|BusyKeysOfAFastBroker|S94_GonePausesTheURL|Concurrency_FailuresOnTheSameHost|Eviction_RowsAreNot'
 # These count a database's work, or repeat a store's suite with other settings or columns. Only
 # their areas run them under the race detector.
 repetitions='^TestCost($|_)|S22_HotQueriesUse|^TestSuite_(S51_Empty|TimeZones|UnusualSettings|Latin1)'
 repetitions=$repetitions'|^TestSuite_SQLite$/^(status|text_id|untouched)$|^TestSuite_Postgres$/^status$'
+# These take minutes under it.
+repetitions=$repetitions'|S94_GonePausesTheURL|Concurrency_FailuresOnTheSameHost'
 
 case $tier in
 quick)
@@ -98,12 +94,14 @@ all)
 	# These packages run other programs, or repeat concurrent code that its own package tests under
 	# the race detector. Their areas use the detector, and so does the argument -race.
 	drivers='/examples/|/internal/test/|/internal/(cli|capture|adopt|debezium/importer|operate|sql/schema|migrate)$'
-	packages=$(go list -e $slowest work | grep -Ev '/(test/lint|internal/test/chaos|relay/modeltest)$')
+	packages=$(go list -e $slowest work | grep -Ev '/(test/lint|internal/test/chaos|relay/(model|scenario)test)$')
 	gotest "the commands, the libraries and the examples" env "$@" $(echo "$packages" | grep -E "$drivers")
-	race "all other packages" -skip "$simulations|$repetitions" "$@" $(echo "$packages" | grep -Ev "$drivers")
-	gotest "chaos, the model and the project's rules" env "$@" ./cmd/postrider/internal/test/chaos ./relay/modeltest ./internal/test/lint
-	gotest "the long simulations and the stores' repetitions" env -run "$simulations|$repetitions" "$@" \
-		./store/postgres ./store/mysql ./store/adopted ./relay/scenariotest ./store/mongodb ./store/sqlite ./broker/webhook
+	race "all other packages" -skip "$repetitions" "$@" $(echo "$packages" | grep -Ev "$drivers")
+	race "the short simulations" -short "$@" ./relay/scenariotest
+	gotest "chaos, the simulations, the model and the project's rules" env "$@" \
+		./cmd/postrider/internal/test/chaos ./relay/scenariotest ./relay/modeltest ./internal/test/lint
+	gotest "the repetitions" env -run "$repetitions" "$@" \
+		./store/postgres ./store/mysql ./store/adopted ./store/mongodb ./store/sqlite ./broker/webhook
 	# Arguments may select tests.
 	[ $# -gt 0 ] || "$tiers" audit "$results"/* || failed="$failed\n  some tests are in no tier"
 	top=$PWD
