@@ -66,7 +66,7 @@ func writerRows() []row {
 
 func summaryTables() []table {
 	rows := slices.DeleteFunc(headlines(Postgres), func(r row) bool { return r.figure == P99 || r.figure == CleanRate })
-	return []table{{"PostgreSQL to JetStream", Postgres, append(rows, memoryRow(Postgres))}}
+	return []table{{"PostgreSQL to JetStream", Postgres, slices.Concat(rows, []row{memoryRow(Postgres)}, writerRows())}}
 }
 
 func comparisonTables() []table {
