@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -20,6 +21,8 @@ import (
 
 // Store relays a table that a team already has. Safe for concurrent use.
 type Store struct {
+	rowLocks
+
 	cfg     Config
 	d       dialect.Dialect
 	source  string // schema.table
@@ -70,6 +73,9 @@ func New(c Config) (*Store, error) {
 	}
 	s := newStore(c, d)
 	s.pool.Limit()
+	if !d.InProcess {
+		s.rowLocks = ability.RowLocksBy(lockFinder{s})
+	}
 	if s.table.Deletes() {
 		s.history.own, _ = c.Own.(historyKeeper)
 		s.replays = &replays{own: c.Own, prefix: s.table.IdentityPrefix}

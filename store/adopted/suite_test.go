@@ -198,6 +198,10 @@ func suiteHarness(t *testing.T, db *database, create string, v suiteTable) store
 	server := db.dialect != outbox.SQLite
 	own := storetest.SQL{DB: db.DB, Dialect: db.dialect, Names: db.names}
 	theirs := storetest.SQL{DB: db.DB, Dialect: db.dialect, Names: outbox.Names{Schema: db.names.Schema, Table: table, Prefix: db.names.Prefix}}
+	lockRow := theirs.LockRow
+	if v.rights == "SELECT" { // the store never writes to that table
+		lockRow = nil
+	}
 	return storetest.Harness{
 		Connect: func(t testing.TB) relay.Store { return open(t, 0) },
 		Begin: func(t testing.TB) storetest.Tx {
@@ -216,7 +220,7 @@ func suiteHarness(t *testing.T, db *database, create string, v suiteTable) store
 			return out
 		},
 		Caps: storetest.Caps{
-			Adopted: true, AnyKey: true, WithoutKeys: true, Lanes: server, Writers: server, LockDead: own.LockDead,
+			Adopted: true, AnyKey: true, WithoutKeys: true, Lanes: server, Writers: server, LockDead: own.LockDead, LockRow: lockRow,
 			ShortClaim: func(t testing.TB) relay.Store { return open(t, time.Second) },
 		},
 	}

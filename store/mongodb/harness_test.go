@@ -116,11 +116,20 @@ func (s *setup) harness() storetest.Harness {
 		},
 		Caps: storetest.Caps{
 			Lanes: true, Writers: true, AnyKey: true, WithoutKeys: true, Probes: true, Floors: true, RefuseCopies: s.refuseCopies,
-			Fenced: s.fenced, RemoveFence: s.removeFence,
+			LockRow: s.lockRow, Fenced: s.fenced, RemoveFence: s.removeFence,
 			ShortRetention: with(func(c *Config) { c.Retention, c.DeadRetention = time.Second, time.Second }),
 			NoRetention:    with(func(c *Config) { c.Retention = NoRetention }),
 		},
 	}
+}
+
+func (s *setup) lockRow(t testing.TB, row relay.Row) (unlock func()) {
+	session, err := s.Client().StartSession()
+	testutil.Must(t, err)
+	testutil.Must(t, session.StartTransaction())
+	_, err = s.Outbox.UpdateOne(mongo.NewSessionContext(t.Context(), session), bson.M{"event_id": mongobase.UUID(row.EventID)}, bson.M{"$set": bson.M{"type": "edited"}})
+	testutil.Must(t, err)
+	return sync.OnceFunc(func() { session.EndSession(t.Context()) })
 }
 
 // document returns a row as a writer inserts it.

@@ -36,14 +36,56 @@ func parkedAndDue(now time.Time, limit int) query {
 }
 
 // Promote implements relay.Store.
-func (s *Store) Promote(ctx context.Context, limit int) (promoted int, err error) {
-	limit = max(limit, 1)
-	err = s.db.run(ctx, "promote", func(ctx context.Context, db *mongobase.DB) error {
+func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
+	p := promotion{db: s.db, limit: max(limit, 1), keys: map[relay.RowID]relay.Key{}}
+	return s.promotions.Promote(ctx, lockFinder{s.db},
+		func(locked []relay.RowID) ([]relay.Ref, error) { return p.due(ctx, locked) },
+		func(locked []relay.RowID) (int, error) { return p.promote(ctx, locked) })
+}
+
+// promotion is one call of Promote.
+type promotion struct {
+	db    *client
+	limit int
+	keys  map[relay.RowID]relay.Key // of what due has returned
+}
+
+func (p promotion) due(ctx context.Context, locked []relay.RowID) (rows []relay.Ref, err error) {
+	err = p.db.run(ctx, "promote", func(ctx context.Context, db *mongobase.DB) error {
 		now, err := db.Now(ctx)
 		if err != nil {
 			return err
 		}
-		events, err := timedEvents(ctx, db, now, limit)
+		events, err := p.timedEvents(ctx, db, now, locked)
+		for _, e := range events {
+			rows, p.keys[e.ID] = append(rows, e.Ref), e.Key
+		}
+		return err
+	})
+	return rows, err
+}
+
+// withoutKeysOf leaves some documents and their keys out of a filter.
+func (p promotion) withoutKeysOf(locked []relay.RowID, filter bson.M) bson.M {
+	if len(locked) == 0 {
+		return filter
+	}
+	none := bson.A{bySeq(locked).filter}
+	for _, id := range locked {
+		if k := p.keys[id]; k.Key != "" {
+			none = append(none, bson.M{"topic": k.Topic, "key": k.Key})
+		}
+	}
+	return bson.M{"$and": bson.A{filter, bson.M{"$nor": none}}}
+}
+
+func (p promotion) promote(ctx context.Context, locked []relay.RowID) (promoted int, err error) {
+	err = p.db.run(ctx, "promote", func(ctx context.Context, db *mongobase.DB) error {
+		now, err := db.Now(ctx)
+		if err != nil {
+			return err
+		}
+		events, err := p.timedEvents(ctx, db, now, locked)
 		if err != nil {
 			return err
 		}
@@ -85,24 +127,25 @@ type timedEvent struct {
 }
 
 // timedEvents returns the first events that are unsorted or due, in (available_at, seq) order.
-func timedEvents(ctx context.Context, db *mongobase.DB, now time.Time, limit int) (events []timedEvent, err error) {
+func (p promotion) timedEvents(ctx context.Context, db *mongobase.DB, now time.Time, locked []relay.RowID) (events []timedEvent, err error) {
+	fields := mongobase.Ascending("scheduled", "available_at", "seq", "created_at", "event_id", "generation", "topic", "key")
 	read := func(ctx context.Context, q query) error {
-		cursor, err := db.Outbox.Find(ctx, q.filter, q.options().SetProjection(mongobase.Ascending("scheduled", "available_at", "seq", "created_at")))
+		cursor, err := db.Outbox.Find(ctx, p.withoutKeysOf(locked, q.filter), q.options().SetProjection(fields))
 		return each(ctx, cursor, err, func(doc bson.Raw) bool {
 			events = append(events, timedEvent{mongobase.Decode(doc), slices.Clone(doc).Lookup("_id")})
 			return true
 		})
 	}
 	err = db.Snapshot(ctx, func(ctx context.Context) error {
-		if err := read(ctx, unsorted(limit)); err != nil {
+		if err := read(ctx, unsorted(p.limit)); err != nil {
 			return err
 		}
-		return read(ctx, parkedAndDue(now, limit))
+		return read(ctx, parkedAndDue(now, p.limit))
 	})
 	slices.SortFunc(events, func(a, b timedEvent) int {
 		return cmp.Or(a.Available.Compare(b.Available), cmp.Compare(a.ID.Lo, b.ID.Lo))
 	})
-	return events[:min(len(events), limit)], err // beyond limit, one of the two lists may have gaps
+	return events[:min(len(events), p.limit)], err // beyond limit, one of the two lists may have gaps
 }
 
 // pruneRows is how many documents housekeeping removes from a collection at once.

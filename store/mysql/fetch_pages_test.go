@@ -47,7 +47,7 @@ func (s *setup) oneRowCausesNoScan(t *testing.T) {
 			"floors":         func() (any, error) { return storetest.RaiseFloors(t, store, behind, id), nil },
 			"new floors":     func() (any, error) { return storetest.RaiseFloors(t, store, q, id), nil },
 			"proof":          func() (any, error) { return s.DB.Exec(bind(store.db.sql.ids, q.High.Int(), id.Int(), proofRows)) },
-			"promotion":      func() (any, error) { return s.DB.Exec(bind(store.db.sql.scheduled, 10)) },
+			"promotion":      func() (any, error) { return s.DB.Exec(bind(store.db.sql.scheduled, rawSQL(""), 10)) },
 		} {
 			// The deleted rows fill over 110 pages of the smallest index.
 			if n := s.pagesRead(t, call); n > 100 {
@@ -75,7 +75,7 @@ func (s *setup) peeksSkipDeletedScheduledRows(t *testing.T) {
 	q.Peek = false
 	s.Exec(t, "INSERT INTO {{outbox}} (topic, available_at) VALUES ('t', UTC_TIMESTAMP() + INTERVAL 2 DAY)")
 	s.Exec(t, "UPDATE {{outbox}} SET held = NULL, retry_at = NULL")
-	once := s.pagesRead(t, func() (any, error) { return s.DB.Exec(bind(store.db.sql.scheduled, 10)) })
+	once := s.pagesRead(t, func() (any, error) { return s.DB.Exec(bind(store.db.sql.scheduled, rawSQL(""), 10)) })
 	full := s.pagesRead(t, func() (any, error) { return store.Fetch(t.Context(), q) })
 	if t.Logf("a full fetch reads %d pages, a promotion %d", full, once); full > once*3/2 {
 		t.Error("a full fetch passes the deleted rows more than once")

@@ -214,7 +214,7 @@ func (s *setup) harness() storetest.Harness {
 		},
 		Begin: s.Begin, Look: s.Look, Pause: s.Pause,
 		Caps: storetest.Caps{
-			Lanes: true, Writers: true, AnyKey: true, WithoutKeys: true, Probes: true, Floors: true, LockDead: s.LockDead,
+			Lanes: true, Writers: true, AnyKey: true, WithoutKeys: true, Probes: true, Floors: true, LockDead: s.LockDead, LockRow: s.LockRow,
 			TellsCopies: true, RefuseCopies: s.RefuseCopies,
 			Fenced: s.Fenced, RemoveFence: s.RemoveFence,
 			Resolve: s.names.Expand(outbox.MySQL, "SELECT id, payload FROM {{outbox}} WHERE id IN "+askedIDs),

@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/seeds"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/rowlock"
 )
 
 // Housekeeping removes rows in batches that take a fraction of a second, as long as
@@ -32,15 +33,30 @@ type pruner struct {
 //
 // The rows are inserted anew: an id that an UPDATE made would not raise the counter,
 // and the next event would be given it as well.
-func (s *Store) Promote(ctx context.Context, limit int) (promoted int, err error) {
+func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 	if s.db.opened.Load() == nil {
 		return 0, errNotOpen
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.db.cfg.StatementTimeout)
 	defer cancel()
-	err = s.db.on(ctx, work, func(ctx context.Context, c *conn) error {
+	listDue := func(locked []relay.RowID) string {
+		return bind(s.db.sql.scheduled, rawSQL(s.db.cfg.expand(rowlock.WithoutKeysOf(locked))), max(limit, 1))
+	}
+	due := func(locked []relay.RowID) (rows []relay.Ref, err error) {
+		err = s.db.run(ctx, work, listDue(locked), func(v row) error {
+			rows = append(rows, relay.Ref{ID: relay.IntID(integer(v[0]))})
+			return nil
+		})
+		return rows, wrap("promote", err)
+	}
+	return s.settler.promotions.Promote(ctx, s.settler, due, func(locked []relay.RowID) (int, error) { return s.settler.promote(ctx, listDue(locked)) })
+}
+
+// promote moves the rows that a statement lists.
+func (se *settler) promote(ctx context.Context, listDue string) (promoted int, err error) {
+	err = se.db.on(ctx, work, func(ctx context.Context, c *conn) error {
 		var due []*relay.Ref
-		err := c.query(ctx, beginWrite+bind(s.db.sql.scheduled, max(limit, 1)), func(v row) error {
+		err := c.query(ctx, beginWrite+listDue, func(v row) error {
 			id, err := outbox.ParseID(text(v[1]))
 			due = append(due, &relay.Ref{ID: relay.IntID(integer(v[0])), EventID: id, Generation: int(integer(v[2]))})
 			return err
@@ -53,18 +69,18 @@ func (s *Store) Promote(ctx context.Context, limit int) (promoted int, err error
 		}
 		refs := refList(due)
 		locked := map[int64]bool{}
-		err = c.query(ctx, bind(s.db.sql.lockDue, refs), func(v row) error { locked[integer(v[0])] = true; return nil })
+		err = c.query(ctx, bind(se.db.sql.lockDue, refs), func(v row) error { locked[integer(v[0])] = true; return nil })
 		if err != nil {
 			return err
 		}
 		var moves []statement
 		for _, ref := range due {
 			if locked[ref.ID.Int()] {
-				moves = append(moves, statement{text: bind(s.db.sql.promote, ref.ID.Int())})
+				moves = append(moves, statement{text: bind(se.db.sql.promote, ref.ID.Int())})
 			}
 		}
 		return c.queryAll(ctx, "", append(moves, statement{text: queryForgetPromoted}, statement{
-			text: bind(s.db.sql.drop, refs) + commit,
+			text: bind(se.db.sql.drop, refs) + commit,
 			read: func(v row) error { promoted = int(integer(v[0])); return nil },
 		}))
 	})

@@ -69,7 +69,7 @@ func TestS22_S53_PlansOfTheHotStatements(t *testing.T) {
 			"claim":            {bind(store.db.sql.claim, topic, 100), "hot"},
 			"claim of retries": {bind(store.db.sql.claimRetries, store.db.cfg.longestWait(t.Context()), bytesList(nil), 100), "retry"},
 			"due":              {first(bind(store.db.sql.due, bytesList(nil), rawSQL(""), int64(1), bytesList(nil), rawSQL(""))), "retry"},
-			"scheduled":        {bind(store.db.sql.scheduled, 100), "retry"},
+			"scheduled":        {bind(store.db.sql.scheduled, rawSQL(""), 100), "retry"},
 			"settle":           {first(bind(store.db.sql.drop, refs)), "PRIMARY"},
 			"settle a range":   {bind(strings.Replace(store.db.sql.dropRange, allLocked, "TRUE", 1), inRange([]*relay.Ref{{ID: relay.IntID(1)}, {ID: relay.IntID(1 << 40)}})), "PRIMARY"},
 			"split a range":    {bind(store.db.sql.removeRange, inRange([]*relay.Ref{{ID: relay.IntID(1)}, {ID: relay.IntID(1 << 40)}})), "PRIMARY"},

@@ -116,10 +116,10 @@ var probes = map[string]string{
 // Index: outbox_retry in its order. Locks: none. A lock would wait for a writer that has
 // scheduled an event and not committed, and with it all that is due.
 //
-// limit.
+// a further condition, limit.
 const queryScheduled = `
 SELECT o.id, o.event_id, o.generation FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
-WHERE o.state = 1 AND o.due_at <= UTC_TIMESTAMP(6) ORDER BY o.due_at, o.id LIMIT ?`
+WHERE o.state = 1 AND o.due_at <= UTC_TIMESTAMP(6) ? ORDER BY o.due_at, o.id LIMIT ?`
 
 // queryLockDue locks the rows to promote, and lists those that are still there.
 //

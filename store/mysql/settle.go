@@ -17,13 +17,15 @@ import (
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
+	"github.com/postrider/postrider/store/internal/rowlock"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
 // settler records the outcomes of published events.
 type settler struct {
-	db     *client
-	leaser *leaser
+	db         *client
+	leaser     *leaser
+	promotions rowlock.Promotions
 }
 
 // Settle implements relay.Store. It is one transaction, in one round trip unless
@@ -61,7 +63,7 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 		if batch.Delivered, err = se.overlap(ctx, c, batch, history); err == nil && !isEmpty(batch) {
 			out, err = se.attempt(ctx, c, batch, history)
 		}
-		if err == nil || !history || !blamesHistory(err) {
+		if err == nil || !history || !se.historyAtFault(ctx, c, batch, err) {
 			return err
 		}
 		again := se.recordingGap(func(record ...statement) error {
@@ -105,11 +107,11 @@ func (se *settler) postponeLockedDead(ctx context.Context, c *conn, batch relay.
 }
 
 // blamesHistory reports whether a settle without the history may succeed where this
-// one failed: the server refused a statement and is otherwise well. A deadlock says
-// nothing about the history, and the caller repeats the whole settlement.
+// one failed: the server refused a statement and is otherwise well. A deadlock or a cancelled
+// statement says nothing about the history, and the caller repeats the whole settlement.
 func blamesHistory(err error) bool {
 	_, refused := errors.AsType[*mysql.MySQLError](err)
-	return refused && !isStale(err) && mysqlserver.Kind(err) != sqlcode.Deadlock
+	return refused && !isStale(err) && !mysqlserver.Kind(err).In(sqlcode.Deadlock, sqlcode.Conflict, sqlcode.Timeout, sqlcode.Interrupted)
 }
 
 func (se *settler) attempt(ctx context.Context, c *conn, batch relay.Settlement, history bool, last ...statement) (out relay.Settled, _ error) {

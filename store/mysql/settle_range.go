@@ -31,7 +31,7 @@ func planRanges(batch relay.Settlement) (rangeSettlement, bool) {
 	if len(batch.Delivered) <= minRange || len(batch.Dropped)+len(batch.Marks)+len(batch.Dead) > 0 {
 		return rangeSettlement{}, false
 	}
-	rows := rules.LockOrder(batch.Delivered, func(r *relay.Ref) *relay.Ref { return r })
+	rows := inLockOrder(batch.Delivered)
 	plan, first := rangeSettlement{rows: len(rows)}, 0
 	for i, r := range rows {
 		if i+1 < len(rows) {

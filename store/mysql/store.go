@@ -3,6 +3,7 @@ package mysql
 import (
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -11,6 +12,7 @@ import (
 // claims and a report. Safe for concurrent use.
 type Store struct {
 	needsFloors
+	rowLocks
 
 	// Each part depends only on parts above it, and none knows the Store.
 	db       *client
@@ -52,6 +54,7 @@ func New(c Config) (*Store, error) {
 	s.leaser = &leaser{db: s.db}
 	s.keys = &keyReader{db: s.db, floorer: s.floorer}
 	s.settler = &settler{db: s.db, leaser: s.leaser}
+	s.rowLocks = ability.RowLocksBy(s.settler)
 	s.claimer = &claimer{db: s.db, settler: s.settler}
 	s.splitter = &splitter{db: s.db, floorer: s.floorer}
 	s.pruner = &pruner{db: s.db}

@@ -164,7 +164,7 @@ func (s *setup) harness(t testing.TB) storetest.Harness {
 		Connect: func(t testing.TB) relay.Store { return s.open(t) },
 		Begin:   s.Begin, Look: s.Look, Pause: s.Pause,
 		Caps: storetest.Caps{
-			Lanes: utf8, Writers: true, AnyKey: utf8, WithoutKeys: true, Probes: true, Floors: true, LockDead: s.LockDead,
+			Lanes: utf8, Writers: true, AnyKey: utf8, WithoutKeys: true, Probes: true, Floors: true, LockDead: s.LockDead, LockRow: s.LockRow,
 			TellsCopies: true, RefuseCopies: s.RefuseCopies,
 			Fenced: s.Fenced, RemoveFence: s.RemoveFence,
 			Resolve: `SELECT id, payload FROM ` + s.names.Expand(outbox.Postgres, "{{name:outbox}}") + ` WHERE id = ANY($1)`,

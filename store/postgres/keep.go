@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/rowlock"
 )
 
 // keepBatch bounds the dead letters that one Keep removes.
@@ -38,13 +39,21 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 	if err != nil {
 		return 0, wrap("promote", err)
 	}
-	var promoted int
-	move := s.fetcher.promotion(int32(min(max(limit, 1), 1<<20)), added)
-	move.affected = &promoted
-	if err = s.db.run(ctx, settleSettings, move); sqlcode.Postgres(err) == sqlcode.TooLarge {
-		err = s.db.run(ctx, settleSettings, statement{sql: s.db.sql.buryUnpromotable}, move)
+	rows := int32(min(max(limit, 1), 1<<20))
+	due := func(locked []relay.RowID) ([]relay.Ref, error) {
+		return s.settler.dueRows(ctx, rowlock.WithoutKeysOf(locked), rows)
 	}
-	return promoted, wrap("promote", err)
+	return s.settler.promotions.Promote(ctx, s.settler, due, func(locked []relay.RowID) (promoted int, err error) {
+		move := s.fetcher.promotion(rows, added)
+		if len(locked) > 0 {
+			move = statement{sql: s.db.cfg.expand(queryPromotePast(locked, added)), params: []param{int4Param(rows)}}
+		}
+		move.affected = &promoted
+		if err = s.db.run(ctx, settleSettings, move); sqlcode.Postgres(err) == sqlcode.TooLarge {
+			err = s.db.run(ctx, settleSettings, statement{sql: s.db.sql.buryUnpromotable}, move)
+		}
+		return promoted, wrap("promote", err)
+	})
 }
 
 // Keep implements relay.Store. One call empties at most one part of the history

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -40,6 +41,7 @@ type Schemas struct {
 	relay.Leaser
 	relay.Waker
 	relay.Pauser
+	rowLocks
 
 	cfg      SchemasConfig
 	hub      *Store
@@ -82,7 +84,9 @@ func NewSchemas(c SchemasConfig) (*Schemas, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Schemas{Leaser: hub, Waker: hub, Pauser: hub, cfg: c, hub: hub, notesSQL: hub.db.cfg.expand(queryNotes)}, nil
+	s := &Schemas{Leaser: hub, Waker: hub, Pauser: hub, cfg: c, hub: hub, notesSQL: hub.db.cfg.expand(queryNotes)}
+	s.rowLocks = ability.RowLocksBy(tenantLocks{s})
+	return s, nil
 }
 
 // of is the configuration of one schema's outbox.

@@ -248,7 +248,7 @@ func (s *Schemas) Settle(ctx context.Context, batch relay.Settlement) (relay.Set
 			if err == nil && !t.attached.Load() { // in place of its trigger: a mark changes what is due
 				return s.tidy(ctx, store)
 			}
-			return err
+			return store.settler.blameLockedRow(ctx, parts[t.number], err)
 		})
 		if err != nil {
 			return relay.Settled{}, err

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/rowlock"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
@@ -26,8 +27,7 @@ import (
 // So statements join by "o.id = ANY (ARRAY[s.id])", which nothing but a look-up serves, or
 // by a range, which no merge join can use.
 //
-// lock_timeout is for the history: somebody's ALTER TABLE on it must not stop
-// the relay, see Settle.
+// lock_timeout keeps somebody's lock on a row or on the history from stopping the relay: see locks.go.
 var settleSettings = []setting{
 	{"enable_seqscan", "off"},
 	{"enable_bitmapscan", "off"},
@@ -52,9 +52,10 @@ const bulkRows = 1000
 
 // settler records the outcomes of published events.
 type settler struct {
-	db       *client
-	policies *policyChecker
-	late     schema.LateGap
+	db         *client
+	policies   *policyChecker
+	late       schema.LateGap
+	promotions rowlock.Promotions
 }
 
 // Settle implements relay.Store.
@@ -76,7 +77,8 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 	if history && reconnect.MayHelp(err) { // the pool has reconnected, perhaps with a login that may write the history
 		out, err = se.attempt(ctx, batch, history)
 	}
-	if err == nil || !history || len(batch.Delivered) == 0 || !blamesHistory(err) {
+	writesHistory := history && len(batch.Delivered) > 0
+	if err == nil || !writesHistory || !se.historyAtFault(ctx, batch, err) {
 		return out, wrap("settle", err)
 	}
 	without, again := se.attempt(ctx, batch, false, se.recordGap())

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/conn/schemachoice"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -13,6 +14,7 @@ import (
 // competing claims and a report. Safe for concurrent use.
 type Store struct {
 	schemaSlot
+	rowLocks
 
 	// Each part depends only on parts above it, and none knows the Store.
 	db       *client
@@ -79,6 +81,7 @@ func New(c Config) (*Store, error) {
 	s.policies = &policyChecker{db: s.db}
 	s.fetcher = &fetcher{db: s.db, catalog: s.catalog, policies: s.policies}
 	s.settler = &settler{db: s.db, policies: s.policies}
+	s.rowLocks = ability.RowLocksBy(s.settler)
 	s.splitter = &splitter{db: s.db, policies: s.policies, fetcher: s.fetcher}
 	s.leaser = &leaser{db: s.db}
 	s.pruner = &pruner{db: s.db}

@@ -3,6 +3,7 @@ package storetest
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -41,8 +42,13 @@ func (d *desk) write(t testing.TB, rows ...relay.Row) []relay.Row {
 // too slow begins again with more time.
 func (d *desk) schedule(t testing.TB, after ...int) []relay.Row {
 	t.Helper()
+	return d.scheduleRows(t, events("t", "k", len(after)), after...)
+}
+
+func (d *desk) scheduleRows(t testing.TB, given []relay.Row, after ...int) []relay.Row {
+	t.Helper()
 	for lead := 200 * time.Millisecond; ; lead *= 2 {
-		tx, rows := d.Begin(t), events("t", "k", len(after))
+		tx, rows := d.Begin(t), slices.Clone(given)
 		base := time.Now().Add(lead)
 		for i, ms := range after {
 			rows[i].Available = base.Add(time.Duration(ms) * time.Millisecond)

@@ -54,6 +54,8 @@ type Caps struct {
 	NoRetention func(t testing.TB) relay.Store
 	// LockDead, if set, keeps all writers out of the dead letters until unlock is called.
 	LockDead func(t testing.TB) (unlock func())
+	// LockRow, if set, edits a row in a transaction that stays open until unlock is called.
+	LockRow func(t testing.TB, row relay.Row) (unlock func())
 	// TellsCopies: a settlement tells the copies of one event apart, even if one has taken the id
 	// of another. A [relay.Splitter] needs this if a failover can undo a split that was fetched.
 	TellsCopies bool
@@ -126,6 +128,7 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"Limits", limitCases},
 		{"Closed keys", keyCases},
 		{"Settle", settleCases},
+		{"Locks", lockCases},
 		{"Split", splitCases},
 		{"Bulk", bulkCases},
 		{"SplitOrder", splitOrderCases},

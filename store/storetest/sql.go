@@ -73,6 +73,22 @@ func (s SQL) LockDead(t testing.TB) (unlock func()) {
 	}
 }
 
+// LockRow is [Caps].LockRow. It skips the test in SQLite, which has no row locks.
+func (s SQL) LockRow(t testing.TB, row relay.Row) (unlock func()) {
+	t.Helper()
+	if s.Dialect == outbox.SQLite {
+		t.Skip("this database has no row locks")
+	}
+	tx, err := s.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	if err == nil {
+		_, err = tx.ExecContext(t.Context(), s.Names.Expand(s.Dialect, "UPDATE {{outbox}} SET type = 'edited' WHERE event_id = '"+row.EventID.String()+"'"))
+	}
+	if err != nil {
+		t.Fatalf("lock a row: %v", err)
+	}
+	return func() { _ = tx.Rollback() } // a second call fails, and does no harm
+}
+
 // Begin is a Harness's Begin.
 func (s SQL) Begin(t testing.TB) Tx {
 	t.Helper()

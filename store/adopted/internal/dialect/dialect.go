@@ -28,23 +28,24 @@ var dialects = map[outbox.Dialect]func() Dialect{outbox.Postgres: postgresDialec
 
 // Features are the properties of a database that change how an adopted table is read and marked.
 type Features struct {
-	LargeObjects     bool // a text column can name a large object
-	JSONPathFunction bool // a JSON path into a text needs a function from Postrider's migrations
-	DropsPartitions  bool // expired partitions can be dropped
-	RowSecurity      bool // policies can hide rows
-	ServerEncoding   bool // a database that has no lanes may refuse text that is not ASCII
-	Lateral          bool // LATERAL and OFFSET 0 keep a join a look-up for each row
-	ScansUncommitted bool // a scan of an index passes the entries of open transactions
-	TypedConstants   bool // a quoted constant gets the type of its column
-	OrderedUUIDs     bool // UUIDs are ordered by their bytes
-	LocksLists       bool // a SELECT of a list of ids locks only those rows
-	ZeroDates        bool // IS NULL finds the zero date in a column that is NOT NULL
-	AutoTimestamps   bool // an UPDATE may set a time column by itself
-	CompressedSizes  bool // Size may be that of a compressed value
-	InProcess        bool // the database runs in this process, and an UPDATE loads the whole row
-	CostlySavepoints bool // scans keep visiting a row that was locked outside a savepoint and marked inside
-	Rebuilds         bool // maintenance, such as OPTIMIZE TABLE, changes a table's Incarnation
-	LongestOldID     int  // the limit for ids before version 3 of Postrider's tables, if it is lower
+	LargeObjects     bool   // a text column can name a large object
+	JSONPathFunction bool   // a JSON path into a text needs a function from Postrider's migrations
+	DropsPartitions  bool   // expired partitions can be dropped
+	RowSecurity      bool   // policies can hide rows
+	ServerEncoding   bool   // a database that has no lanes may refuse text that is not ASCII
+	Lateral          bool   // LATERAL and OFFSET 0 keep a join a look-up for each row
+	ScansUncommitted bool   // a scan of an index passes the entries of open transactions
+	TypedConstants   bool   // a quoted constant gets the type of its column
+	OrderedUUIDs     bool   // UUIDs are ordered by their bytes
+	LockHolder       string // an expression that names the session which has locked the row t
+	LocksLists       bool   // a SELECT of a list of ids locks only those rows
+	ZeroDates        bool   // IS NULL finds the zero date in a column that is NOT NULL
+	AutoTimestamps   bool   // an UPDATE may set a time column by itself
+	CompressedSizes  bool   // Size may be that of a compressed value
+	InProcess        bool   // the database runs in this process, and an UPDATE loads the whole row
+	CostlySavepoints bool   // scans keep visiting a row that was locked outside a savepoint and marked inside
+	Rebuilds         bool   // maintenance, such as OPTIMIZE TABLE, changes a table's Incarnation
+	LongestOldID     int    // the limit for ids before version 3 of Postrider's tables, if it is lower
 
 	LocalDefault *regexp.Regexp // matches the defaults of columns that get the local time
 	LocalOffset  string         // selects the seconds by which the database's time zone is ahead of UTC

@@ -21,6 +21,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
+	"github.com/postrider/postrider/store/internal/rowlock"
 )
 
 // mysql is the dialect of MySQL 8 and MariaDB 10.6 and later.
@@ -35,6 +36,7 @@ func mysqlDialect() Dialect {
 	return Dialect{sqldialect.MySQL, mysql{sqldialect.MySQL}, &Features{
 		ZeroDates: true, AutoTimestamps: true, Rebuilds: true, ScansUncommitted: true, LongestOldID: 64,
 		LocalDefault: serverLocalDefault,
+		LockHolder:   "(" + rowlock.MySQLHolder + ")",
 		Incarnation:  "SELECT CAST(UNIX_TIMESTAMP(create_time) AS CHAR) FROM information_schema.tables WHERE table_schema = COALESCE(NULLIF(?, ''), DATABASE()) AND table_name = ?",
 		LocalOffset:  "SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', @@global.time_zone))",
 		HexBytes:     "x'{}'",
@@ -316,8 +318,17 @@ func (mysql) AddLimits(l silence.Limits, begin []string) (limited []string, rest
 	if l.Relay <= 0 {
 		return begin, ""
 	}
-	return append([]string{l.MySQL()}, begin...), silence.RestoreMySQL
+	return append([]string{l.MySQL() + limitLockWait}, begin...), silence.RestoreMySQL + restoreLockWait
 }
+
+// The server would wait 50 s for a locked row, and keep the transaction's other rows locked after
+// the relay has given up.
+const (
+	limitLockWait = `, @postrider_lock = COALESCE(@postrider_lock, @@session.innodb_lock_wait_timeout),
+	SESSION innodb_lock_wait_timeout = CAST(LEAST(@@session.innodb_lock_wait_timeout, 3) AS UNSIGNED)`
+	restoreLockWait = `, SESSION innodb_lock_wait_timeout = CAST(COALESCE(@postrider_lock, @@session.innodb_lock_wait_timeout) AS UNSIGNED),
+	@postrider_lock = NULL`
+)
 
 func (mysql) Writers(context.Context, sqldialect.Querier, string, bool) ([]string, error) {
 	return nil, nil

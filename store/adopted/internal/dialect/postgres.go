@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
+	"github.com/postrider/postrider/store/internal/rowlock"
 )
 
 // postgres is the dialect of PostgreSQL 14 and later.
@@ -25,7 +26,8 @@ type postgres struct{ *sqldialect.Dialect }
 func postgresDialect() Dialect {
 	return Dialect{sqldialect.Postgres, postgres{sqldialect.Postgres}, &Features{
 		LargeObjects: true, JSONPathFunction: true, DropsPartitions: true, RowSecurity: true, ServerEncoding: true, ScansUncommitted: true,
-		Lateral: true, TypedConstants: true, OrderedUUIDs: true, LocksLists: true, CompressedSizes: true, CostlySavepoints: true,
+		LockHolder: rowlock.PostgresHolder,
+		Lateral:    true, TypedConstants: true, OrderedUUIDs: true, LocksLists: true, CompressedSizes: true, CostlySavepoints: true,
 		LocalDefault:  serverLocalDefault,
 		LocalOffset:   "SELECT CAST(extract(timezone FROM now()) AS bigint)",
 		Incarnation:   "SELECT oid || '/' || to_regclass(quote_ident($1) || '.' || quote_ident($2))::oid FROM pg_catalog.pg_database WHERE datname = current_database()",

@@ -1,0 +1,84 @@
+package mysql
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/rowlock"
+	"github.com/postrider/postrider/store/internal/rules"
+)
+
+type rowLocks = ability.RowLocks
+
+// queryPresent lists the rows that exist, and queryFree those that can be locked.
+//
+// Index: the primary key. Locks: none; the free rows, without waiting.
+//
+// ids (idList).
+const (
+	queryPresent = "\nSELECT o.id FROM " + withIDs
+	queryFree    = queryPresent + lockNamed + " SKIP LOCKED"
+)
+
+// FindLocks implements [ability.LockFinder].
+func (se *settler) FindLocks(ctx context.Context, rows []relay.Ref) (locks ability.Locks, err error) {
+	ctx, cancel := context.WithTimeout(ctx, se.db.cfg.StatementTimeout)
+	defer cancel()
+	err = se.db.on(ctx, work, func(ctx context.Context, c *conn) (err error) {
+		locks, err = se.lockFree(ctx, c, rows)
+		if err != nil {
+			return err
+		}
+		if len(locks) > 0 {
+			_ = c.query(ctx, rowlock.MySQLHolder, func(v row) error { // the user may lack the privilege
+				for id := range locks {
+					locks[id] = text(v[0])
+				}
+				return nil
+			})
+		}
+		return c.query(ctx, "ROLLBACK")
+	})
+	return locks, wrap("find locked rows", err)
+}
+
+// lockFree begins a transaction, locks the rows that are free, and returns the others.
+func (se *settler) lockFree(ctx context.Context, c *conn, rows []relay.Ref) (ability.Locks, error) {
+	locks, ids := ability.Locks{}, idList(inLockOrder(rows))
+	err := c.queryAll(ctx, beginWrite, []statement{
+		se.tryLock("{{outbox}}"),
+		{bind(se.db.cfg.expand(queryPresent), ids), func(v row) error { locks[relay.IntID(integer(v[0]))] = ""; return nil }},
+		{bind(se.db.cfg.expand(queryFree), ids), func(v row) error { delete(locks, relay.IntID(integer(v[0]))); return nil }},
+	})
+	return locks, err
+}
+
+func inLockOrder(rows []relay.Ref) []*relay.Ref {
+	return rules.LockOrder(rows, func(r *relay.Ref) *relay.Ref { return r })
+}
+
+func (se *settler) tryLock(table string) statement {
+	return statement{"\n" + se.db.cfg.expand(sqldialect.MySQL.TryLock.Of(table)), func(row) error { return nil }}
+}
+
+// historyAtFault reports whether to give up the history of a settlement that has failed. A lock
+// timeout does not name its table, so the copy is tried alone, with the outbox's locks already taken.
+// The caller must roll back.
+func (se *settler) historyAtFault(ctx context.Context, c *conn, batch relay.Settlement, failure error) bool {
+	if mysqlserver.Kind(failure) != sqlcode.LockTimeout {
+		return blamesHistory(failure)
+	}
+	if c.query(ctx, "ROLLBACK") != nil {
+		return false
+	}
+	if locks, err := se.lockFree(ctx, c, batch.Delivered); err != nil || len(locks) > 0 {
+		return false
+	}
+	keep := bind(se.db.sql.keep, rawSQL("NULL"), refList(inLockOrder(batch.Delivered)))
+	err := c.queryAll(ctx, "", []statement{se.tryLock("{{delivered}}"), {text: keep}})
+	return mysqlserver.Kind(err) == sqlcode.LockTimeout
+}

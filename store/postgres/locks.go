@@ -1,0 +1,121 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/rowlock"
+)
+
+type rowLocks = ability.RowLocks
+
+// lockProbeSettings wait only a moment for a lock.
+var lockProbeSettings = append(slices.Clip(asyncSettings), setting{"lock_timeout", "100"})
+
+// queryLocked lists the rows that cannot be locked, with their holders.
+//
+// Index: outbox_pkey, two look-ups per id. Locks: the free rows, without waiting.
+//
+// $1 ids.
+const queryLocked = `
+SELECT t.id, ` + rowlock.PostgresHolder + `
+FROM unnest($1::bigint[]) AS s(id), {{outbox}} t
+WHERE t.id = ANY (ARRAY[s.id]) AND NOT EXISTS (SELECT FROM {{outbox}} o WHERE o.id = s.id FOR UPDATE SKIP LOCKED)`
+
+// These take the locks that a settlement needs on the outbox. Parameters as inRuns.
+const (
+	queryLockOutbox    = `LOCK TABLE {{outbox}} IN ROW EXCLUSIVE MODE`
+	queryLockDelivered = `SELECT FROM {{outbox}} o, ` + inRuns + ` FOR UPDATE OF o`
+)
+
+// FindLocks implements [ability.LockFinder].
+func (se *settler) FindLocks(ctx context.Context, rows []relay.Ref) (ability.Locks, error) {
+	locks := ability.Locks{}
+	err := se.db.run(ctx, lockProbeSettings, statement{
+		sql:    se.db.cfg.expand(queryLocked),
+		params: []param{int8Array(len(rows), func(i int) int64 { return rows[i].ID.Int() })},
+		row: func(v [][]byte) error {
+			locks[relay.IntID(int8Value(v[0]))] = string(v[1])
+			return nil
+		},
+	})
+	return locks, wrap("find locked rows", err)
+}
+
+// historyAtFault reports whether to give up the history of a settlement that has failed. A lock
+// timeout does not name its table, so the copy is tried alone, with the outbox's locks already taken.
+func (se *settler) historyAtFault(ctx context.Context, batch relay.Settlement, failure error) bool {
+	if sqlcode.Postgres(failure) != sqlcode.LockTimeout {
+		return blamesHistory(failure)
+	}
+	copying := false
+	err := se.db.converse(ctx, lockProbeSettings, nil, func(send sender) error {
+		err := send(statement{sql: se.db.cfg.expand(queryLockOutbox)},
+			statement{sql: se.db.cfg.expand(queryLockDelivered), params: runsOf(batch.Delivered).params()})
+		if err != nil {
+			return err
+		}
+		copying = true
+		return send(se.copyStatement(batch), statement{sql: "ROLLBACK"})
+	})
+	return copying && sqlcode.Postgres(err) == sqlcode.LockTimeout
+}
+
+// queryPromotePast is queryPromote without the keys of some locked rows.
+func queryPromotePast(locked []relay.RowID, added string) string {
+	return "WITH " + promoteDue + rowlock.WithoutKeysOf(locked) + promoteMove(added)
+}
+
+// dueRows lists the ids that a promotion would take with a further condition.
+//
+// Index: outbox_scheduled. Locks: ACCESS SHARE.
+func (se *settler) dueRows(ctx context.Context, condition string, limit int32) (due []relay.Ref, err error) {
+	err = se.db.run(ctx, settleSettings, statement{
+		sql:    se.db.cfg.expand("WITH " + promoteDue + condition + " ORDER BY o.available_at, o.id LIMIT $1::int) SELECT id FROM due"),
+		params: []param{int4Param(limit)},
+		row: func(v [][]byte) error {
+			due = append(due, relay.Ref{ID: relay.IntID(int8Value(v[0]))})
+			return nil
+		},
+	})
+	return due, wrap("promote", err)
+}
+
+// errLockedRow fails a settlement in place of its schema, so that the relay sets the row's key aside.
+var errLockedRow = relay.Trouble(errors.New("settle: another session has locked a row"), "database: locked")
+
+// blameLockedRow returns errLockedRow if that is the cause of a settlement's error.
+func (se *settler) blameLockedRow(ctx context.Context, batch *relay.Settlement, failure error) error {
+	if sqlcode.Postgres(failure) != sqlcode.LockTimeout {
+		return failure
+	}
+	if locks, err := se.FindLocks(ctx, ability.RowsOf(*batch)); err == nil && len(locks) > 0 {
+		return errLockedRow
+	}
+	return failure
+}
+
+// tenantLocks finds the locked rows of all schemas that are not down.
+type tenantLocks struct{ *Schemas }
+
+// FindLocks implements [ability.LockFinder].
+func (s tenantLocks) FindLocks(ctx context.Context, rows []relay.Ref) (ability.Locks, error) {
+	all, parts := ability.Locks{}, splitSettlement(relay.Settlement{Delivered: rows})
+	for _, t := range s.where(func(t *tenant) bool { return parts[t.number] != nil }) {
+		_, err := s.use(ctx, t, func(store *Store) error {
+			locks, err := store.settler.FindLocks(ctx, parts[t.number].Delivered)
+			for id, holder := range locks {
+				all[relay.RowID{Hi: t.number, Lo: id.Lo}] = holder
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
+}
