@@ -15,7 +15,7 @@ import (
 //
 // Close is passed on also after a crash, for a test to clean up.
 func NewStore(s relay.Store, in *Injector) relay.Store {
-	w := &store{s, in}
+	w := wrapStore(s, in)
 	if l, ok := s.(relay.Leaser); ok {
 		return &leasingStore{w, l}
 	}
@@ -25,12 +25,18 @@ func NewStore(s relay.Store, in *Injector) relay.Store {
 // WithoutLeases hides the leases of a store, so that every relay on it owns
 // everything.
 func WithoutLeases(s relay.Store) relay.Store {
-	return &store{s, New(nil)}
+	return wrapStore(s, New(nil))
 }
 
 type store struct {
+	ability.RowLocks
+
 	inner relay.Store
 	in    *Injector
+}
+
+func wrapStore(s relay.Store, in *Injector) *store {
+	return &store{RowLocks: ability.RowLocksBy(ability.LockFinderOf(s)), inner: s, in: in}
 }
 
 // do makes one call: fault, effect, fault.

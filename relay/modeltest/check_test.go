@@ -51,6 +51,29 @@ func drawLeaseless(rt *rapid.T) history {
 	return h
 }
 
+// A lock is no fault. Only a relay that takes the lane over during the lock sends its key's events again.
+func TestModel_LockedRowsKeepTheGuarantees(t *testing.T) {
+	t.Parallel()
+	locking := []string{"lock", "lock", "lock", "lock"}
+	rapid.Check(t, func(rt *rapid.T) {
+		var h history
+		if rapid.Bool().Draw(rt, "faultless") {
+			h = drawHistory(rt, writing, locking, failing)
+			h.relays, h.leases = 1, true
+		} else {
+			h = drawHistory(rt, writing, locking, joining, failing, breaking)
+			h.leases = true
+			h.steps = append([]step{{op: "losses", lasts: time.Second}}, h.steps...) // duplicates are expected
+		}
+		if rapid.IntRange(0, 2).Draw(rt, "branches") == 0 {
+			h.branches, h.maxAttempts, h.resolves = rapid.Uint64Min(1).Draw(rt, "routes"), 0, false
+		}
+		h.locks, h.tails, h.perEvent = true, rapid.Bool().Draw(rt, "tails"), min(h.perEvent, 50*time.Millisecond)
+		h.steps = withTrickle(rt, h.steps)
+		h.must(t, rt)
+	})
+}
+
 func (h history) must(t *testing.T, rt *rapid.T) {
 	breaches := h.play(t)
 	if len(breaches) == 0 {
@@ -159,7 +182,7 @@ func drawHistory(rt *rapid.T, ops ...[]string) history {
 			if rapid.IntRange(0, 5).Draw(rt, "scheduled") == 0 {
 				s.schedule = between("schedule", 1*time.Millisecond, 20*time.Second)
 			}
-		case "outage", "pause", "errors", "losses", "rotate login":
+		case "outage", "pause", "errors", "losses", "rotate login", "lock":
 			s.lasts = between("lasts", 100*time.Millisecond, 40*time.Second)
 			s.seed = rapid.Uint64().Draw(rt, "seed")
 		case "failover", "promotion", "edit routes", "roll":

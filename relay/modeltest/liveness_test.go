@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/lockstore"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -36,6 +37,7 @@ type siege struct {
 	shared                  bool // all destinations share one topic
 	deep                    int  // further events of one key, for each bad destination
 	batch                   int
+	lockedKeys              int // on the healthy destination, each with a backlog behind its locked row
 }
 
 const (
@@ -58,6 +60,9 @@ func drawSiege(seed uint64) siege {
 	}
 	if r.IntN(2) == 0 {
 		s.life = shortestLife + time.Duration(r.IntN(5000))*time.Millisecond
+	}
+	if s.claim == relay.ClaimLanes { // competing claims skip locked rows
+		s.lockedKeys = pick(0, 1, 5)
 	}
 	return s
 }
@@ -114,6 +119,7 @@ type besieged struct {
 	server  *memory.Server
 	running sync.WaitGroup
 	orphans orphans
+	locks   lockstore.Locks
 }
 
 // healthyEvent is when an event was written, and to which lane.
@@ -161,7 +167,8 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 	var slowSent time.Time
 	seen := map[string]bool{}
 	for _, a := range b.server.Log() {
-		if seen[a.Identity] && s.life == 0 && !s.poison {
+		movedWhileLocked := string(a.Payload) == "locked" && s.relays > 1
+		if seen[a.Identity] && s.life == 0 && !s.poison && !movedWhileLocked {
 			t.Errorf("%+v: duplicate without a fault: %s", s, a.Payload)
 		}
 		if string(a.Payload) == "slow" && !seen[a.Identity] {
@@ -179,6 +186,9 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 	if t.Logf("%+v: the longest wait is %v", s, longest); longest > s.bound() || len(written) > 0 {
 		t.Errorf("the bound is %v, and %d healthy events were not delivered", s.bound(), len(written))
 	}
+	if s.life == 0 && !s.waitsForSlow() && b.healthyPending() {
+		t.Error("healthy events were not settled")
+	}
 	for _, h := range b.db.Held() {
 		if h.State == relay.HeldBlocked && !strings.HasPrefix(string(h.Payload), "poison") {
 			t.Errorf("%s is blocked: %s", h.Payload, h.LastError)
@@ -187,12 +197,12 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 }
 
 // write commits an event for a destination, which is its type.
-func (b *besieged) write(destination, key, body string) {
+func (b *besieged) write(destination, key, body string) relay.Row {
 	topic := destination
 	if b.shared {
 		topic = "all"
 	}
-	b.db.Insert(relay.Row{Key: relay.Key{Topic: topic, Key: destination + key}, Type: destination, Payload: []byte(body)})
+	return b.db.Insert(relay.Row{Key: relay.Key{Topic: topic, Key: destination + key}, Type: destination, Payload: []byte(body)})[0]
 }
 
 func (b *besieged) writeTrouble() {
@@ -206,6 +216,11 @@ func (b *besieged) writeTrouble() {
 	}
 	for i := range b.rejectedKeys {
 		b.write("healthy", fmt.Sprint("rejected ", i), "refusing")
+	}
+	for i := range 20 * b.lockedKeys {
+		if row := b.write("healthy", fmt.Sprint("locked ", i/20), "locked"); i%20 == 0 {
+			b.locks.Lock(time.Hour, row)
+		}
 	}
 	if b.poison {
 		for _, body := range []string{"poison: invalid", "poison: panics", "poison: large" + strings.Repeat(".", 1<<20)} {
@@ -236,7 +251,7 @@ func (b *besieged) supervise(ctx context.Context, t *testing.T, extra time.Durat
 		}
 		r, err := relay.New(relay.Config{
 			Active:    relay.AllLanes.Len(),
-			Databases: []relay.Database{{Name: "db", Store: fault.NewStore(store, in), Claim: b.claim, OnError: b.onError, Batch: b.batch}},
+			Databases: []relay.Database{{Name: "db", Store: fault.NewStore(b.locks.On(store), in), Claim: b.claim, OnError: b.onError, Batch: b.batch}},
 			Brokers:   map[string]relay.Broker{"default": fault.NewBroker(paced{b.server.Connect()}, in)},
 			Routes:    []relay.Route{route}, Memory: 1 << 20, Host: host,
 		})

@@ -108,6 +108,9 @@ func (w *world) start(ctx context.Context) {
 	p.calm = w.watch(lag)
 	p.in = fault.New(p.calm)
 	store := w.db.connect()
+	if w.h.locks {
+		store = w.locks.On(w.db.(inMemory).Connect())
+	}
 	if !w.h.leases {
 		store = fault.WithoutLeases(store)
 	}

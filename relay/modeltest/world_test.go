@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/lockstore"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -54,6 +55,7 @@ type history struct {
 	rollouts    bool   // a deployer changes those routes
 	oneActive   bool   // the relays decide how many of them deliver
 	inbox       bool   // the broker is a SQL inbox that can move
+	locks       bool   // other sessions lock rows
 	steps       []step
 	open        func(*testing.T) database // nil: in memory
 }
@@ -69,6 +71,7 @@ type world struct {
 	routes *rerouting // nil without branches
 	deploy *deployer  // nil without rollouts
 	inbox  inbox
+	locks  lockstore.Locks
 
 	mu      sync.Mutex
 	answers map[string]int       // answers given, by payload
@@ -268,6 +271,10 @@ func (w *world) play(ctx context.Context, s step) {
 		if tx := w.txs[s.slot]; tx != nil {
 			tx.logged = true
 			tx.transaction.(*memory.Tx).Log()
+		}
+	case "lock":
+		if rows := w.db.Pending(); len(rows) > 0 {
+			w.locks.Lock(s.lasts, rows[s.seed%uint64(len(rows))])
 		}
 	case "overflow":
 		w.db.(inMemory).Overflow()

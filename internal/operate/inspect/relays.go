@@ -192,6 +192,14 @@ func ofSchema(r selfreport.Report, schema string) selfreport.Report {
 			drains = append(drains, selfreport.Drain{Copies: name, IdleSeconds: d.IdleSeconds})
 		}
 	}
+	var locks []selfreport.Lock
+	for _, lock := range r.Locks {
+		if name, ok := strings.CutPrefix(lock.Topic, prefix); ok {
+			lock.Topic = name
+			locks = append(locks, lock)
+		}
+	}
+	r.Locks = locks
 	if r.Outages, r.Drains, r.NoRoute = outages, drains, own(r.NoRoute); r.Fleet != nil {
 		r.Fleet.Routed, r.Fleet.Lacks = own(r.Fleet.Routed), own(r.Fleet.Lacks)
 	}
@@ -219,6 +227,10 @@ func reportedReasons(e Event, relays []Relay, owner string) (reasons []Reason) {
 		}
 		if slices.Contains(r.report.NoRoute, storedTopic(e)) {
 			add(noRoute(e))
+		}
+		if i := slices.IndexFunc(r.report.Locks, func(l selfreport.Lock) bool { return l.Topic == storedTopic(e) }); i >= 0 {
+			cause, hint := selfreport.ExplainLock(r.report.Locks[i].Holder)
+			add(Reason{Code: "unknown", Text: "some keys of its topic wait, because " + cause, Hint: hint, Relay: r.Instance})
 		}
 		own := slices.IndexFunc(r.report.Outages, func(o selfreport.Outage) bool {
 			if d := e.Destination; d.Host != "" {

@@ -55,3 +55,10 @@ func TestStatus_FailsWhileNoLiveRelayCanDeliver(t *testing.T) {
 		t.Errorf("%+v beside a good relay", got)
 	}
 }
+
+func TestStatus_NamesTheHolderOfALockedRow(t *testing.T) {
+	s := branchedStatus("", current(selfreport.Report{Locks: []selfreport.Lock{{Topic: "orders", Keys: 2, Holder: "pid 7"}}}))
+	if got := concernsOf(s); !strings.HasPrefix(got, `stuck: A lock holds up 2 keys of topic "orders"`) || lockedRows(s.Relays)[0].Cause != "a row is locked by pid 7" {
+		t.Errorf("%q, %+v", got, lockedRows(s.Relays))
+	}
+}

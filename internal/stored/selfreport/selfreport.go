@@ -25,6 +25,8 @@ type Report struct {
 	NoRoute []string `json:"no_route,omitempty"`
 	// Drains are the former branches that keep their topics waiting, and may lack the last ones.
 	Drains []Drain `json:"drains,omitempty"`
+	// Locks may lack the last ones.
+	Locks []Lock `json:"locks,omitempty"`
 	// Partial says that the lists are incomplete.
 	Partial bool `json:"partial,omitempty"`
 	// SourceBacklog counts the messages that wait in a consumer's broker, and SourceRemoved those
@@ -98,7 +100,7 @@ func (o Outage) AllTopics() []string {
 
 // IsZero reports whether nothing is wrong.
 func (r Report) IsZero() bool {
-	return r.Error == "" && len(r.Outages)+len(r.Failing)+len(r.NoRoute)+len(r.Drains) == 0
+	return r.Error == "" && len(r.Outages)+len(r.Failing)+len(r.NoRoute)+len(r.Drains)+len(r.Locks) == 0
 }
 
 const (
@@ -131,6 +133,9 @@ func (r Report) encode() string {
 		case r.Fleet != nil && len(r.Fleet.Routed) > 1:
 			r.Fleet = new(*r.Fleet)
 			r.Fleet.Routed = r.Fleet.Routed[:len(r.Fleet.Routed)/2]
+			continue
+		case len(r.Locks) > 1:
+			r.Locks = r.Locks[:len(r.Locks)/2]
 			continue
 		case len(r.Failing) > 0:
 			r.Failing = r.Failing[:len(r.Failing)/2]

@@ -38,11 +38,13 @@ type Store struct {
 
 	Bulk        ability.Bulk[driver.Split, driver.Control]
 	NeedsFloors ability.NeedsFloors
+	LockFinder  ability.LockFinder
 }
 
 // StoreOf resolves the optional interfaces of a store, which may be nil.
 func StoreOf(store driver.Store) *Store {
 	s := &Store{Store: store, Bulk: ability.BulkOf[driver.Split, driver.Control](store), NeedsFloors: ability.NeedsFloorsOf(store)}
+	s.LockFinder = ability.LockFinderOf(store)
 	s.Archiver, _ = store.(driver.Archiver)
 	s.Attender, _ = store.(driver.Attender)
 	s.BranchChecker, _ = store.(ability.BranchChecker)
@@ -63,6 +65,19 @@ func StoreOf(store driver.Store) *Store {
 	s.Tailer, _ = store.(driver.Tailer)
 	s.Waker, _ = store.(driver.Waker)
 	return s
+}
+
+// LockedAmong returns the rows that are known to be locked. An error means none, because the write
+// that follows meets any error that lasts, and reports it.
+func (s *Store) LockedAmong(ctx context.Context, rows []driver.Ref) ability.Locks {
+	if s.LockFinder == nil || len(rows) == 0 {
+		return nil
+	}
+	locks, err := s.LockFinder.FindLocks(ctx, rows)
+	if err != nil {
+		return nil
+	}
+	return locks
 }
 
 // countTimeout is long, because a count may have to read a large backlog.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/drain"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -39,6 +40,8 @@ func (p *pump) idle(now time.Time) bool {
 	foundNothing, outdated := p.reader.FoundNothing()
 	switch {
 	case p.awaitsResults() || !p.settler.Idle() || p.maintenance.Running():
+		return false
+	case p.buffer.Locked.Any():
 		return false
 	case !p.membership.Serves():
 		return true
@@ -102,7 +105,7 @@ func (p *pump) hindrance() string {
 	return "new events or retries kept coming"
 }
 
-// Obstacles lists the unavailable destinations, the topics without a route, and the pauses.
+// Obstacles lists the unavailable destinations, the topics without a route, the pauses and the locks.
 func (p *pump) Obstacles() (left []spec.Leftover) {
 	for _, d := range p.breaker.Unavailable() {
 		what := "destination " + d.Name
@@ -118,6 +121,10 @@ func (p *pump) Obstacles() (left []spec.Leftover) {
 	}
 	for paused := range p.pauses.Active() {
 		left = append(left, spec.Leftover{What: paused.String(), Why: "paused until somebody resumes it"})
+	}
+	for _, lock := range p.settler.Locks().Report() {
+		cause, _ := selfreport.ExplainLock(lock.Holder)
+		left = append(left, spec.Leftover{What: naming.Plural(lock.Keys, "key", "keys") + " of " + naming.TopicLabel(lock.Topic), Why: cause})
 	}
 	return append(left, p.registry.Leftovers()...)
 }

@@ -84,6 +84,7 @@ func (p events) LanesGained(first, afterCrash bool) {
 	}
 	if afterCrash {
 		p.dispatcher.StartSlowly()
+		p.settler.ExpectLocks()
 	}
 	p.poller.Floors().Gained()
 	p.registry.Check().Gained()
@@ -142,7 +143,10 @@ func (p events) Flush(broker string, before time.Time, done func()) bool {
 	if p.dispatcher.AwaitsBroker(broker, before) || !p.settler.FitsOneCommit() {
 		return false
 	}
-	p.settler.AfterCommit(done)
+	p.settler.AfterCommit(func() {
+		p.settler.Locks().SendAgain(broker)
+		done()
+	})
 	return true
 }
 

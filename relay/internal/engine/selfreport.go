@@ -43,6 +43,7 @@ func (s selfReporter) lines(now time.Time) []string {
 	}
 	slices.Sort(r.NoRoute)
 	r.Drains = s.Metrics.Drains.Watch(s.registry.Waits(), now)
+	r.Locks = s.settler.Locks().Report()
 	return r.Attach(lines)
 }
 

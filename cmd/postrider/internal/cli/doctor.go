@@ -312,6 +312,7 @@ func examineDatabase(ctx context.Context, conn connector, cfg *config.Config, d 
 		routes := routesCheck{conn: conn, database: d, outbox: db.outbox(), routed: routedBy(cfg, d)}
 		patient.More = []doctor.Check{{Name: "routes", Run: routes.run, OfTables: true}}
 	}
+	patient.More = append(patient.More, doctor.Check{Name: "rows", Run: db.outbox().CheckLocks, OfTables: true})
 	if d.Columns != nil {
 		patient.Adopted = &doctor.Adopted{Table: d.Table, Faults: func(ctx context.Context) (doctor.Findings, error) { return faultsOf(ctx, d, db) }}
 	}

@@ -42,6 +42,7 @@ import (
 // copies are gone.
 type Registry struct {
 	*env.Env
+	store   *adapter.Store
 	bulk    bulk
 	timeout time.Duration // of one call
 	sweep   time.Duration
@@ -78,7 +79,7 @@ func NewRegistry(cfg Settings, store *adapter.Store, c *storeconn.Connection, le
 	router *destinations.Router, b *buffer.Buffer, poller *poll.Poller, events Events,
 ) *Registry {
 	r := &Registry{
-		Env: c.Env, bulk: bulk{store.Bulk, store.Splitter}, timeout: cfg.PublishTimeout, sweep: cfg.SweepInterval,
+		Env: c.Env, store: store, bulk: bulk{store.Bulk, store.Splitter}, timeout: cfg.PublishTimeout, sweep: cfg.SweepInterval,
 		lease: lease, router: router, buffer: b, poller: poller, events: events,
 	}
 	r.check, r.expiry = &ReadCheck{registry: r}, &recordExpiry{Env: c.Env, store: store, registry: r, connection: c}

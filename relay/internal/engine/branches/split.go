@@ -80,7 +80,10 @@ func (s *Splitter) Prepare(items []*buffer.Item) func(context.Context) []error {
 		failures[name] = r.failures
 	}
 	earlierRelay := s.registry.lease.Balancer().HearsEarlierRelease()
-	return func(ctx context.Context) []error { return s.splitAll(ctx, items, failures, earlierRelay) }
+	expectsLocks := s.buffer.Locked.Any()
+	return func(ctx context.Context) []error {
+		return s.splitUnlessLocked(ctx, items, expectsLocks, func() []error { return s.splitAll(ctx, items, failures, earlierRelay) })
+	}
 }
 
 // topicSplit is one topic's part of a batch.
@@ -205,6 +208,7 @@ func refusedCopy(cause error) error {
 
 // Returned takes the results of a batch, before its keys do.
 func (s *Splitter) Returned(items []*buffer.Item, errs []error) {
+	s.awaitLocked(items, errs)
 	seen := map[*destinations.Topic]bool{}
 	for i, it := range items {
 		t := it.Queue.Topic

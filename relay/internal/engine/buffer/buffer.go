@@ -28,6 +28,7 @@ type Buffer struct {
 	Ready    Ready
 	Rotation destinations.Rotation // of the destinations with ready keys
 	Changes  Changes
+	Locked   Locked
 
 	batch  int
 	router *destinations.Router
@@ -54,6 +55,7 @@ func (b *Buffer) Reset() {
 	b.items, b.queues, b.Ready = map[driver.RowID]*Item{}, map[driver.Key]*Queue{}, newReady()
 	b.Memory.rows, b.queued, b.overflow, b.stopped, b.listed = 0, 0, nil, nil, nil
 	b.Rotation.Reset()
+	b.Locked.reset(b)
 	b.Changes.EndRead()
 	for d := range b.router.Destinations() {
 		d.CountQueued(-d.Queued())
@@ -94,10 +96,16 @@ func (b *Buffer) Room() (rows int, bytes int64) {
 	return max(rows, 1), max(bytes, 1)
 }
 
-// ids lists the rows in the buffer, in ascending order.
+// ids lists the rows in the buffer and the locked ones without a key, in ascending order.
 func (b *Buffer) ids() []driver.RowID {
 	b.tidyList()
-	return slices.Clone(b.listed)
+	ids := slices.Clone(b.listed)
+	if len(b.Locked.keyless) == 0 {
+		return ids
+	}
+	ids = slices.AppendSeq(ids, maps.Keys(b.Locked.keyless))
+	slices.SortFunc(ids, adapter.CompareIDs)
+	return slices.Compact(ids)
 }
 
 // tidyList costs far less than sorting the keys of items. A map also stays as slow to walk as
@@ -270,6 +278,9 @@ func (b *Buffer) TakeStopped() []*Queue {
 // Release removes rows that are settled or dropped.
 func (b *Buffer) Release(items []*Item) {
 	for _, it := range items {
+		if it.detached {
+			continue
+		}
 		delete(b.items, it.Row.ID)
 		b.Memory.rows -= it.bytes
 		it.FreeContent()

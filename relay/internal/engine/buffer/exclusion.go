@@ -1,6 +1,7 @@
 package buffer
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/postrider/postrider/relay/driver"
@@ -31,7 +32,7 @@ func (b *Buffer) Exclusion() Exclusion {
 	ids := b.ids()
 	items := make([]*Item, len(ids))
 	for i, id := range ids {
-		items[i] = b.items[id]
+		items[i] = cmp.Or(b.items[id], b.Locked.keyless[id])
 	}
 	return Exclusion{IDs: ids, items: items}
 }

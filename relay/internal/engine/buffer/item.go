@@ -19,6 +19,7 @@ type Item struct {
 	onRelease func()
 	confirmed bool // a fetch has shown that it is in the table ([Exclusion])
 	settling  bool // a settlement is removing it from the table
+	detached  bool // see [Item.Detached]
 }
 
 // NewItem returns the item for a row of a reply. confirmed says that the same snapshot has checked

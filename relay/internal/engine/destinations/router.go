@@ -56,13 +56,14 @@ func (t *Topic) Unroutable() bool { return t.unroutable }
 // Moving reports whether the topic is paused until its route is replaced.
 func (t *Topic) Moving() bool { return t.moving }
 
-// TopicWait is a set of reasons for which the events of a topic with branches wait.
+// TopicWait is a set of reasons for which the events of a topic wait.
 type TopicWait uint8
 
-// The reasons, which package branches explains.
+// The reasons, which the packages branches and buffer explain.
 const (
 	ForRecord TopicWait = 1 << iota
 	ForRest
+	ForLocks
 )
 
 // keptUnused is how many unused topics, and how many unused destinations, are remembered.

@@ -88,6 +88,9 @@ func (in *Intake) admit(v *buffer.View, row *driver.Row) (ok, again bool) {
 		}
 		return false, reused
 	}
+	if in.buffer.Locked.Has(row) {
+		return false, false
+	}
 	if v.Touched(row.Key) {
 		return false, true
 	}

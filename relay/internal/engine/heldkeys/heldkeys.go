@@ -58,12 +58,13 @@ type HeldKeys struct {
 	settler  *settle.Settler
 	check    *branches.ReadCheck
 
-	keys    map[driver.Key]*heldKey
-	toRead  []*heldKey
-	later   []laterRead
-	reading bool
-	lost    driver.Lanes // given up or lost since the read in flight was sent
-	cursor  driver.Key   // of the key scan
+	keys     map[driver.Key]*heldKey
+	toRead   []*heldKey
+	later    []laterRead
+	reading  bool
+	lost     driver.Lanes // given up or lost since the read in flight was sent
+	unlocked int          // [buffer.Locked.Ended] at that time
+	cursor   driver.Key   // of the key scan
 }
 
 // heldKey exists while this relay works on a key, and not while the key only waits in the

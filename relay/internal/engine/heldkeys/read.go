@@ -31,6 +31,9 @@ func (h *HeldKeys) RequestRead(key driver.Key) {
 }
 
 func (h *HeldKeys) mayRead(key driver.Key) bool {
+	if h.buffer.Locked.HasKey(key) {
+		return false
+	}
 	ours := key.Key == "" || h.lease.OwnsRow(&driver.Row{Key: key})
 	return ours && !h.Loop.Stopping() && !h.router.Unread(h.router.Topic(key.Topic))
 }
@@ -53,7 +56,7 @@ func (h *HeldKeys) read(n, rows int) {
 	for i, k := range held {
 		k.queued, k.reading, keys[i] = false, true, k.Key
 	}
-	h.reading, h.lost = true, driver.Lanes{}
+	h.reading, h.lost, h.unlocked = true, driver.Lanes{}, h.buffer.Locked.Ended()
 	h.Loop.Query(eventloop.FetchTimeout, func(ctx context.Context) func() {
 		reads, err := h.store.ReadKeys(ctx, keys, rows/n)
 		return func() {
@@ -69,6 +72,9 @@ func (h *HeldKeys) read(n, rows int) {
 // takeAll ends a read. The keys for which it has no result are read again later.
 func (h *HeldKeys) takeAll(held []*heldKey, reads []driver.KeyRead) {
 	h.reading = false
+	if h.unlocked != h.buffer.Locked.Ended() {
+		reads = nil
+	}
 	for i, k := range held {
 		if i >= len(reads) {
 			h.readLater(k, time.Second)
@@ -94,6 +100,9 @@ func (h *HeldKeys) take(k *heldKey, r *driver.KeyRead) {
 	t, more := h.router.Topic(k.Topic), r.More
 	for i := range r.Rows {
 		row := &r.Rows[i]
+		if h.buffer.Locked.Has(row) { // it has no key, so no other row waits for it
+			continue
+		}
 		if h.buffer.Item(row.ID) != nil || h.buffer.Memory.Spare() <= 0 { // its outcome has not committed, or it does not fit
 			more = true
 			break

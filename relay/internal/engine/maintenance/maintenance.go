@@ -28,10 +28,12 @@ type Maintenance struct {
 	poller *poll.Poller
 	disk   *DiskGauge
 
-	running  bool
-	promote  bool
-	nextKeep time.Time
-	stoodIn  bool // the last housekeeping was done without lane 0
+	running       bool
+	promote       bool
+	nextPromotion time.Time
+	nextKeep      time.Time
+	futile        int  // promotions in a row that have moved no row
+	stoodIn       bool // the last housekeeping was done without lane 0
 }
 
 // New returns the maintenance of a store.
@@ -44,6 +46,7 @@ func (m *Maintenance) Running() bool { return m.running }
 
 const (
 	promoteRows = 1000
+	futileRest  = 25 * time.Millisecond
 	keepEvery   = 10 * time.Second
 )
 
@@ -73,13 +76,14 @@ func (m *Maintenance) Step(now time.Time) {
 		m.run(otherTask, func(ctx context.Context) (func(), error) {
 			return func() { m.poller.ReadAgain(cadence.FetchAwaited) }, write(ctx)
 		})
-	case m.promote:
+	case m.promote && m.Loop.Reached(m.nextPromotion, now):
 		m.promote = false
 		m.run(otherTask, func(ctx context.Context) (func(), error) {
 			n, err := m.store.Promote(ctx, promoteRows)
 			return func() {
 				m.poller.ReadAgain(cadence.RowsAdded)
 				m.promote = n == promoteRows
+				m.pacePromotions(n)
 			}, err
 		})
 	case m.Loop.Reached(m.nextKeep, now):
@@ -87,6 +91,16 @@ func (m *Maintenance) Step(now time.Time) {
 	default:
 		m.stepFloors(now)
 	}
+}
+
+// pacePromotions spaces those that keep moving nothing, because a locked row stays due.
+func (m *Maintenance) pacePromotions(promoted int) {
+	if promoted > 0 {
+		m.futile = 0
+		return
+	}
+	m.nextPromotion = time.Now().Add(time.Duration(min(m.futile, 10)) * futileRest)
+	m.futile++
 }
 
 // StepHousekeeping starts a piece of housekeeping, if that is due and this relay's task.

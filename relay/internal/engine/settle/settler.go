@@ -4,15 +4,18 @@
 // One settlement is in flight at a time, and the next one gathers meanwhile. A failed
 // settlement is repeated unchanged for as long as it takes. It contains only facts and
 // absolute values, so repeating it is harmless. A row leaves the buffer only after its
-// outcome has committed, so no fetch can bring it again before that.
+// outcome has committed, so no fetch can bring it again before that. The one exception is a key
+// with a locked row: see [LockWaits].
 package settle
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/pace"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
@@ -29,7 +32,8 @@ import (
 // Settler gathers outcomes and writes them.
 type Settler struct {
 	*env.Env
-	store       driver.Store
+	store       *adapter.Store
+	locks       *LockWaits
 	linger      time.Duration
 	batch       int
 	membership  *membership.Membership
@@ -44,15 +48,25 @@ type Settler struct {
 	retryAt  time.Time
 	failures backoff.Backoff
 	behind   int
+	// Until waryUntil, each settlement looks for locked rows first.
+	waryUntil time.Time
 }
 
 // New returns the settler of a buffer. linger is the database's setting.
-func New(store driver.Store, linger time.Duration, m *membership.Membership, b *buffer.Buffer, poller *poll.Poller) *Settler {
+func New(store *adapter.Store, linger time.Duration, m *membership.Membership, b *buffer.Buffer, poller *poll.Poller) *Settler {
+	locks := &LockWaits{Env: m.Env, store: store, lease: m.Lease, buffer: b}
+	locks.reset()
 	return &Settler{
-		Env: m.Env, store: store, linger: linger, batch: b.Batch(), membership: m, buffer: b, poller: poller,
+		Env: m.Env, store: store, locks: locks, linger: linger, batch: b.Batch(), membership: m, buffer: b, poller: poller,
 		onDelivered: func(int) {}, failures: backoff.ForResume(),
 	}
 }
+
+// Locks returns the keys that wait for a locked row.
+func (s *Settler) Locks() *LockWaits { return s.locks }
+
+// ExpectLocks is told of a slow start. Its batches wait for settlements, which must not wait for a lock.
+func (s *Settler) ExpectLocks() { s.waryUntil = time.Now().Add(eventloop.SettleTimeout) }
 
 // OnDelivered names the one function that is told how many delivered rows have committed.
 func (s *Settler) OnDelivered(do func(rows int)) { s.onDelivered = do }
@@ -103,9 +117,10 @@ const (
 func (s *Settler) Reset() {
 	s.next, s.writing, s.failed = pending{}, false, nil
 	s.failures = backoff.ForResume()
+	s.locks.reset()
 }
 
-// Idle reports whether all outcomes have committed.
+// Idle reports whether all outcomes have committed, except those that wait for a locked row.
 func (s *Settler) Idle() bool { return !s.writing && s.failed == nil && s.next.empty() }
 
 // Deliver queues an event that was accepted.
@@ -161,6 +176,7 @@ func (s *Settler) noteFirst() {
 // LeaseLost drops the dead letters that have not been written.
 func (s *Settler) LeaseLost() {
 	s.next.forgetDead()
+	s.locks.forgetDead()
 	if s.failed != nil {
 		s.failed.forgetDead()
 	}
@@ -168,12 +184,15 @@ func (s *Settler) LeaseLost() {
 
 // Step writes the next settlement, if that is due.
 func (s *Settler) Step(now time.Time, t Traffic) {
+	s.locks.step(now)
 	switch {
 	case s.writing:
 	case s.failed != nil:
 		if s.Loop.Reached(s.retryAt, now) {
 			s.write(s.failed, now)
 		}
+	case len(s.locks.free) > 0:
+		s.write(s.locks.takeFree(), now)
 	case s.next.Len() >= settleAtOnce || !s.next.empty() && s.Loop.Reached(s.firstAt.Add(s.gatherTime(t)), now):
 		p := s.next // with all marks: those of a key must commit together
 		s.next, s.firstAt = pending{Outcomes: p.split(settleRows)}, now
@@ -200,7 +219,9 @@ func (s *Settler) gatherTime(t Traffic) time.Duration {
 }
 
 func (s *Settler) write(p *pending, now time.Time) {
+	mayBeLocked := s.failed != nil || s.buffer.Locked.Any() || now.Before(s.waryUntil)
 	s.writing, s.failed = true, nil
+	s.locks.setAside(p)
 	fence, fenced := s.membership.Fence()
 	if !fenced {
 		p.forgetDead() // without a fencing token the store could not refuse them
@@ -208,6 +229,11 @@ func (s *Settler) write(p *pending, now time.Time) {
 	buffer.NoteSettling(p.delivered)
 	settlement := p.Settlement(fence)
 	s.Loop.Query(eventloop.SettleTimeout, func(ctx context.Context) func() {
+		if mayBeLocked {
+			if locks := s.store.LockedAmong(ctx, ability.RowsOf(settlement)); len(locks) > 0 {
+				return func() { s.leaveOutLocked(p, locks) }
+			}
+		}
 		ctx, postponed := adapter.CountPostponed(ctx)
 		result, err := s.store.Settle(ctx, settlement)
 		locked := postponed()
@@ -229,6 +255,17 @@ func (s *Settler) write(p *pending, now time.Time) {
 			}
 		}
 	})
+}
+
+// leaveOutLocked has a settlement written again without the keys of some locked rows.
+func (s *Settler) leaveOutLocked(p *pending, locks ability.Locks) {
+	s.locks.Begin(slices.Concat(p.delivered, p.untaken, p.others), locks)
+	s.locks.setAside(p)
+	// Only a crash marker has no item. Its event goes without it, because its whole destination waits.
+	for id := range locks {
+		p.unmark(id)
+	}
+	s.writing, s.failed, s.retryAt = false, p, time.Now()
 }
 
 func (s *Settler) committed(p *pending) {

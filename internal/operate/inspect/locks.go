@@ -1,0 +1,41 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/internal/operate/doctor"
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay"
+)
+
+// lockedRows returns a concern for each topic and session for whose locks a live relay waits.
+func lockedRows(relays []Relay) (all []Concern) {
+	for _, r := range relays {
+		for _, lock := range r.report.Locks {
+			cause, hint := selfreport.ExplainLock(lock.Holder)
+			topic, branch := relay.CutBranch(lock.Topic)
+			c := Concern{
+				Kind: "stuck", Text: "A lock holds up " + counted(int64(lock.Keys), "key", "keys") + " of " + describeStored(lock.Topic),
+				Cause: cause, Hint: capital(hint) + ".", State: "pending", Topic: topic, Branch: branch,
+			}
+			if !r.expired && !slices.Contains(all, c) {
+				all = append(all, c)
+			}
+		}
+	}
+	return all
+}
+
+// CheckLocks is the doctor's check for locked rows. Only the relays know which locks are in their way.
+func (o Outbox) CheckLocks(ctx context.Context) (found doctor.Findings, _ error) {
+	o.Lease = cmp.Or(o.Lease, time.Second) // each relay's own lease counts if it is longer
+	relays, _, err := o.Relays(ctx)
+	for _, c := range lockedRows(relays) {
+		found = append(found, doctor.Finding{Severity: doctor.Action, Problem: strings.ToLower(c.Text[:1]) + c.Text[1:] + ": " + c.Cause, Hint: c.Hint})
+	}
+	return found, err
+}

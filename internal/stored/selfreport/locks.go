@@ -1,0 +1,20 @@
+package selfreport
+
+import "cmp"
+
+// Lock counts the keys of a stored topic that wait because one session has locked their rows.
+type Lock struct {
+	Topic string `json:"topic"`
+	Keys  int    `json:"keys"`
+	// Holder names the session, or is empty if the database does not tell the relay.
+	Holder string `json:"holder,omitempty"`
+}
+
+// ExplainLock returns the cause and the next step for a [Lock] with that holder.
+func ExplainLock(holder string) (cause, hint string) {
+	hint = "commit or roll back that transaction, or end its session"
+	if holder == "" {
+		hint += `; to find it, run "postrider doctor --max-age 1s" as a user who may see other sessions`
+	}
+	return "a row is locked by " + cmp.Or(holder, "another session"), hint
+}

@@ -1,0 +1,70 @@
+package branches
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
+	"github.com/postrider/postrider/relay/internal/errclass"
+)
+
+// lockedRows is the result of all events that were not split because some of them are locked. Their
+// topics do not rest: the keys of the locked rows wait, and the others are read again.
+type lockedRows struct{ locks ability.Locks }
+
+func (lockedRows) Error() string { return "another session has locked a row" }
+
+func (lockedRows) Unwrap() error { return errclass.ErrNotSent }
+
+// splitUnlessLocked looks for locked rows after a failed split. If some are expected, it also looks
+// before the split, which saves the wait for the lock.
+func (s *Splitter) splitUnlessLocked(ctx context.Context, items []*buffer.Item, expected bool, split func() []error) []error {
+	if expected {
+		if locked := s.findLocked(ctx, items); locked != nil {
+			return errclass.SameResult(locked, len(items))
+		}
+	}
+	errs := split()
+	if !slices.ContainsFunc(errs, mayBeLocked) || errors.Is(ctx.Err(), context.Canceled) {
+		return errs
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.timeout/2) // the split may have used up the time
+	defer cancel()
+	locked := s.findLocked(ctx, items)
+	for i, err := range errs {
+		if locked != nil && mayBeLocked(err) {
+			errs[i] = locked
+		}
+	}
+	return errs
+}
+
+func mayBeLocked(result error) bool {
+	failure, failed := errors.AsType[*splitFailure](result)
+	return failed && !errors.Is(failure.cause, driver.ErrOtherBranches)
+}
+
+// findLocked returns [lockedRows] or nil.
+func (s *Splitter) findLocked(ctx context.Context, items []*buffer.Item) error {
+	rows := make([]driver.Ref, len(items))
+	for i, it := range items {
+		rows[i] = it.Row.Ref
+	}
+	if locks := s.registry.store.LockedAmong(ctx, rows); len(locks) > 0 {
+		return &lockedRows{locks}
+	}
+	return nil
+}
+
+// awaitLocked makes the keys wait whose rows a batch has found locked.
+func (s *Splitter) awaitLocked(items []*buffer.Item, errs []error) {
+	for _, err := range errs {
+		if locked, ok := errors.AsType[*lockedRows](err); ok {
+			s.settler.Locks().Begin(items, locked.locks)
+			return
+		}
+	}
+}

@@ -1,0 +1,197 @@
+package settle
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/adapter"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/eventloop"
+	"github.com/postrider/postrider/relay/internal/engine/membership"
+	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/relay/internal/naming"
+)
+
+// LockWaits owns the outcomes that wait for a row which another session has locked.
+//
+// After a failure or a crash, and while any key waits, the settler asks the store for locked rows before it
+// writes. It sets all outcomes of their keys aside, so that a crash leaves no row behind a settled
+// one, and writes the others. The rows leave the buffer, and so hold up no fetch, lane or stop.
+// Instead, [buffer.Locked] keeps their keys from being read until those outcomes have committed.
+//
+//	a locked row ──► its key waits ── the row is free ──► a settlement of its own ──► the key is read again
+//	                      ▲                                        │
+//	                      └───────── another row is locked ────────┘
+type LockWaits struct {
+	*env.Env
+	store  *adapter.Store
+	lease  *membership.Lease
+	buffer *buffer.Buffer
+
+	waits     map[buffer.LockName]*lockWait
+	free      []buffer.LockName // by the last check
+	checking  bool
+	nextCheck time.Time
+}
+
+// lockWait is one key that waits. Its items are detached.
+type lockWait struct {
+	pending
+	locked *buffer.Item
+	holder string
+}
+
+// checkEvery is the time between two checks of the locked rows.
+const checkEvery = 500 * time.Millisecond
+
+func (l *LockWaits) reset() {
+	l.waits, l.free, l.checking = map[buffer.LockName]*lockWait{}, nil, false
+}
+
+// Begin makes the keys of those items wait that are locked.
+func (l *LockWaits) Begin(items []*buffer.Item, locks ability.Locks) {
+	var begun []*buffer.Item
+	for _, it := range items {
+		holder, locked := locks[it.Row.ID]
+		if !locked || l.waits[buffer.LockNameOf(&it.Row)] != nil {
+			continue
+		}
+		w := &lockWait{locked: it.Detached(), holder: holder}
+		l.waits[buffer.LockNameOf(&w.locked.Row)] = w
+		begun = append(begun, w.locked)
+	}
+	if len(begun) == 0 {
+		return
+	}
+	first := &begun[0].Row
+	cause, hint := selfreport.ExplainLock(locks[first.ID])
+	l.Log.Warn("key waits for a locked row", naming.TopicAttr(first.Topic), "key", l.Redact.Key(first.Key.Key), "event", first.EventID,
+		"keys", len(begun), "cause", cause, errclass.HintAttr(hint))
+	l.buffer.Locked.Begin(begun)
+}
+
+// setAside takes the outcomes of the keys that wait out of a settlement. What waits for its commit
+// stays, because those keys cannot continue anyway.
+func (l *LockWaits) setAside(p *pending) {
+	if len(l.waits) == 0 {
+		return
+	}
+	byRow := map[driver.RowID]*lockWait{}
+	move := func(list func(*pending) *[]*buffer.Item) (moved []*buffer.Item) {
+		*list(p) = slices.DeleteFunc(*list(p), func(it *buffer.Item) bool {
+			w := l.waits[buffer.LockNameOf(&it.Row)]
+			if w != nil {
+				*list(&w.pending) = append(*list(&w.pending), it.Detached())
+				byRow[it.Row.ID], moved = w, append(moved, it)
+			}
+			return w != nil
+		})
+		return moved
+	}
+	l.buffer.Release(move(func(p *pending) *[]*buffer.Item { return &p.delivered }))
+	l.buffer.Release(move(func(p *pending) *[]*buffer.Item { return &p.others }))
+	move(func(p *pending) *[]*buffer.Item { return &p.untaken }) // their batch releases them
+	marks, dead := p.marks, p.dead
+	p.marks, p.dead = nil, nil
+	owner := func(id driver.RowID) *pending {
+		if w := byRow[id]; w != nil {
+			return &w.pending
+		}
+		return p
+	}
+	for _, m := range marks {
+		owner(m.ID).marks = append(owner(m.ID).marks, m)
+	}
+	for _, d := range dead {
+		owner(d.ID).dead = append(owner(d.ID).dead, d)
+	}
+}
+
+// step checks whether the rows are still locked, at most a settlement's worth at a time.
+func (l *LockWaits) step(now time.Time) {
+	busy := l.checking || len(l.free) > 0
+	if busy || len(l.waits) == 0 || !l.Loop.Reached(l.nextCheck, now) {
+		return
+	}
+	asked := slices.Collect(maps.Values(l.waits)) // in random order, so each gets a turn
+	asked = asked[:min(len(asked), settleRows)]
+	rows := make([]driver.Ref, len(asked))
+	for i, w := range asked {
+		rows[i] = w.locked.Row.Ref
+	}
+	l.checking = true
+	l.Loop.Query(eventloop.SettleTimeout, func(ctx context.Context) func() {
+		locks := l.store.LockedAmong(ctx, rows)
+		return func() {
+			l.checking, l.nextCheck = false, time.Now().Add(checkEvery)
+			for _, w := range asked {
+				if holder, locked := locks[w.locked.Row.ID]; locked {
+					w.holder = holder
+				} else {
+					l.free = append(l.free, buffer.LockNameOf(&w.locked.Row))
+				}
+			}
+		}
+	})
+}
+
+// takeFree returns the outcomes of keys whose row is free. It must be written before any later
+// outcome, and its commit ends their waits.
+func (l *LockWaits) takeFree() *pending {
+	p := &pending{}
+	for len(l.free) > 0 && p.Len() < settleRows {
+		name := l.free[0]
+		w := l.waits[name]
+		l.free = l.free[1:]
+		delete(l.waits, name)
+		p.delivered, p.untaken = append(p.delivered, w.delivered...), append(p.untaken, w.untaken...)
+		if l.lease.OwnsRow(&w.locked.Row) { // otherwise the lane's new owner decides about failed events
+			p.others, p.marks, p.dead = append(p.others, w.others...), append(p.marks, w.marks...), append(p.dead, w.dead...)
+		}
+		p.then = append(p.then, func() {
+			if l.waits[name] == nil {
+				l.buffer.Locked.End(name)
+			}
+		})
+	}
+	return p
+}
+
+func (l *LockWaits) forgetDead() {
+	for _, w := range l.waits {
+		w.forgetDead()
+	}
+}
+
+// SendAgain forgets the outcomes of the keys that have a delivery to a broker. The history lacks
+// those events, so a resend after a switchover would miss them.
+func (l *LockWaits) SendAgain(broker string) {
+	for _, w := range l.waits {
+		if slices.ContainsFunc(w.delivered, func(it *buffer.Item) bool { return it.Dest.BrokerName == broker }) {
+			w.pending = pending{}
+		}
+	}
+}
+
+// Report lists the waits by topic and session.
+func (l *LockWaits) Report() (all []selfreport.Lock) {
+	keys := map[selfreport.Lock]int{}
+	for name, w := range l.waits {
+		keys[selfreport.Lock{Topic: name.Topic, Holder: w.holder}]++
+	}
+	for lock, n := range keys {
+		lock.Keys = n
+		all = append(all, lock)
+	}
+	slices.SortFunc(all, func(a, b selfreport.Lock) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Holder, b.Holder))
+	})
+	return all
+}
