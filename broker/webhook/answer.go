@@ -50,6 +50,9 @@ func (c *call) post(ctx context.Context, t *target, e *relay.Event) error {
 		_, _ = io.CopyN(io.Discard, answer.Body, answerBytes)
 		return failure
 	}
+	if answer.StatusCode == http.StatusRequestHeaderFieldsTooLarge {
+		err = explainTooLarge(err, r.Header)
+	}
 	if answer.StatusCode == http.StatusGone && c.Broker.cfg.DeadLetterGone {
 		err = relay.Declined(errGone)
 	}

@@ -13,7 +13,7 @@ import (
 
 // Check implements [relay.Checker]. It asks the receiver's server for the headers of
 // the URL, which changes nothing there. Whether it would take an event only an event
-// can show, so any answer but a refusal of the credentials is fine.
+// can show, so any answer but a refusal of the credentials or a redirect is fine.
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 	if b.closed.Raised() {
 		return nil, relay.Unavailable(errClosed)
@@ -70,6 +70,10 @@ func (a *access) findings(answer *http.Response, login bool) []relay.Finding {
 		add(fmt.Sprintf("the server answers %d %s", status, http.StatusText(status)), "check user and password, the token in token_file, or the OAuth scope and audience")
 	case http.StatusGone:
 		add("the server answers 410 Gone: it wants no events any more", "write the receiver's present URL")
+	}
+	if status >= 300 && status <= 399 && !a.cfg.EventURLs { // else it may be that no event goes there
+		add(fmt.Sprintf("the server redirects with %d %s, and redirects are never followed", status, http.StatusText(status)),
+			"write the receiver's present URL; check its scheme and its final slash")
 	}
 	if strings.HasPrefix(a.base.text, "http:") && len(a.cfg.AllowPrivate) == 0 {
 		add("events and credentials travel unencrypted", "use https")

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/postrider/postrider/internal/protocol/headercopy"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
@@ -100,11 +101,50 @@ func header(e *relay.Event) (http.Header, error) {
 	if e.ContentType != "" {
 		set("Content-Type", e.ContentType, false)
 	}
+	addCopies(h, e)
 	if len(encoded) > 0 {
 		slices.Sort(encoded)
 		h[headerEncoded] = []string{strings.Join(encoded, ",")}
 	}
 	return h, nil
+}
+
+// Many servers accept 8 KiB of headers. The copies should not be what makes a request too large, so
+// they get what the event's headers leave of usualHeaderBytes, but at least leastCopyBytes.
+const (
+	usualHeaderBytes = 6 << 10
+	leastCopyBytes   = 1 << 10
+)
+
+var headerCopies = http.CanonicalHeaderKey(headercopy.Name)
+
+// addCopies repeats the headers that servers drop for their names.
+func addCopies(h http.Header, e *relay.Event) {
+	delete(h, headerCopies) // those of another event, which a handler has passed on
+	_, total := largestHeader(h)
+	if copies := headercopy.Pack(e.Headers, max(usualHeaderBytes-total, leastCopyBytes)); copies != "" {
+		h[headerCopies] = []string{copies}
+	}
+}
+
+// largestHeader returns the name of the longest header except the copies, and the bytes of all.
+func largestHeader(h http.Header) (largest string, total int) {
+	most := 0
+	for name, values := range h {
+		size := len(name) + len(": \r\n") + len(values[0])
+		total += size
+		if size > most && name != headerCopies {
+			largest, most = name, size
+		}
+	}
+	return largest, total
+}
+
+// explainTooLarge adds to the answer 431 what the request had.
+func explainTooLarge(err error, h http.Header) error {
+	name, total := largestHeader(h)
+	return relay.Hint(fmt.Errorf("%w: its %d headers have %d bytes, and the largest is %q with %d", err, len(h), total, strings.ToLower(name), len(h[name][0])),
+		"raise the receiver's limit for headers and retry the event, or move that value into the payload")
 }
 
 // commands are headers by which client and server steer the connection, and those
@@ -219,6 +259,7 @@ func ID(h http.Header) string { return wire.DecodeValue(h.Get(webhooksig.HeaderI
 // "ce-", without what the broker and the connection added. For consumers.
 func Headers(h http.Header) map[string]string {
 	headers, _ := wire.Restore(own(h))
+	headercopy.Unpack(headers)
 	return headers
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/property"
+	"github.com/postrider/postrider/internal/protocol/headercopy"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/wire"
 )
@@ -181,6 +182,7 @@ func message(h http.Header, body []byte) wire.Message {
 			}
 		}
 	})
+	headercopy.Unpack(headers)
 	if id := wire.DecodeValue(h.Get(webhooksig.HeaderID)); id == headers["ce-source"]+" "+headers["ce-id"] {
 		headers["webhook-id"] = id // "postrider consume" has qualified the id, and the inbox claims that
 	}

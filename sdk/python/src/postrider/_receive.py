@@ -1,6 +1,7 @@
 """Decoders for the messages of broker clients. Each undoes what its protocol does to an event."""
 
 import json
+import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Protocol
@@ -92,6 +93,7 @@ def from_webhook(
         verify(lower, body, candidates)
     elif not body and (problem := length_problem(lower, body)):
         raise ValueError(problem)
+    _restore_dropped(lower)
     event = _percent_encoded({name: value for name, value in lower.items() if name not in _HTTP}, body, topic)
     signed_id = _unquote(lower.get("webhook-id", ""))
     if signed_id == f"{event.source} {event.id}":  # from `postrider consume`; the inbox claims this form
@@ -100,6 +102,16 @@ def from_webhook(
     if not unsigned and event.id != signed_id:
         raise SignatureError("the event's id is not the webhook-id that is signed")
     return event
+
+
+def _restore_dropped(headers: dict[str, str]) -> None:
+    """Unpack the relay's copies of the headers that servers drop for their names, such as tenant_id."""
+    for copy in headers.pop("x-postrider-headers", "").split("&"):
+        name, found, value = copy.partition("=")
+        name = _unquote(name).lower()
+        if found and re.search("[^a-z0-9-]", name):
+            headers[name] = value
+            headers["postrider-encoded"] = f"{headers.get('postrider-encoded', '')},{name}"
 
 
 def _percent_encoded(given: Mapping[str, str], body: bytes, topic: str) -> Received:

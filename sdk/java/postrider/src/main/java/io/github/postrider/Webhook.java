@@ -77,6 +77,7 @@ public final class Webhook {
     }
     String signedId = Texts.percentDecode(lower.getOrDefault(ID, ""));
     lower.keySet().removeAll(TRANSPORT);
+    restoreDropped(lower);
     Received event = Messages.fromPercentEncoded("", lower, bytes);
     if (signedId.equals(event.qualifiedId())) { // "postrider consume" sends this form, and the inbox claims it.
       return event.withHeader(ID, signedId);
@@ -86,6 +87,22 @@ public final class Webhook {
       throw new WebhookSignatureException("the event's id is not the webhook-id that is signed");
     }
     return event;
+  }
+
+  /** Unpacks the relay's copies of the headers that servers drop for their names, such as tenant_id. */
+  private static void restoreDropped(Map<String, String> headers) {
+    String copies = headers.remove("x-postrider-headers");
+    if (copies == null) {
+      return;
+    }
+    for (String copy : copies.split("&", -1)) {
+      String[] parts = copy.split("=", 2);
+      String name = Texts.lower(Texts.percentDecode(parts[0]));
+      if (parts.length == 2 && !name.matches("[a-z0-9-]*")) {
+        headers.put(name, parts[1]);
+        headers.merge(Messages.ENCODED, name, (list, added) -> list + "," + added);
+      }
+    }
   }
 
   /** Checks the signature and its time. The names of the headers are in lower case. */
