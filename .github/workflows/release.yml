@@ -108,7 +108,7 @@ jobs:
           GH_TOKEN: ${{ github.token }}
       - run: sha256sum --quiet -c checksums.txt
         working-directory: dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: dist
           path: dist
@@ -125,7 +125,7 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: {name: dist, path: dist}
       - run: mkdir python && mv dist/postrider_outbox-* python
       - uses: pypa/gh-action-pypi-publish@release/v1 # It adds attestations.
@@ -145,7 +145,7 @@ jobs:
       id-token: write
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: {name: dist, path: dist}
       - uses: actions/setup-node@v5
         with:
@@ -165,7 +165,7 @@ jobs:
       contents: read
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: {name: dist, path: dist}
       - run: scripts/publish.sh maven dist "$VERSION" "$CENTRAL_URL"
         env:
@@ -188,7 +188,7 @@ jobs:
       attestations: write
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with: {name: dist, path: dist}
       - uses: actions/setup-go@v6
         with:
