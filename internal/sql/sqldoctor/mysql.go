@@ -39,6 +39,9 @@ func (e *exam) mysqlRights(ctx context.Context) error {
 		{`DELETE FROM {{delivered}} WHERE id = 0`, "cannot empty the history: it grows without end"},
 	} {
 		prepared, err := e.DB.PrepareContext(ctx, e.Names.Expand(e.Dialect, need.statement))
+		if err != nil && strings.Contains(err.Error(), "max_prepared_stmt_count") {
+			return relay.Hint(err, "raise max_prepared_stmt_count, or find the client that leaves its statements open")
+		}
 		if err != nil {
 			e.find(doctor.Action, grantHint, "the user %s (%v)", need.without, err)
 		} else if err := prepared.Close(); err != nil {

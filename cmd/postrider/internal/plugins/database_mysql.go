@@ -62,7 +62,12 @@ func checkMySQL(text string) error {
 // openMySQL connects as the commands other than relay do. A statement gives up
 // waiting for a lock after 3 s, so that no writer waits behind it.
 func openMySQL(text string, _ bool) (*sql.DB, error) {
-	return connectMySQL(func() (string, error) { return text, nil }, true, mysqlurl.Session{Migrates: true, TableLockWait: 3 * time.Second}.Apply)
+	return connectMySQL(func() (string, error) { return text, nil }, true, func(cfg *driver.Config) error {
+		// A server at max_prepared_stmt_count prepares nothing. So the driver asks for the server's
+		// largest packet, and prepares only a statement that would exceed it.
+		cfg.InterpolateParams, cfg.MaxAllowedPacket = true, 0
+		return mysqlurl.Session{Migrates: true, TableLockWait: 3 * time.Second}.Apply(cfg)
+	})
 }
 
 // mysqlHint says what to do about an error of a MySQL or MariaDB server, or "".
