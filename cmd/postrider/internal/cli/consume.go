@@ -140,9 +140,10 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	if unmigrated != nil && !isOutage(unmigrated) {
 		return unmigrated
 	}
-	otlp.Measure(ctx, a.relay, admin.Config{Aliases: aliases(cfg.Metrics.Aliases), MaxLabelValues: cfg.Metrics.MaxLabelValues})
+	collectors := []prometheus.Collector{intake}
+	otlp.Measure(ctx, a.relay, admin.Config{Aliases: aliases(cfg.Metrics.Aliases), MaxLabelValues: cfg.Metrics.MaxLabelValues, Collectors: collectors})
 	ready := func() error { return c.intakeError(intake.current.Load().Status()) }
-	listener := adminListener{term: c.term, conn: c.conn, ready: ready, collectors: []prometheus.Collector{intake}}
+	listener := adminListener{term: c.term, conn: c.conn, ready: ready, collectors: collectors}
 	page, stopAdmin, err := listener.listen(ctx, cfg, a, log)
 	if err != nil {
 		return err

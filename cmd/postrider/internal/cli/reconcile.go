@@ -25,8 +25,9 @@ import (
 // reconcileCommand compares a producer's events with a consumer's records, and replays the missing ones.
 type reconcileCommand struct {
 	consumerSide
-	loader *configLoader
-	runner *operationRunner
+	loader  *configLoader
+	runner  *operationRunner
+	version string
 
 	selected           selection
 	options            reconcile.Options
@@ -35,7 +36,7 @@ type reconcileCommand struct {
 }
 
 func newReconcileCommand(a *app) *cobra.Command {
-	c := &reconcileCommand{consumerSide: consumerSide{term: a.term, conn: a.conn}, loader: a.loader, grace: config.Duration(time.Minute)}
+	c := &reconcileCommand{consumerSide: consumerSide{term: a.term, conn: a.conn}, loader: a.loader, version: a.build.Version, grace: config.Duration(time.Minute)}
 	cmd := &cobra.Command{Use: "reconcile --consumer NAME", Args: cobra.NoArgs, RunE: c.run}
 	c.selected.cmd, c.runner = cmd, newOperationRunner(a.term, cmd)
 	flags := cmd.Flags()

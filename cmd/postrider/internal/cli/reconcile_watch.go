@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/reconcile"
+	"github.com/postrider/postrider/cmd/postrider/internal/telemetry"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -52,7 +53,14 @@ func (c *reconcileCommand) runWatch(ctx context.Context, d config.Database, cfg 
 		return err
 	}
 	defer stop()
+	otlp := telemetry.New(c.loader.env, c.version, w.log)
+	defer otlp.Stop()
+	otlp.Measure(ctx, nil, admin.Config{Collectors: w.collectors()})
 	return untilStopped(ctx, w.log, w.run)
+}
+
+func (w *reconcileWatch) collectors() []prometheus.Collector {
+	return []prometheus.Collector{reconcile.Collector(w.database.Name, w.command.name, w.standing)}
 }
 
 func (w *reconcileWatch) standing() (s reconcile.Standing, checked bool) {
@@ -82,7 +90,7 @@ func (w *reconcileWatch) listen() (stop func(), _ error) {
 	}
 	server := adminServer(admin.ServiceHandler(w.ready, admin.Config{
 		TokenFile: a.TokenFile, ReadTokenFile: a.ReadTokenFile, BasePath: a.BasePath, Logger: w.log,
-		Collectors: []prometheus.Collector{reconcile.Collector(w.database.Name, w.command.name, w.standing)},
+		Collectors: w.collectors(),
 	}), w.log)
 	var serving sync.WaitGroup
 	serving.Go(func() {

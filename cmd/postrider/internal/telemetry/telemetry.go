@@ -97,7 +97,7 @@ func (e *Exporter) Trace(ctx context.Context) func([]relay.Event, []error, time.
 	return tracing.New(provider).Publish
 }
 
-// Measure begins to export the metrics of a relay, if they are asked for.
+// Measure begins to export the metrics of a relay and cfg.Collectors, if they are asked for. r may be nil.
 func (e *Exporter) Measure(ctx context.Context, r admin.Relay, cfg admin.Config) {
 	s := e.metrics
 	if s == nil {
@@ -115,7 +115,10 @@ func (e *Exporter) Measure(ctx context.Context, r admin.Relay, cfg admin.Config)
 	}
 	ctx, e.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(admin.Collector(stoppable{r, ctx}, cfg))
+	registry.MustRegister(cfg.Collectors...)
+	if r != nil {
+		registry.MustRegister(admin.Collector(stoppable{r, ctx}, cfg))
+	}
 	reader := metric.NewPeriodicReader(watchedMetrics{to, s}, metric.WithProducer(bridge.NewMetricProducer(bridge.WithGatherer(registry))))
 	s.shutdown = metric.NewMeterProvider(metric.WithResource(e.resource), metric.WithReader(reader)).Shutdown
 }

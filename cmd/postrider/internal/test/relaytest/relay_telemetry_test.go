@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 )
 
@@ -89,9 +90,14 @@ func (c *collector) listen(t *testing.T) string {
 // times out, so a relay that waited for one would never end.
 func startExporting(t *testing.T, endpoint string, env ...string) clitest.Running {
 	t.Helper()
+	return startExportingCommand(t, []string{"relay"}, endpoint, env...)
+}
+
+func startExportingCommand(t *testing.T, args []string, endpoint string, env ...string) clitest.Running {
+	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	var log testutil.Buffer
-	cmd := exec.CommandContext(ctx, os.Args[0], "relay")
+	cmd := exec.CommandContext(ctx, os.Args[0], args...)
 	cmd.Stderr, cmd.Cancel = &log, func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.Env = append([]string{
 		"POSTRIDER_TEST_AS_PROGRAM=1", "POSTRIDER_ADMIN__LISTEN=off", "POSTRIDER_LOG__LEVEL=debug",
@@ -175,5 +181,18 @@ func TestOTLP_S69_ABadCollectorHoldsUpNoEventAndNoStop(t *testing.T) {
 				t.Errorf("a signal's outage is logged more than once:\n%s", r.Errors)
 			}
 		})
+	}
+}
+
+func TestTelemetry_CarriesTheMetricsOfConsumersAndWatches(t *testing.T) {
+	t.Parallel()
+	var c collector
+	endpoint, d, closed := c.listen(t), clitest.NewFileDB(t).Migrated(t), testenv.UnusedAddr(t)
+	for _, step := range []struct{ command, want string }{
+		{"consume --migrate --name billing --from nats://" + closed + "?stream=s --to http://" + closed, "inbox_source_up 0"},
+		{"reconcile --watch --consumer billing --consumer-database " + d.URL, "postrider_reconcile_proven_until_timestamp_seconds"},
+	} {
+		r := startExportingCommand(t, strings.Fields(step.command), endpoint, d.Env()...)
+		clitest.Eventually(t, func() bool { return strings.Contains(c.String(), step.want) }, r.Errors.String)
 	}
 }
