@@ -33,13 +33,13 @@ type collector struct {
 // served is a metric under one name.
 type served struct {
 	metric
-	desc *prometheus.Desc
+	as    string
+	names []string // of its labels
 	// from are the indexes of the labels in the metric's own.
 	from []int
-	// branchAt is the index of the label that has the branch, or -1, and plain describes the
-	// series without that label.
-	branchAt int
+	// plain describes the series without optional labels.
 	plain    *prometheus.Desc
+	required int // the number of its labels
 }
 
 // Collector returns the metrics of a relay for a registry of the application's own. Of cfg
@@ -67,18 +67,29 @@ func newCollector(r Relay, cfg Config) *collector {
 }
 
 func (c *collector) add(m metric, name string, labels, ours []string) {
-	s := served{metric: m, desc: prometheus.NewDesc(name, m.help, labels, nil)}
-	if s.branchAt, s.plain = slices.Index(ours, branchLabel), s.desc; s.branchAt >= 0 {
-		s.plain = prometheus.NewDesc(name, m.help, slices.Delete(slices.Clone(labels), s.branchAt, s.branchAt+1), nil)
-	}
+	s := served{metric: m, as: name, names: labels}
 	for _, label := range ours {
 		s.from = append(s.from, slices.Index(m.allLabels(), label))
 	}
+	required, _ := s.present(make([]string, len(labels)))
+	s.plain, s.required = prometheus.NewDesc(name, m.help, required, nil), len(required)
 	c.served = append(c.served, s)
 }
 
+// present returns a sample's labels without the optional ones that are empty.
+func (s served) present(all []string) (names, values []string) {
+	ours := s.allLabels()
+	for i, value := range all {
+		optional := s.from[i] >= 0 && slices.Contains([]string{branchLabel, customersLabel}, ours[s.from[i]])
+		if value != "" || !optional {
+			names, values = append(names, s.names[i]), append(values, value)
+		}
+	}
+	return names, values
+}
+
 // Describe implements [prometheus.Collector]. A registry takes one description for each name, and
-// accepts the series of that name with and without a branch.
+// accepts the series of that name with and without the optional labels.
 func (c *collector) Describe(out chan<- *prometheus.Desc) {
 	for _, s := range c.served {
 		out <- s.plain
@@ -165,15 +176,17 @@ func addHistograms(a, b *relay.HistogramSnapshot) *relay.HistogramSnapshot {
 }
 
 func (s served) metricOf(x sample) prometheus.Metric {
-	if s.branchAt >= 0 && x.labels[s.branchAt] == "" {
-		s.desc, x.labels = s.plain, slices.Delete(x.labels, s.branchAt, s.branchAt+1)
+	desc := s.plain
+	names, values := s.present(x.labels)
+	if len(names) > s.required {
+		desc = prometheus.NewDesc(s.as, s.help, names, nil)
 	}
 	if x.histogram == nil {
-		return prometheus.MustNewConstMetric(s.desc, s.kind, x.value, x.labels...)
+		return prometheus.MustNewConstMetric(desc, s.kind, x.value, values...)
 	}
 	buckets := make(map[float64]uint64, len(x.histogram.Cumulative))
 	for bound, n := range x.histogram.Cumulative {
 		buckets[bound.Seconds()] = n
 	}
-	return prometheus.MustNewConstHistogram(s.desc, x.histogram.Count, x.histogram.Sum.Seconds(), buckets, x.labels...)
+	return prometheus.MustNewConstHistogram(desc, x.histogram.Count, x.histogram.Sum.Seconds(), buckets, values...)
 }

@@ -52,6 +52,9 @@ func (o *source) examine(ctx context.Context) Checkup {
 		return c
 	}
 	patient := doctor.Database{Store: o.Database.Store, InUse: true, DiskBudget: o.Database.DiskBudget, MaxAge: doctor.DefaultMaxAge}
+	if tables, err := o.session(""); err == nil {
+		patient.OldestOwn = tables.inspect.OldestOwnSeconds
+	}
 	if o.DB != nil {
 		patient.Checker = sqldoctor.Server{DB: o.DB, Dialect: o.Dialect, Names: o.names("")}
 	}

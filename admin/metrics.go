@@ -36,15 +36,25 @@ const (
 	histogram = prometheus.ValueType(0)
 )
 
-// branchLabel is absent, and not empty, in the series of routes without branches.
-const branchLabel = "branch"
+// These labels are absent, and not empty, in the series of routes without branches or customers.
+const (
+	branchLabel    = "branch"
+	customersLabel = "customers"
+)
+
+func trueOrAbsent(b bool) string {
+	if b {
+		return "true"
+	}
+	return ""
+}
 
 // metrics is the one list. The gauges of a table come from the relay that
 // reports on it, one per outbox, so that relays do not count the same rows.
 var metrics = []metric{
 	byTopic("outbox_pending_events", "Events that are due and not delivered, held ones included. Only one relay of an outbox reports event counts, and counting stops at 10,000 (100,000 in SQLite and adopted tables).",
 		func(t relay.TopicReport) float64 { return float64(t.PendingEvents) }),
-	peak(byTopic("outbox_oldest_pending_seconds", "Time since the oldest pending event became due. Alert on this metric first.",
+	peak(byTopic("outbox_oldest_pending_seconds", "Time since the oldest pending event became due. Alert on this metric first, except where the label customers is true.",
 		func(t relay.TopicReport) float64 { return t.OldestPendingSeconds })),
 	byTopic("outbox_held_events", "Pending events whose key waits for a retry, an operator or a slow destination.",
 		func(t relay.TopicReport) float64 { return float64(t.HeldEvents) }),
@@ -126,15 +136,17 @@ var metrics = []metric{
 		func(d relay.DatabaseStatus) float64 { return unix(d.LastSettle) }),
 	{
 		name: "outbox_destination_down_seconds", help: "How long a destination has been down; absent while it works.",
-		kind: gauge, labels: []string{"broker", "destination", branchLabel}, peak: true,
+		kind: gauge, labels: []string{"broker", "destination", branchLabel, customersLabel}, peak: true,
 		read: func(d relay.DatabaseStatus) []sample {
 			var samples []sample
 			for _, x := range d.Destinations {
-				samples = append(samples, sample{labels: []string{x.Broker, x.Name, x.Branch}, value: time.Since(x.Since).Seconds()})
+				samples = append(samples, sample{labels: []string{x.Broker, x.Name, x.Branch, trueOrAbsent(x.Customer)}, value: time.Since(x.Since).Seconds()})
 			}
 			return samples
 		},
 	},
+	number("outbox_unserved_customers", "Customers' URLs whose events wait because of a failure on this relay's side, such as its secret_url or its network.", unservedCustomers),
+	total("outbox_deliveries_total", "The sum of outbox_delivered_total. It exists from the relay's start, so its rate includes each topic's first events.", func(c relay.Counts) int64 { return c.Delivered }),
 	{
 		name: "outbox_delivered_total", help: "Events that the broker accepted and whose delivery was recorded.",
 		kind: counter, labels: []string{"topic", "type", branchLabel}, read: delivered,
@@ -181,13 +193,13 @@ func (m metric) allLabels() []string {
 }
 
 func byTopic(name, help string, value func(relay.TopicReport) float64) metric {
-	return metric{name: name, help: help, kind: gauge, labels: []string{"topic", branchLabel}, read: func(d relay.DatabaseStatus) []sample {
+	return metric{name: name, help: help, kind: gauge, labels: []string{"topic", branchLabel, customersLabel}, read: func(d relay.DatabaseStatus) []sample {
 		if d.Report == nil {
 			return nil
 		}
 		var samples []sample
 		for _, t := range d.Report.Topics {
-			samples = append(samples, sample{labels: []string{t.Topic, t.Branch}, value: value(t)})
+			samples = append(samples, sample{labels: []string{t.Topic, t.Branch, trueOrAbsent(t.Customers)}, value: value(t)})
 		}
 		return samples
 	}}
@@ -257,6 +269,13 @@ func dropped(d relay.DatabaseStatus) []sample {
 		samples = append(samples, sample{labels: []string{c.Topic, c.Branch}, value: float64(c.Count)})
 	}
 	return samples
+}
+
+func unservedCustomers(d relay.DatabaseStatus) (n float64) {
+	for _, x := range d.Destinations {
+		n += truth(x.Unserved)
+	}
+	return n
 }
 
 func withoutRoute(d relay.DatabaseStatus) float64 {

@@ -207,7 +207,7 @@ func (d *database) liveReport() selfreport.Report {
 	for _, dest := range d.live.Destinations {
 		r.Outages = append(r.Outages, selfreport.Outage{
 			Broker: dest.Broker, Destination: dest.Name, Seconds: int64(time.Since(dest.Since).Seconds()), Cause: dest.Cause,
-			RetrySeconds: int64(dest.Retry.Seconds()), Asked: dest.Asked,
+			RetrySeconds: int64(dest.Retry.Seconds()), Asked: dest.Asked, Customer: dest.Customer && !dest.Unserved,
 		})
 	}
 	for _, f := range d.live.Failing {

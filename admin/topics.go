@@ -20,12 +20,16 @@ func bounded(r *relay.Report, limit int) *relay.Report {
 	slices.SortStableFunc(topics, func(a, b relay.TopicReport) int {
 		return cmp.Or(cmp.Compare(b.PendingEvents, a.PendingEvents), cmp.Compare(b.DeadEvents, a.DeadEvents))
 	})
-	rest := relay.TopicReport{Topic: other}
+	own, ofCustomers := relay.TopicReport{Topic: other}, relay.TopicReport{Topic: other}
 	kept := topics[:0:0]
 	for i, t := range topics {
 		if i < limit-1 && t.Topic != other { // a topic may be called so itself
 			kept = append(kept, t)
 			continue
+		}
+		rest := &own
+		if t.Customers {
+			rest, ofCustomers.Customers = &ofCustomers, true
 		}
 		rest.PendingEvents += t.PendingEvents
 		rest.HeldEvents += t.HeldEvents
@@ -33,7 +37,10 @@ func bounded(r *relay.Report, limit int) *relay.Report {
 		rest.DeadEvents += t.DeadEvents
 		rest.OldestPendingSeconds = max(rest.OldestPendingSeconds, t.OldestPendingSeconds)
 	}
-	kept = append(kept, rest)
+	kept = append(kept, own)
+	if ofCustomers.Customers {
+		kept = append(kept, ofCustomers)
+	}
 	cut := *r
 	cut.Topics = kept
 	return &cut
@@ -66,7 +73,7 @@ func boundedDrops(all []relay.DropCount, limit int) []relay.DropCount {
 	return append(all[:limit:limit], rest)
 }
 
-// boundedDestinations leaves their names to those that have been down the longest. A
+// boundedDestinations leaves their names to those that have been down the longest, customers last. A
 // route with {key} in its destination can have one for each key.
 func boundedDestinations(all []relay.DestinationStatus, limit int) []relay.DestinationStatus {
 	if len(all) <= limit {
@@ -74,7 +81,7 @@ func boundedDestinations(all []relay.DestinationStatus, limit int) []relay.Desti
 	}
 	all = slices.Clone(all)
 	slices.SortFunc(all, func(a, b relay.DestinationStatus) int {
-		return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(truth(a.Customer), truth(b.Customer)), a.Since.Compare(b.Since), cmp.Compare(a.Name, b.Name))
 	})
 	for i := limit; i < len(all); i++ {
 		all[i].Name = other

@@ -24,7 +24,8 @@ type Config struct {
 	// database session shows earlier that it is dead. A relay cancels its publishes when its
 	// lease expires. With ClaimCompeting, it is at least twice PublishTimeout. Default 10s.
 	Lease time.Duration
-	// PublishTimeout bounds one call of a broker, or one request of a [Queuer]. Default 5s.
+	// PublishTimeout bounds one call of a broker, or one request of a [Queuer]. Default 5s,
+	// but 15s for a webhook, except with ClaimCompeting.
 	PublishTimeout time.Duration
 	// DrainTimeout is how long Run waits for calls on their way and their
 	// settling after its context ended. Default 20s.

@@ -154,6 +154,10 @@ type DestinationStatus struct {
 	Cause    string        `json:"cause"`
 	// Asked says that the destination itself has asked for the wait in Retry.
 	Asked bool `json:"asked,omitempty"`
+	// Customer says that it is a customer's URL, and Unserved that the cause is nevertheless on this
+	// relay's side.
+	Customer bool `json:"customer,omitempty"`
+	Unserved bool `json:"unserved,omitempty"`
 }
 
 // FailingDestination is a destination at which some events fail without a refusal, while others pass.

@@ -9,12 +9,16 @@ export const svg = (tag, attributes, ...children) =>
 // False, null and undefined are left out, so that "condition && child" works.
 const present = (value) => value !== false && value != null;
 
+// A direction mark in a response, a key or a topic would reorder the text around it, so it is spelled out.
+const inOrder = (child) =>
+  typeof child === "string" ? child.replace(/\p{Bidi_Control}/gu, (mark) => `\\u${mark.charCodeAt(0).toString(16).padStart(4, "0")}`) : child;
+
 function fill(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
     if (name.startsWith("on")) element[name] = value;
     else if (present(value)) element.setAttribute(name, value);
   }
-  element.append(...children.flat(Infinity).filter(present));
+  element.append(...children.flat(Infinity).filter(present).map(inOrder));
   return element;
 }
 

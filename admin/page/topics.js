@@ -70,8 +70,8 @@ function columnsOf(d, status, flow) {
     return n > 0 ? listLink(t, state, number(n)) : "0";
   }, "number"];
   /** @type {(t: Topic) => unknown} */
-  const age = ({ pending_events, oldest_pending_seconds: seconds }) =>
-    (pending_events > 0 ? [seconds >= status.late_after_seconds && badge("late"), " ", latency(seconds)] : "–");
+  const age = ({ pending_events, oldest_pending_seconds: seconds, customers }) =>
+    (pending_events > 0 ? [!customers && seconds >= status.late_after_seconds && badge("late"), " ", latency(seconds)] : "–");
   /** @type {(t: Topic) => Database["pauses"][number] | undefined} */
   const pauseOf = (t) => {
     const { schema, topic } = topicScope(d.name, t.topic);

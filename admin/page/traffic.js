@@ -17,7 +17,7 @@ import { figure, latency, plot, rate } from "./plot.js";
  * @typedef {Latency & { history: string, seconds: number, row_limit?: number, per_second: number,
  *   points: Point[], topics: TopicFlow[], more_topics?: number }} Traffic
  */
-/** @typedef {Backlog & { topic: string, branch?: string, held_events: number, scheduled_events: number, dead_events: number }} TopicReport */
+/** @typedef {Backlog & { topic: string, branch?: string, customers?: boolean, held_events: number, scheduled_events: number, dead_events: number }} TopicReport */
 /**
  * @typedef {Backlog & { name: string, counted: boolean, estimated?: boolean, history: (Backlog & { at: string })[],
  *   topics: TopicReport[], relay_deliveries: TopicFlow[], pauses: { kind: string, name: string, branch?: string, schema?: string }[] }} Database

@@ -41,6 +41,8 @@ type target struct {
 	written string
 	// secrets sign the request.
 	secrets [][]byte
+	// once says that the connection is closed after the request.
+	once bool
 }
 
 // resolve finds the URL of an event. A wrong one is the event's failure, or that

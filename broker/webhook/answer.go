@@ -25,27 +25,47 @@ const (
 )
 
 // post sends one event and returns what became of it.
-func (c *call) post(ctx context.Context, t *target, e *relay.Event) error {
+func (c *call) post(ctx context.Context, t *target, e *relay.Event) (progress, error) {
 	r, payload, err := c.request(ctx, t, e, t.secrets)
 	if err != nil {
-		return err
+		return unmade, err
 	}
 	defer payload.end()
 	answer, sent, err := roundTrip(c.client, r)
-	if err != nil {
-		suspect := sent && c.Broker.cfg.SuspectUnanswered
-		if err = c.failure(ctx, t, err); suspect && !errors.Is(ctx.Err(), context.Canceled) {
-			return relay.Ambiguous(fmt.Errorf("%w: %w", errUnanswered, err))
-		}
-		return err
+	switch {
+	case err == nil:
+		return replied, c.weigh(t, e, r, answer)
+	case !sent:
+		return unconnected, c.failure(ctx, t, err)
 	}
+	err = c.failure(ctx, t, err)
+	if c.timeout > 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		err = fmt.Errorf("%w after %v (relay.publish_timeout, or the timeout of a consumer or a handler)", err, c.timeout)
+	}
+	if c.Broker.cfg.SuspectUnanswered && !abandoned(ctx) {
+		err = relay.Ambiguous(fmt.Errorf("%w: %w", errUnanswered, err))
+	}
+	return written, err
+}
+
+// abandoned reports whether the relay has ended a request for reasons of its own.
+func abandoned(ctx context.Context) bool {
+	return errors.Is(ctx.Err(), context.Canceled) && !errors.Is(context.Cause(ctx), errGaveWay)
+}
+
+// weigh returns what an answer means for its event, and closes it.
+func (c *call) weigh(t *target, e *relay.Event, r *http.Request, answer *http.Response) error {
 	// What its status says holds, whatever becomes of the rest.
 	defer func() { _ = answer.Body.Close() }()
 	if err := c.Broker.cfg.checkReceipt(t.secrets, r, answer); err != nil {
 		return err
 	}
 	c.reportRefusal(t, answer.StatusCode)
-	err = classify(answer, c.now(), c.Broker.cfg.RejectStatuses)
+	rejects := c.Broker.cfg.RejectStatuses
+	if c.Broker.cfg.Customers && answer.StatusCode != http.StatusGone {
+		rejects = []int{answer.StatusCode}
+	}
+	err := classify(answer, c.now(), rejects)
 	if failure := forwardingFailure(err, t, answer, r, e); failure != nil {
 		_, _ = io.CopyN(io.Discard, answer.Body, answerBytes)
 		return failure
@@ -63,7 +83,7 @@ func (c *call) post(ctx context.Context, t *target, e *relay.Event) error {
 	body, _ := io.ReadAll(io.LimitReader(answer.Body, answerBytes))
 	// The writer of an event must not be able to read from a host of its choice.
 	if t.foreign && !c.Broker.cfg.QuoteResponses {
-		if len(body) > 0 && relay.IsRejected(err) {
+		if len(body) > 0 && relay.IsRejected(err) && relay.HintOf(err) == "" {
 			return relay.Hint(err, "the option quote_responses shows the response")
 		}
 		return err
@@ -135,6 +155,9 @@ func classify(answer *http.Response, now time.Time, rejects []int) error {
 		return nil
 	}
 	wait, err := retryAfter(answer.Header, now), fmt.Errorf("answered %d %s", status, http.StatusText(status))
+	if isRedirect(status) {
+		err = relay.Hint(err, "redirects are never followed: write the receiver's present URL")
+	}
 	reason := reasons[answer.Header.Get(webhooksig.HeaderRetry)]
 	switch {
 	case status == http.StatusRequestEntityTooLarge && strings.EqualFold(answer.Header.Get(webhooksig.HeaderRetry), webhooksig.RetryNever):
@@ -149,8 +172,7 @@ func classify(answer *http.Response, now time.Time, rejects []int) error {
 		return relay.Paused(relay.Hint(err, "the receiver wants no events any more: cancel them, or resume the destination if it returns; the option dead_letter_gone makes them dead letters instead"))
 	case status == http.StatusRequestEntityTooLarge:
 		return relay.Permanent(relay.Hint(err, "see the receiver's log: its handler may have refused the event permanently; otherwise raise the receiver's limit, or make the event smaller"))
-	case status >= 300 && status <= 399:
-		err = relay.Hint(err, "redirects are never followed: write the receiver's present URL")
+	case isRedirect(status):
 	case status == http.StatusUnauthorized, status == http.StatusForbidden, status == http.StatusProxyAuthRequired:
 		err = relay.Hint(err, "check the credentials and the secret")
 	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed: // 405: a static page, as during maintenance
@@ -165,6 +187,8 @@ func classify(answer *http.Response, now time.Time, rejects []int) error {
 	}
 	return relay.RetryAfter(err, wait)
 }
+
+func isRedirect(status int) bool { return status >= 300 && status <= 399 }
 
 // retryAfter reads how long the receiver asks to be left alone: 0 if it does not
 // say so in a valid way. A date is compared with the receiver's own clock, where it

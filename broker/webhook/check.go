@@ -41,7 +41,8 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 	for _, name := range []string{webhooksig.HeaderID, webhooksig.HeaderTimestamp} {
 		r.Header.Del(name)
 	}
-	answer, err := a.client.RoundTrip(r)
+	answer, sent, err := roundTrip(a.client, r)
+	b.network.checked(u.Host, sent || err == nil)
 	if err != nil {
 		return nil, fmt.Errorf("ask the webhook's server: %w", c.failure(ctx, t, err))
 	}
@@ -71,7 +72,7 @@ func (a *access) findings(answer *http.Response, login bool) []relay.Finding {
 	case http.StatusGone:
 		add("the server answers 410 Gone: it wants no events any more", "write the receiver's present URL")
 	}
-	if status >= 300 && status <= 399 && !a.cfg.EventURLs { // else it may be that no event goes there
+	if isRedirect(status) && !a.cfg.EventURLs { // else it may be that no event goes there
 		add(fmt.Sprintf("the server redirects with %d %s, and redirects are never followed", status, http.StatusText(status)),
 			"write the receiver's present URL; check its scheme and its final slash")
 	}

@@ -22,7 +22,7 @@ type Config struct {
 	// names is put there: the topic, unless the route says otherwise. User and
 	// password are sent as Basic authentication.
 	URL string
-	// URLFile holds the URL instead. It is read again for each call.
+	// URLFile holds the URL instead. A change applies within 100 ms.
 	URLFile string
 	// Query is a query string for the receiver, such as "code=…". The query of a configured
 	// URL is read as broker options instead. Default: none.
@@ -31,16 +31,20 @@ type Config struct {
 	// single placeholder such as "{header.endpoint}". Anyone who can write events then decides
 	// where requests go. Default false.
 	EventURLs bool
+	// Customers says that the URLs belong to customers. Each request that was sent and failed then counts
+	// as an attempt and follows the route's retry schedule, and a customer's failure raises no alert.
+	// Default false.
+	Customers bool
 
 	// Secret is the Standard Webhooks signing secret: "whsec_" and 24 to 64 bytes in base64.
 	// Several secrets, separated by white space, give one signature each. Default: requests
 	// are unsigned.
 	Secret string
-	// SecretFile holds the secrets instead. It is read again for each request.
+	// SecretFile holds the secrets instead. A change applies within 100 ms.
 	SecretFile string
 	// SecretDir is a directory with one file of secrets for each receiver, named after its
 	// host, so that receivers cannot forge requests to each other. Events for a host without a
-	// file wait. The files are read again for each request.
+	// file wait. A change applies within 100 ms.
 	SecretDir string
 	// SecretURL is where the application answers with the secrets of each endpoint. The relay posts
 	// the endpoint's whole URL there. 200 has the secrets, 410 makes the event a dead letter, and
@@ -58,7 +62,7 @@ type Config struct {
 	// comes from the holder of the signing secret. Any other answer is an outage. Default false.
 	Receipt bool
 	// TokenFile holds a bearer token. It is sent only to the broker's URL, not to the URLs of
-	// routes and events, and is read again for each request.
+	// routes and events. A change applies within 100 ms.
 	TokenFile string
 	// Token returns the bearer token, instead of TokenFile. It is called for each request, also
 	// concurrently, so it should cache the token. Its error is an outage, and must hold no secret.
@@ -190,6 +194,7 @@ func (c *Config) options() options.Set {
 	return options.Set{
 		"query":             options.Text(&c.Query),
 		"event_urls":        options.Bool(&c.EventURLs),
+		"customers":         options.Bool(&c.Customers),
 		"secret":            options.Text(&c.Secret),
 		"secret_file":       options.Text(&c.SecretFile),
 		"secret_dir":        options.Text(&c.SecretDir),

@@ -3,6 +3,7 @@ package webhook
 import (
 	"maps"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -45,5 +46,12 @@ func TestCheck_NoticesARedirect(t *testing.T) {
 		if found := a.findings(&http.Response{StatusCode: status}, false); len(found) != 1 || !strings.Contains(found[0].Problem, "redirects") {
 			t.Errorf("%d: found %v", status, found)
 		}
+	}
+}
+
+func TestExcerpt_HasNoDirectionMarks(t *testing.T) {
+	t.Parallel()
+	if got := excerpt([]byte("not\u202e\u2067 found"), &http.Request{URL: &url.URL{}}, &relay.Event{}); got != "not found" {
+		t.Errorf("got %+q", got)
 	}
 }

@@ -18,6 +18,7 @@ type hosts struct {
 	mu      sync.Mutex
 	byName  map[string]*host
 	pruneAt int // twice the hosts that the last pruning left, so that a burst does not scan them for each new one
+	visits  int // counts the requests that have probably needed a new connection
 }
 
 type host struct {
@@ -25,6 +26,8 @@ type host struct {
 	users    int       // calls of enter that have not left
 	next     time.Time // when the next request may be sent
 	answered time.Time // when its last answer came
+	timesOut bool      // its last long request got no answer
+	visited  int       // hosts.visits at its last request
 }
 
 // turn is a request that may be sent.
@@ -32,9 +35,22 @@ type turn struct {
 	hosts *hosts
 	host  *host
 	slot  *slot
+	// rare says that the pool would probably drop the connection before the host's next request.
+	rare bool
 }
 
-// manyHosts is the number at which those without a request are forgotten.
+// A burst to thousands of hosts would fill the pool, and much of the memory, with connections that are
+// never used again. A smaller pool would cost steady traffic its connections. So beyond fewHosts, a
+// connection is kept only for a host that has come back within recentVisits.
+const (
+	idleConnections = 1000
+	fewHosts        = 256
+	recentVisits    = 2 * idleConnections
+)
+
+func (hs *hosts) isRecent(h *host) bool { return h != nil && hs.visits-h.visited < recentVisits }
+
+// manyHosts is the number at which those without a recent request are forgotten.
 const manyHosts = 1000
 
 var errRate = errors.New("not sent: the host's rate leaves no time for it in this call")
@@ -125,10 +141,11 @@ func (hs *hosts) ask(name, url string) *turn {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	h := hs.byName[name]
+	rare := len(hs.byName) >= fewHosts && !hs.isRecent(h)
 	if h == nil {
 		if len(hs.byName) >= max(hs.pruneAt, manyHosts) {
 			for other, idle := range hs.byName {
-				if idle.users == 0 && idle.next.Before(time.Now()) {
+				if idle.users == 0 && idle.next.Before(time.Now()) && !hs.isRecent(idle) {
 					delete(hs.byName, other)
 				}
 			}
@@ -137,8 +154,12 @@ func (hs *hosts) ask(name, url string) *turn {
 		h = &host{slots: newSlots(hs.concurrency)}
 		hs.byName[name] = h
 	}
+	if time.Since(h.answered) >= connectedFor {
+		hs.visits++
+	}
 	h.users++
-	return &turn{hs, h, h.request(url, time.Now())}
+	h.visited = hs.visits
+	return &turn{hs, h, h.request(url, time.Now()), rare}
 }
 
 // book gives each request its time, one after the other. What has no time left in

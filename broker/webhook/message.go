@@ -41,7 +41,7 @@ func (c *call) request(ctx context.Context, t *target, e *relay.Event, secrets [
 	}
 	r := (&http.Request{
 		Method: http.MethodPost, URL: t.url, Host: t.url.Host, Header: h,
-		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
+		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Close: t.once,
 	}).WithContext(ctx)
 	switch {
 	case t.user != nil:

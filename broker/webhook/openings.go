@@ -14,7 +14,8 @@ import (
 // receivers then get them again. Instead, a request waits for its opening before its timeout starts.
 //
 // A host that does not answer must not keep the others waiting. So a request gives up its place,
-// and goes on without one, when it has taken several times as long as connections do at present.
+// and goes on without one, when it has taken several times as long as connections do at present. That
+// also shortens the next waits, until the connection turns out to have been merely slow.
 type openings struct {
 	places chan struct{}
 
@@ -48,7 +49,10 @@ func (o *openings) enter(ctx context.Context, startBy time.Time) (_ context.Cont
 		return nil, nil, notSent(waiting)
 	}
 	began, free := time.Now(), sync.OnceFunc(func() { <-o.places })
-	timer := time.AfterFunc(o.patience(), free)
+	timer := time.AfterFunc(o.patience(), func() {
+		o.learn(0)
+		free()
+	})
 	leave = func() {
 		timer.Stop()
 		free()

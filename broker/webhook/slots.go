@@ -7,7 +7,7 @@ import (
 
 // slots shares the concurrency of one host between its URLs. The caller locks it.
 //
-// A request cannot be taken back, so a URL that hangs keeps its slots for a whole timeout.
+// A request cannot be taken back, so a URL that hangs keeps its slots for seconds (giveway.go).
 // URLs are therefore treated by what they have shown:
 //
 //	standing   its last request    all such URLs together get
@@ -54,6 +54,7 @@ type receiver struct {
 	answered, tried time.Time // the last of each
 	pause           error     // its last answer that asked for one
 	pausedAt        time.Time
+	slow            bool // it has answered after the least timeout
 }
 
 // slot is the place of one request.
@@ -62,6 +63,7 @@ type slot struct {
 	granted  chan struct{}
 	began    time.Time // zero while it waits
 	as       standing  // under which it counts
+	promised bool      // another request has given way for it
 }
 
 // ending is what became of a request.
@@ -123,8 +125,8 @@ func (s *slots) release(done *slot, how ending, now time.Time) {
 	s.grant(now)
 }
 
-// grant hands out the free slots. Hanging URLs come last among those without proof, the one
-// that was tried longest ago first.
+// grant hands out the free slots. Hanging URLs and the further requests of new ones come last,
+// the URL that was tried longest ago first.
 func (s *slots) grant(now time.Time) {
 	for s.used[proven]+s.used[untried]+s.used[hanging] < s.size {
 		best := -1
@@ -132,7 +134,7 @@ func (s *slots) grant(now time.Time) {
 			if !s.admits(w.receiver, now) {
 				continue
 			}
-			if w.receiver.standing != hanging {
+			if w.receiver.standing == proven || w.receiver.standing == untried && w.receiver.inFlight == 0 {
 				best = i
 				break
 			}

@@ -11,6 +11,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,7 +28,7 @@ import (
 // in a moment. What the connection itself does is tested by the suite.
 type receivers struct {
 	// answer decides about a request. Status 0 is no answer until the call ends, -1 a
-	// connection that cannot be made.
+	// connection that cannot be made, and -2 one that breaks after the request.
 	answer func(*request) int
 
 	mu  sync.Mutex
@@ -70,6 +71,9 @@ func (rs *receivers) RoundTrip(r *http.Request) (*http.Response, error) {
 		defer rs.mu.Unlock()
 		rs.open--
 	}()
+	if trace := httptrace.ContextClientTrace(r.Context()); got.status != -1 && trace != nil && trace.WroteHeaders != nil {
+		trace.WroteHeaders()
+	}
 	if !waitFor(r.Context(), got.at.Add(got.takes)) {
 		return nil, r.Context().Err()
 	}
@@ -79,6 +83,8 @@ func (rs *receivers) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, r.Context().Err()
 	case -1:
 		return nil, errRefused
+	case -2:
+		return nil, io.ErrUnexpectedEOF
 	}
 	return &http.Response{StatusCode: got.status, Header: got.replies, Body: io.NopCloser(strings.NewReader("an answer"))}, nil
 }
@@ -95,29 +101,42 @@ func every(*request) bool      { return true }
 
 // world is a database, a relay and receivers.
 type world struct {
-	t   *testing.T
-	db  *memory.Store
-	far *receivers
-	log bytes.Buffer // read it after stop
+	t     *testing.T
+	db    *memory.Store
+	far   *receivers
+	relay *relay.Relay
+	log   bytes.Buffer // read it after stop
 }
 
 // start runs a relay with one route until the returned function is called.
 func start(t *testing.T, cfg Config, route relay.Route, answer func(*request) int, change ...func(*relay.Database)) (w *world, stop func()) {
 	t.Helper()
 	w = &world{t: t, db: memory.New(memory.Config{Name: "db"}), far: &receivers{answer: answer}}
+	w.relay, stop = w.join(cfg, route, func(rc *relay.Config) {
+		rc.Logger = slog.New(slog.NewTextHandler(&w.log, nil))
+		for _, c := range change {
+			c(&rc.Databases[0])
+		}
+	})
+	return w, stop
+}
+
+// join runs a further relay.
+func (w *world) join(cfg Config, route relay.Route, change ...func(*relay.Config)) (r *relay.Relay, stop func()) {
+	t := w.t
+	t.Helper()
 	b, err := New(cfg)
 	testutil.Must(t, err)
 	b.connections.transport = w.far
-	db := relay.Database{Name: "db", Store: w.db.Connect()}
-	for _, c := range change {
-		c(&db)
-	}
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{db},
+	rc := relay.Config{
+		Databases: []relay.Database{{Name: "db", Store: w.db.Connect()}},
 		Brokers:   map[string]relay.Broker{"default": b},
 		Routes:    []relay.Route{route},
-		Logger:    slog.New(slog.NewTextHandler(&w.log, nil)),
-	})
+	}
+	for _, c := range change {
+		c(&rc)
+	}
+	r, err = relay.New(rc)
 	testutil.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -129,7 +148,7 @@ func start(t *testing.T, cfg Config, route relay.Route, answer func(*request) in
 		}
 	})
 	t.Cleanup(stop) // a failed test must not leave its bubble waiting
-	return w, stop
+	return r, stop
 }
 
 // write commits n events of each of so many keys, in turns.

@@ -28,6 +28,9 @@ type Destination struct {
 	Stored string `json:"-"`
 	// Whole is the name of the destination of which it is a part, or "": see [WholeOf].
 	Whole string `json:"-"`
+	// Bare is the name that an event's URL would have without its fragment, or "". That is the URL which a
+	// customer knows.
+	Bare string `json:"-"`
 }
 
 // FullName returns the name together with the broker's, if that is known.
@@ -38,6 +41,9 @@ func (d Destination) Aliases() []string {
 	names := []string{Hash(d.Stored)}
 	if d.Whole != "" {
 		names = append(names, d.Whole)
+	}
+	if d.Bare != "" {
+		names = append(names, d.Bare)
 	}
 	if d.Host == "" {
 		return names
@@ -64,7 +70,7 @@ func (d Destination) has(text string) bool {
 	case text == d.Stored, text != "" && text == d.Whole:
 		return true
 	case IsURL(text):
-		return d.Stored == OfEventURL(text) || d.Stored == OfRouteURL(text)
+		return d.Stored == OfEventURL(text) || d.Bare == OfEventURL(text) || d.Stored == OfRouteURL(text)
 	}
 	d.Whole = "" // unlike a hash and a host, it is case-sensitive
 	return text != "" && slices.Contains(d.Aliases(), strings.ToLower(text))

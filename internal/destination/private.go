@@ -6,10 +6,22 @@ import "github.com/postrider/postrider/relay/driver"
 // too, so this package can call them while the public API gains nothing.
 
 // Hosts makes the broker that embeds it a [Hoster].
-type Hosts struct{ of func(driver.Event) string }
+type Hosts struct {
+	of        func(driver.Event) string
+	customers bool
+}
 
-// NewHosts takes a function that returns the host and port of an event's URL, or "".
-func NewHosts(of func(driver.Event) string) Hosts { return Hosts{of} }
+// NewHosts takes a function that returns the host and port of an event's URL, or "". customers says
+// that the URLs belong to customers.
+func NewHosts(of func(driver.Event) string, customers bool) Hosts { return Hosts{of, customers} }
+
+func (h Hosts) servesCustomers() bool { return h.customers }
+
+// ServesCustomers reports whether a broker's URLs belong to customers.
+func ServesCustomers(broker any) bool {
+	b, ok := broker.(interface{ servesCustomers() bool })
+	return ok && b.servesCustomers()
+}
 
 func (h Hosts) destinationHost(e driver.Event) string { return h.of(e) }
 

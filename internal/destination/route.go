@@ -98,6 +98,10 @@ func (r *Route) Of(e wire.Event) Destination {
 		d.Stored = namer.Destination(addressed)
 	}
 	d.Host = HostAt(adapter, addressed)
+	if _, unescaped := adapter.(eventURLs); unescaped {
+		address = EscapeURLToken(address)
+	}
+	d.Bare = BareOf(address)
 	d.Name, d.Whole = d.Stored, WholeOf(adapter, r.Template, e.Topic)
 	if r.Hashes() && d.Stored != "" {
 		d.Name = Hash(d.Stored)
@@ -132,6 +136,7 @@ func (r *Route) keepsTopic(e wire.Event) bool {
 // Announce describes the route for [Announced].
 func (r *Route) Announce() selfreport.Address {
 	a := selfreport.Address{Topic: r.Topic, Schema: r.Schema, Branches: r.Branches, Broker: r.Broker}
+	a.Customers = r.Webhook && ServesCustomers(r.Adapter())
 	switch {
 	case r.Template == nil || r.Template.NamesSchema():
 	case r.Varies():
@@ -201,5 +206,5 @@ func Inferred(headers map[string]string) Destination {
 		return Destination{}
 	}
 	stored := OfEventURL(found)
-	return Destination{Name: Hash(stored), Host: HostOf(found), Stored: stored}
+	return Destination{Name: Hash(stored), Host: HostOf(found), Stored: stored, Bare: BareOf(EscapeURLToken(found))}
 }

@@ -19,6 +19,15 @@ func IsQueueURL(text string) bool { return queueURL.MatchString(text) }
 // OfEventURL returns the webhook broker's name for a URL that an event supplies.
 func OfEventURL(text string) string { return "#" + Hash(EscapeURLToken(text)) }
 
+// BareOf returns [Destination].Bare for an address in which [EscapeURLToken] has encoded an event's URL.
+func BareOf(address string) string {
+	bare, _, found := strings.Cut(address, "%23")
+	if !found || !strings.HasPrefix(bare, "https%3A%2F%2F") {
+		return ""
+	}
+	return "#" + Hash(bare)
+}
+
 // OfRouteURL returns the webhook broker's name for a URL that a route's destination spells out.
 func OfRouteURL(text string) string {
 	host := ""

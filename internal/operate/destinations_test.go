@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	urlA = "https://Shared.example/a?code=hidden#1"
-	urlB = "https://shared.example/b"
-	urlC = "https://other.example:8443/c"
+	urlA  = "https://Shared.example/a?code=hidden#1"
+	bareA = "https://Shared.example/a?code=hidden"
+	urlB  = "https://shared.example/b"
+	urlC  = "https://other.example:8443/c"
 )
 
 var (
@@ -68,7 +69,7 @@ func selectsByDestination(w *world) {
 	for state, n := range map[operate.State]string{operate.Delivered: "1", operate.Dead: "2", operate.Pending: "3"} {
 		for text, want := range map[string]string{
 			nameA: "[a#]", "customers/" + nameA: "[a#]", storedA: "[a#]", "customers/" + storedA: "[a#]", urlA: "[a#]", "customers/" + urlA: "[a#]",
-			"SHARED.example": "[a# b#]", "other.example": "[c#]", "other.example:8443": "[c#]", "out.audit": "[x#]",
+			bareA: "[a#]", bareA + "#2": "[]", "SHARED.example": "[a# b#]", "other.example": "[c#]", "other.example:8443": "[c#]", "out.audit": "[x#]",
 			"stream/" + nameA: "[]", "example": "[]", "other.example:443": "[]", "https://shared.example/": "[]",
 		} {
 			w.equal(fmt.Sprint(state, " of ", text), w.list(state, operate.Filter{Destination: text}), strings.ReplaceAll(want, "#", n))

@@ -138,6 +138,9 @@ func (r Reader) ResolvePause(ctx context.Context, t Target) (Resolution, error) 
 		}
 	case found != nil:
 		d, others := found[0], []Target(nil)
+		if d.Bare == destination.OfEventURL(rest) { // that name holds every fragment
+			d.Stored, d.Name = d.Bare, dir.ShownName(d.Bare)
+		}
 		if res.Shown != t { // another route may have its own name for the URL
 			others = dir.pausesOfURL(broker, rest)
 		}
@@ -214,8 +217,8 @@ func (r Reader) ResolveResume(ctx context.Context, t Target) (Resolution, error)
 	for _, d := range found {
 		res.Waits = append(res.Waits, destinationTarget(d.FullName()))
 	}
-	broker, _ := destination.Split(t.Name)
-	if len(found) == 1 && res.Shown != t {
+	broker, rest := destination.Split(t.Name)
+	if len(found) == 1 && res.Shown != t && found[0].Bare != destination.OfEventURL(rest) {
 		res.Shown = destinationTarget(destination.Join(broker, found[0].Name))
 	}
 	if res.Host != "" { // the pause of its host also holds a URL without events

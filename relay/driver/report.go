@@ -44,6 +44,9 @@ type TopicReport struct {
 	HeldEvents           int64   `json:"held_events"`
 	ScheduledEvents      int64   `json:"scheduled_events"`
 	DeadEvents           int64   `json:"dead_events"`
+	// Customers says that a relay sends the topic to customers, so that old events and dead letters are
+	// no incident. It is false in the report of a store.
+	Customers bool `json:"customers,omitempty"`
 }
 
 // Add counts the report of one schema into that of a [MultiSchema].

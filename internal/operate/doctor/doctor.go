@@ -38,6 +38,8 @@ type Database struct {
 	DiskBudget int64
 	// MaxAge is the age from which a pending event or an open transaction is a finding.
 	MaxAge time.Duration
+	// OldestOwn returns the age in seconds of the oldest event that does not wait for a customer. It may be nil.
+	OldestOwn func(context.Context, relay.Report) float64
 }
 
 // DefaultMaxAge is the usual [Database].MaxAge.
@@ -224,6 +226,9 @@ func (e *exam) backlog(ctx context.Context) (found Findings, _ error) {
 		for _, t := range many.Troubles() {
 			found.add(Action, cmp.Or(t.Hint, `"postrider doctor --schema SCHEMA" examines it`), "schema %q: %s", t.Schema, t.Problem)
 		}
+	}
+	if r.OldestPendingSeconds > e.MaxAge.Seconds() && e.OldestOwn != nil {
+		r.OldestPendingSeconds = e.OldestOwn(ctx, r)
 	}
 	if r.OldestPendingSeconds > e.MaxAge.Seconds() {
 		found.add(Action, `"postrider status" shows its topic and whether a relay runs, "postrider why" what it waits for`,

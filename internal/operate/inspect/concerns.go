@@ -105,20 +105,27 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 		all = append(all, c)
 	}
 	const longest = 9e9 // seconds; an absurd date must not overflow into calm
-	if age := time.Duration(min(s.OldestPendingSeconds, longest) * float64(time.Second)); age >= late && len(s.Topics) > 0 {
-		t := slices.MaxFunc(s.Topics, func(a, b relay.TopicReport) int { return cmp.Compare(a.OldestPendingSeconds, b.OldestPendingSeconds) })
+	t := s.OldestOwn()
+	if age := time.Duration(min(t.OldestPendingSeconds, longest) * float64(time.Second)); age >= late && len(s.Topics) > 0 {
 		all = append(all, Concern{
 			Kind: "late", Text: fmt.Sprintf("The oldest event, of %s, has waited %s", operate.DescribeTopic(t.Topic, t.Branch), age.Truncate(time.Second)),
 			State: "pending", Topic: t.Topic, Branch: t.Branch,
 			Hint: "Look up why it is waiting. If the backlog is falling, the relay is catching up.",
 		})
 	}
-	if s.DeadEvents > 0 {
+	ofCustomers := s.deadOfCustomers()
+	if ofCustomers > 0 {
+		all = append(all, Concern{
+			Kind: "note", Text: counted(ofCustomers, "event for a customer is a dead letter", "events for customers are dead letters"), State: "dead",
+			Hint: "Retry them when their customer is back, or discard them.",
+		})
+	}
+	if s.DeadEvents > ofCustomers {
 		hint := "Dead letters were not delivered and are kept with their payloads. Fix the cause and retry them, or discard them."
 		if len(s.Rewinding) > 0 {
 			hint = `Those of the class "withdrawn" wait for the rewind, which removes them. Neither retry nor discard them before it has finished.`
 		}
-		all = append(all, Concern{Kind: "dead", Text: counted(s.DeadEvents, "event is a dead letter", "events are dead letters"), State: "dead", Hint: hint})
+		all = append(all, Concern{Kind: "dead", Text: counted(s.DeadEvents-ofCustomers, "event is a dead letter", "events are dead letters"), State: "dead", Hint: hint})
 	}
 	return all
 }

@@ -177,6 +177,7 @@ func (o Outbox) Complete(ctx context.Context, s *Status) error {
 	s.UnownedLanes = lanes.unowned(relays)
 	err = o.AddControls(ctx, s, "")
 	s.ListPauses()
+	s.markCustomers(o.Hub != "")
 	o.AddStalled(ctx, s, "")
 	if err != nil {
 		return err

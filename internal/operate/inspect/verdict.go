@@ -61,10 +61,11 @@ type Assessment struct {
 	// LateAfter is the age from which an event is late.
 	LateAfter time.Duration
 
-	concerns []Concern
-	outages  []outage
-	failing  failingDestinations
-	hosts    map[string]string // by the name of a destination
+	concerns    []Concern
+	outages     []outage
+	ofCustomers []outage
+	failing     failingDestinations
+	hosts       map[string]string // by the name of a destination
 }
 
 // Add adds concerns that only the caller knows. database is "" for those about no database.
@@ -104,7 +105,7 @@ func (a *Assessment) AddStatus(s *Status) {
 		case r.delivers():
 			report.NoRoute = slices.DeleteFunc(report.NoRoute, func(topic string) bool { return !r.competes() && s.routing(topic) != nil })
 			a.AddReport(s.Name, report)
-		case len(report.Outages) > 0:
+		case len(report.Outages) > 0 && !report.Outages[0].Customer:
 			a.Add(s.Name, Concern{
 				Kind: "note", Text: "The standby relay on " + r.Host + " cannot reach a destination", Cause: report.Outages[0].Cause,
 				Hint: "It has handed its lanes to other relays. Check its network and credentials.",
@@ -116,7 +117,12 @@ func (a *Assessment) AddStatus(s *Status) {
 // AddReport adds a relay's outages, its failing destinations and its topics without a route.
 func (a *Assessment) AddReport(database string, r selfreport.Report) {
 	for _, o := range r.Outages {
-		a.outages = append(a.outages, outage{o, database, r.Partial, a.hosts[o.Destination]})
+		one := outage{o, database, r.Partial, a.hosts[o.Destination]}
+		if o.Customer {
+			a.ofCustomers = append(a.ofCustomers, one)
+		} else {
+			a.outages = append(a.outages, one)
+		}
 	}
 	for _, f := range r.Failing {
 		a.failing.add(database, f, a.hosts[f.Name])
@@ -139,6 +145,7 @@ func (a *Assessment) Verdict() Verdict {
 			all = append(all, c)
 		}
 	}
+	all = append(all, customersDown(a.ofCustomers)...)
 	all = append(all, a.failing.concerns()...)
 	slices.SortStableFunc(all, func(a, b Concern) int {
 		return cmp.Or(cmp.Compare(slices.Index(kinds, a.Kind), slices.Index(kinds, b.Kind)), cmp.Compare(a.Database, b.Database), cmp.Compare(a.Text, b.Text))

@@ -17,6 +17,8 @@ type Address struct {
 	EventURL string `json:"event_url,omitempty"`
 	// Plain says that names are shown without hashing, although they vary within a topic.
 	Plain bool `json:"plain,omitempty"`
+	// Customers says that its URLs belong to customers.
+	Customers bool `json:"customers,omitempty"`
 	// Cut marks a last address, which stands for all those that did not fit. It takes every topic and names nothing.
 	Cut bool `json:"cut,omitempty"`
 }

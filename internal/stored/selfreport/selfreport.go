@@ -54,6 +54,8 @@ type Outage struct {
 	Asked        bool  `json:"asked,omitempty"`
 	// WaitID changes when a wait is ended or another begins. It is 0 only in an older relay's report.
 	WaitID int64 `json:"wait_id,omitempty"`
+	// Customer says that a customer's server fails, and nothing on the relay's side.
+	Customer bool `json:"customer,omitempty"`
 	// Topics have no other destination.
 	Topics []string `json:"topics,omitempty"`
 	// Keys lists what is known to wait in each topic that has several destinations: the hashes

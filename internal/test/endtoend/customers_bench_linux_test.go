@@ -91,16 +91,16 @@ func (c *customerServers) count(id string) {
 	}
 }
 
-// serve starts the endpoints, and returns their URLs, the file with their certificate, and what stops them.
-func (c *customerServers) serve(b *testing.B) (urls []string, caFile string, stop func() error) {
+// serveEndpoints starts the endpoints, and returns their URLs, the file with their certificate, and what stops them.
+func serveEndpoints(b *testing.B, server *http.Server, endpoints int) (urls []string, caFile string, stop func() error) {
 	certified := testenv.StartWebhook(b, testenv.WebhookConfig{TLS: true})
 	certified.Kill()
 	caFile = certified.CAFile()
 	pair, err := tls.LoadX509KeyPair(filepath.Join(filepath.Dir(caFile), "server.pem"), filepath.Join(filepath.Dir(caFile), "server-key.pem"))
 	testutil.Must(b, err)
 	secure := &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
-	server := &http.Server{Handler: c, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
-	for n := range benchEndpoints {
+	server.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+	for n := range endpoints {
 		listener, err := new(net.ListenConfig).Listen(b.Context(), "tcp", "127.0.0.1:0")
 		testutil.Must(b, err)
 		urls = append(urls, fmt.Sprintf("https://%s/%d#sub_%[2]d", listener.Addr(), n))
@@ -120,7 +120,7 @@ func serveSecrets(w http.ResponseWriter, r *http.Request) {
 
 func deliverToCustomers(b *testing.B, failing bool) (result customersResult) {
 	customers := &customerServers{failing: failing, done: make(chan struct{}), got: map[string]bool{}}
-	urls, caFile, stop := customers.serve(b)
+	urls, caFile, stop := serveEndpoints(b, &http.Server{Handler: customers}, benchEndpoints)
 	defer stop() //nolint:errcheck // the measurement is over
 	app := httptest.NewServer(http.HandlerFunc(serveSecrets))
 	defer app.Close()

@@ -176,10 +176,11 @@ func TestWebhooks(t *testing.T) {
 	})
 
 	// An event that was written before its customer left is not sent.
-	leaving := shared + "/initech#" + c.psql("SELECT split_part(url, '#', 2) FROM endpoints WHERE customer = 'initech'")
+	leaving := shared + "/initech" // as the customer knows it
 	c.run("postrider pause --destination " + leaving)
 	c.app("flask pay initech o-2; flask unsubscribe initech")
 	c.awaitRows(1, "outbox", "held IS NOT NULL OR key LIKE '%o-2'")
+	c.run("postrider why --key " + c.psql("SELECT key FROM outbox WHERE key LIKE '%o-2'") + " | grep paused")
 	c.run("postrider resume --destination " + leaving)
 	c.awaitRows(1, "outbox_dead", "cause LIKE '%removed the endpoint%'")
 	c.followUpTo("")
@@ -188,9 +189,15 @@ func TestWebhooks(t *testing.T) {
 	c.app("flask subscribe absent https://" + testenv.UnusedAddr(t))
 	c.psql(`INSERT INTO outbox (topic, key, payload, headers, queued_at)
 		SELECT 'webhooks', 'absent', '{}', jsonb_build_object('endpoint', url), now() - interval '71:59:57' FROM endpoints WHERE customer = 'absent'`)
-	c.awaitRows(1, "outbox_dead", "key = 'absent' AND attempts = 0")
+	c.awaitRows(1, "outbox_dead", "key = 'absent' AND attempts = 0 AND cause LIKE '%refused%'")
 
-	want := []string{"/globex globex", "/hooks acme", "/hooks acme rotated", "/hooli hooli", "/initech initech"}
+	// It arrives once that customer has moved.
+	c.secrets["absent"] = c.psql("SELECT secret FROM endpoints WHERE customer = 'absent'")
+	c.app("flask move " + c.psql("SELECT id FROM endpoints WHERE customer = 'absent'") + " " + shared + "/moved")
+	c.run("postrider dead retry --yes --destination " + shared + "/moved")
+	c.awaitRows(1, "outbox_delivered", "key = 'absent'")
+
+	want := []string{"/globex globex", "/hooks acme", "/hooks acme rotated", "/hooli hooli", "/initech initech", "/moved absent"}
 	if got := c.signers(); !slices.Equal(got, want) {
 		t.Errorf("paths with the secrets that verify their requests: %q, want %q", got, want)
 	}

@@ -4,13 +4,16 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/postrider/postrider/internal/conn/sighting"
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/engine/preview"
 	"github.com/postrider/postrider/relay/internal/engine/readiness"
@@ -27,6 +30,8 @@ type Relay struct {
 	limit     admit.RateLimit
 	delivered atomic.Int64 // over all databases, removed ones included
 
+	webhookTimeout time.Duration // replaces cfg.PublishTimeout, and is never shorter
+
 	lifecycle    sync.Mutex    // orders changes of the topology against the start and end of a run
 	supervisor   *supervisor   // nil between runs
 	reloading    chan struct{} // held from the start of a Reload until its release
@@ -38,6 +43,7 @@ func New(cfg spec.Config) (*Relay, error) {
 	fixed := routing.ConfigWithDefaults(cfg)
 	fixed.Databases, fixed.Brokers, fixed.Routes, fixed.Memory = nil, nil, nil, 0
 	r := &Relay{cfg: fixed, limit: admit.RateLimit{Rate: cfg.MaxRate}, reloading: make(chan struct{}, 1)}
+	r.webhookTimeout = cmp.Or(cfg.PublishTimeout, destination.WebhookTimeout)
 	r.checks = readiness.NewBrokerChecks(fixed.Logger, fixed.PublishTimeout)
 	r.topology.Store(&topology{})
 	if _, err := r.reconcile(cfg); err != nil {

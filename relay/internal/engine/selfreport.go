@@ -93,10 +93,10 @@ func (s selfReporter) routed(now time.Time) (names []string) {
 	return names
 }
 
-// marked adds to the list of what this relay cannot reach that it stands by, if it does. An older
+// marked adds to the list of what this relay cannot reach that it stands by or retires. An older
 // release would still leave it lanes during an outage, unless the list is full.
 func (s selfReporter) marked(unreachable []string) []string {
-	if s.membership.Balancer().Standby() == nil {
+	if s.membership.Balancer().Standby() == nil && !s.membership.Retiring() {
 		return unreachable
 	}
 	unreachable, marks := unreachable[:min(len(unreachable), lanes.MaxUnreachable-1)], 1
@@ -106,7 +106,8 @@ func (s selfReporter) marked(unreachable []string) []string {
 	return append(slices.Repeat([]string{selfreport.Yields}, marks), unreachable...)
 }
 
-// outages lists the destinations that are down, the longest outage first.
+// outages lists the destinations that are down, the longest outage first. Those of customers come last,
+// because the list may be cut.
 func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial bool) {
 	down := map[*destinations.Destination]*selfreport.Outage{}
 	for d := range s.router.Destinations() {
@@ -114,7 +115,7 @@ func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial b
 			down[d] = &selfreport.Outage{
 				Broker: d.BrokerName, Destination: d.SafeName(s.Redact), Seconds: int64(now.Sub(d.Judge.Since()).Seconds()),
 				Cause: errclass.SafeError(d.Judge.Cause()), Hint: errclass.CleanText(errclass.HintOf(d.Judge.Cause()), errclass.MaxErrorBytes), Keys: map[string][]string{},
-				WaitID: d.Judge.Until().UnixMilli(),
+				WaitID: d.Judge.Until().UnixMilli(), Customer: d.CustomerFails(),
 			}
 			if wait := d.Judge.Until().Sub(now); wait > 0 && !s.pauses.Destination(d) {
 				down[d].RetrySeconds, down[d].Asked = int64((wait+time.Second-1)/time.Second), d.Judge.Asked()
@@ -152,6 +153,12 @@ func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial b
 		all = append(all, *o)
 	}
 	slices.SortFunc(all, func(a, b selfreport.Outage) int {
+		switch {
+		case a.Customer && !b.Customer:
+			return 1
+		case b.Customer && !a.Customer:
+			return -1
+		}
 		return cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(a.Broker, b.Broker), cmp.Compare(a.Destination, b.Destination))
 	})
 	return all, partial

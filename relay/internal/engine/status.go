@@ -6,7 +6,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/naming"
 	"github.com/postrider/postrider/relay/internal/spec"
@@ -50,7 +52,9 @@ func (p *pump) status(ctx context.Context) spec.DatabaseStatus {
 		return d
 	}
 	reports := true // the relay that does the housekeeping also counts the tables
+	var pauses destinations.PauseSet
 	p.Loop.Call(ctx, func() {
+		pauses = p.pauses.Active()
 		p.describe(&d)
 		reports = p.membership.OwnsLane(0)
 	})
@@ -60,6 +64,7 @@ func (p *pump) status(ctx context.Context) spec.DatabaseStatus {
 	d.DiskBytes, d.DiskBudgetBytes = p.disk.Bytes(), p.db.DiskBudget
 	if p.store.Reporter != nil {
 		if report, err := p.store.Reporter.Report(p.withLimits(ctx)); err == nil {
+			report.Topics = p.markCustomers(report.Topics, pauses)
 			d.Report, d.NoRoute = new(report.WithBranches()), slices.DeleteFunc(d.NoRoute, func(t string) bool { return lacks(&report, t) })
 			d.BranchWaits = slices.DeleteFunc(d.BranchWaits, func(w spec.BranchWait) bool {
 				eventsWait := w.NoRoute && w.HoldsTopic && !lacks(&report, w.Topic)
@@ -70,6 +75,16 @@ func (p *pump) status(ctx context.Context) spec.DatabaseStatus {
 		}
 	}
 	return d
+}
+
+// markCustomers marks the topics that are sent to customers. A paused topic waits for an operator instead.
+func (p *pump) markCustomers(topics []driver.TopicReport, pauses destinations.PauseSet) []driver.TopicReport {
+	topics = slices.Clone(topics)
+	for i := range topics {
+		t := p.outbox.Topic(topics[i].Topic, p.plans.Latest().Routes)
+		topics[i].Customers = t.Route != nil && destination.ServesCustomers(t.Route.Adapter) && !pauses.Topic(t)
+	}
+	return topics
 }
 
 // describe fills in the state of the components.

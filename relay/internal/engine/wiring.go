@@ -112,7 +112,7 @@ func (p *pump) wireSending(screen *buffer.Screen) {
 	p.progress = drain.New(p.connection, p.store.Reporter, cfg.Lease, cfg.PublishTimeout)
 	p.resend = resend.New(resend.Settings{Lease: cfg.Lease, PublishTimeout: cfg.PublishTimeout, DrainTimeout: cfg.DrainTimeout, Outbox: p.outbox},
 		p.store.Archiver, &p.plans, p.membership.Balancer(), events{p})
-	publisher := publish.NewPublisher(publish.Settings{Timeout: cfg.PublishTimeout, Share: &p.share, Trace: cfg.Trace, RowsLocked: p.competes()},
+	publisher := publish.NewPublisher(publish.Settings{Timeout: cfg.PublishTimeout, WebhookTimeout: p.webhookTimeout, Share: &p.share, Trace: cfg.Trace, RowsLocked: p.competes()},
 		p.store, p.connection, p.resend)
 	p.trial = readiness.NewTrial(cfg.Lease, p.membership.Balancer(), p.router, p.breaker)
 	policy := publish.NewPolicy(p.connection, p.breaker, screen, p.progress, p.trial)

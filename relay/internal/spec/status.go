@@ -78,6 +78,8 @@ type DestinationStatus struct {
 	Failures int
 	Cause    string
 	Asked    bool
+	Customer bool
+	Unserved bool
 }
 
 // FailingDestination is a copy of relay.FailingDestination.

@@ -308,6 +308,9 @@ func examineDatabase(ctx context.Context, conn connector, cfg *config.Config, d 
 	}
 	defer store.Close() //nolint:errcheck // likewise
 	patient := doctor.Database{Checker: db.Checker(), Store: store, DiskBudget: int64(d.DiskBudget), MaxAge: maxAge, Branched: cfg.HasBranches(d)}
+	tables := db.outbox()
+	tables.Lease = time.Duration(cfg.Relay.Lease)
+	patient.OldestOwn = tables.OldestOwnSeconds
 	if _, splits := store.(relay.Splitter); splits && len(cfg.Routes) > 0 {
 		routes := routesCheck{conn: conn, database: d, outbox: db.outbox(), routed: routedBy(cfg, d)}
 		patient.More = []doctor.Check{{Name: "routes", Run: routes.run, OfTables: true}}

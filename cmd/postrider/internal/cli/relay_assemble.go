@@ -164,7 +164,7 @@ func (a *adapters) engineConfig() relay.Config {
 		Brokers:        map[string]relay.Broker{},
 		Targets:        a.targets,
 		Lease:          time.Duration(cfg.Relay.Lease),
-		PublishTimeout: time.Duration(cfg.Relay.PublishTimeout),
+		PublishTimeout: time.Duration(cfg.Relay.ChosenPublishTimeout()),
 		DrainTimeout:   time.Duration(cfg.Relay.DrainTimeout),
 		Memory:         int64(cfg.Relay.Memory),
 		Active:         cfg.Relay.Active,

@@ -154,7 +154,7 @@ func judge(statuses []outboxStatus, stallAfter time.Duration, limited bool, limi
 		for _, c := range slices.Concat(s.Unassigned(), s.StuckDrains(stallAfter)) {
 			errs = append(errs, databaseError(s.Name, oneLine(strings.ToLower(c.Text[:1])+c.Text[1:]), ""))
 		}
-		age := time.Duration(s.OldestPendingSeconds * float64(time.Second))
+		age := time.Duration(s.OldestOwn().OldestPendingSeconds * float64(time.Second))
 		switch {
 		case s.Error != "":
 			errs = append(errs, databaseError(s.Name, s.Error, s.Hint))

@@ -112,7 +112,11 @@ func (c *Config) selectConsumer(s Sources, problems *Problems) *Consumer {
 		problems.add("consumers", "the configuration has %d (name the consumer with --name)", len(c.Consumers))
 		return nil
 	}
-	i := slices.IndexFunc(c.Consumers, func(one Consumer) bool { return s.Consumer == "" || one.Name == s.Consumer })
+	named := func(one Consumer) bool { return s.Consumer == "" || one.Name == s.Consumer }
+	if s.ConsumerFlags == nil && !slices.ContainsFunc(c.Consumers, named) {
+		s.Consumer = cmp.Or(strings.TrimPrefix(s.Consumer, "consume:"), s.Consumer) // as metrics and alerts name it
+	}
+	i := slices.IndexFunc(c.Consumers, named)
 	if i < 0 {
 		i, c.Consumers = len(c.Consumers), append(c.Consumers, DefaultConsumer())
 		c.Consumers[i].Name = s.Consumer
@@ -207,7 +211,7 @@ func (c *Config) narrowTo(one Consumer, only, secret string) error {
 		d.Capture, d.Floors = nil, false
 		d.Read, d.Claim, d.WhenFull, d.OnError = "poll", "lanes", "again", "stop"
 	}
-	c.Relay.PublishTimeout = one.Timeout
+	c.Relay.PublishTimeout, c.Relay.publishTimeoutSet = one.Timeout, true
 	c.Consumers, c.Brokers, c.Routes = []Consumer{one}, nil, nil
 	if !one.HasDestinations() {
 		return nil

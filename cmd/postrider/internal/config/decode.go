@@ -59,6 +59,9 @@ func decodeStruct(value any, target reflect.Value, path string, problems *Proble
 		if d, ok := target.Addr().Interface().(*Database); ok {
 			d.lingerSet, d.readSet = d.lingerSet || f.name == "linger", d.readSet || f.name == "read"
 		}
+		if r, ok := target.Addr().Interface().(*Relay); ok && f.name == "publish_timeout" {
+			r.publishTimeoutSet = true
+		}
 		before := len(problems.List)
 		switch section, branches := target.Addr().Interface().(branching); {
 		case branches && f.name == "branches": // the last field, so the section is complete

@@ -75,6 +75,9 @@ func treeOf(v reflect.Value) any {
 		if d, ok := v.Interface().(Database); ok && !d.lingerSet { // a value would override the read budget
 			delete(tree, "linger")
 		}
+		if r, ok := v.Interface().(Relay); ok && !r.publishTimeoutSet { // a value would apply to webhooks too
+			delete(tree, "publish_timeout")
+		}
 		for _, name := range []string{"floors", "drop"} { // earlier releases refuse these keys
 			if tree[name] == false {
 				delete(tree, name)

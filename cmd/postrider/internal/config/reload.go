@@ -62,6 +62,11 @@ func (c *Config) KeepFixed(running *Config) (differed []string) {
 			}
 		}
 	}
+	const timeout = "relay.publish_timeout"
+	if c.Relay.publishTimeoutSet != running.Relay.publishTimeoutSet && !slices.Contains(differed, timeout) {
+		differed = append(differed, timeout)
+	}
+	c.Relay.publishTimeoutSet = running.Relay.publishTimeoutSet
 	return differed
 }
 

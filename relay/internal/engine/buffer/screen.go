@@ -83,6 +83,8 @@ func (s *Screen) Verdict(it *Item) Verdict {
 		cause := fmt.Sprintf("not delivered within %v (expire_after)", it.Queue.Topic.Route.ExpireAfter)
 		if row.LastError != "" {
 			cause += "; last error: " + row.LastError
+		} else if failure := it.Dest.Failure(); failure != nil {
+			cause += "; last error of its destination: " + errclass.CauseOf(failure)
 		}
 		return Verdict{Death: &driver.Death{Ref: row.Ref, Attempts: row.Attempts, Class: string(errclass.ClassExpired), Cause: errclass.CleanText(cause, errclass.MaxErrorBytes)}}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
@@ -89,6 +90,9 @@ func (b *Breaker) CountCall() { b.calls++ }
 func (b *Breaker) Observe(d *Destination, r *judge.Result[EventRef], call judge.Call) {
 	if r.Err == nil {
 		d.accepted = call.Now
+	}
+	if r.Kind != judge.Behind {
+		d.failure = r.Err
 	}
 	wasClosed := d.IsClosed()
 	d.Judge.Observe(r, call)
@@ -225,7 +229,8 @@ func (b *Breaker) Unavailable() (all []spec.DestinationStatus) {
 		all = append(all, spec.DestinationStatus{
 			Broker: d.BrokerName, Name: d.SafeName(b.Redact), Branch: d.Branch, State: state, Since: d.Judge.Since(),
 			Retry: max(0, time.Until(d.Judge.Until())), Failures: d.Judge.Pauses(), Cause: errclass.SafeError(d.Judge.Cause()),
-			Asked: d.IsOpen() && d.Judge.Asked() && !b.pauses.Destination(d),
+			Asked:    d.IsOpen() && d.Judge.Asked() && !b.pauses.Destination(d),
+			Customer: d.IsCustomer(), Unserved: d.IsCustomer() && !d.CustomerFails() && !b.pauses.Destination(d),
 		})
 	}
 	return all
@@ -235,7 +240,7 @@ func (b *Breaker) Unavailable() (all []spec.DestinationStatus) {
 func (b *Breaker) Failing() (all []spec.FailingDestination) {
 	now := time.Now()
 	for _, d := range b.router.destinations {
-		if s, ok := d.Judge.Summary(now); ok {
+		if s, ok := d.Judge.Summary(now); ok && !destination.IsCustomerError(s.Cause) {
 			all = append(all, spec.FailingDestination{
 				Broker: d.BrokerName, Name: d.SafeName(b.Redact), Branch: d.Branch, Events: s.Events, Failed: s.Failed,
 				AtFault: s.AtFault, Crashing: s.Crashing, Cause: errclass.SafeError(s.Cause),

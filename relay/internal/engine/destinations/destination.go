@@ -45,6 +45,7 @@ type Destination struct {
 	excluded  bool
 
 	accepted time.Time
+	failure  error
 	causeLog causeLog
 	probed   driver.RowID
 	warned   time.Time // when the log last said that some events fail
@@ -67,6 +68,9 @@ const (
 	// SearchRounds ends a search after about a minute if the errors themselves say that the receiver
 	// is unavailable. A search costs writes, and that is then almost certainly so.
 	SearchRounds = 10
+	// From manyRequests in flight to one broker on, a destination gets one at a time until it answers.
+	// Requests that hang would otherwise fill the buffer.
+	manyRequests = 256
 )
 
 // SafeName returns the name as a log may show it. A name that varies within a topic may contain a key.
@@ -101,6 +105,9 @@ func (d *Destination) SetExcluded(excluded bool) { d.excluded = excluded }
 // Accepted returns when it last accepted an event.
 func (d *Destination) Accepted() time.Time { return d.accepted }
 
+// Failure returns the last failure of an event, or nil if one was accepted since.
+func (d *Destination) Failure() error { return d.failure }
+
 // Probed returns the highest row that has failed in the current outage.
 func (d *Destination) Probed() driver.RowID { return d.probed }
 
@@ -124,7 +131,12 @@ func (d *Destination) IsHalfOpen() bool { return d.Judge.State() == judge.HalfOp
 
 // IsDown reports whether operators are told of an outage. A circuit stays half-open if its events
 // were cancelled, so a destination stops counting once a recovery probe has met no failure.
-func (d *Destination) IsDown() bool { return d.IsOpen() || d.IsHalfOpen() && !d.Outage.Recovered() }
+func (d *Destination) IsDown() bool {
+	if d.IsHalfOpen() {
+		return !d.Outage.Recovered() && !d.isQuietCustomer()
+	}
+	return d.IsOpen()
+}
 
 // Unproven reports whether a destination has not answered yet, or not since it failed.
 func (d *Destination) Unproven() bool { return !d.IsClosed() || d.Sizer.Size() == 0 }
@@ -143,6 +155,9 @@ func (d *Destination) WorthWaiting() bool {
 // WorthSearching reports whether to look for events that pass behind those that were read. A
 // receiver can fail for more consecutive events than one read shows, and then seems to be down.
 func (d *Destination) WorthSearching() bool {
+	if d.CustomerFails() { // an event that has reached the customer is held anyway
+		return false
+	}
 	doubtful := errclass.IsAmbiguous(d.Judge.Cause()) || !d.Judge.Asked() && d.Judge.Pauses() <= SearchRounds
 	return doubtful && !d.Hangs() && !d.IsClosed()
 }
@@ -150,7 +165,11 @@ func (d *Destination) WorthSearching() bool {
 // NextRequest returns from when a [driver.Queuer] may get another request. It reports false if one must
 // return first. single says that requests should go one at a time, unless they are slow.
 func (d *Destination) NextRequest(single bool) (at time.Time, ok bool) {
-	return d.Window.NextStart(d.Load.Batches, single), d.Load.Batches < d.Outlet.Concurrency
+	limit := d.Outlet.Concurrency
+	if d.Unproven() && d.Outlet.brokerLoad.Batches >= manyRequests {
+		limit = 1
+	}
+	return d.Window.NextStart(d.Load.Batches, single), d.Load.Batches < limit
 }
 
 // Contended reports whether retries would take places that first attempts have just used. The

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
@@ -26,6 +27,12 @@ type Outlet struct {
 
 // PerEvent reports whether each batch holds one event, so that its result waits for no other.
 func (o *Outlet) PerEvent() bool { return o.Concurrency > 0 }
+
+// IsWebhook reports whether its broker posts to URLs.
+func (o *Outlet) IsWebhook() bool {
+	_, ok := o.Broker.(destination.Hoster)
+	return ok
+}
 
 // Sink returns "" for an outlet whose batches go to a broker.
 func (o *Outlet) Sink() routing.Sink {

@@ -67,7 +67,7 @@ func PauseNamesOf(t *routing.Topic, row *driver.Row) (all PauseNames) {
 	if t.Route.Broker == "" {
 		return nil
 	}
-	d := destination.Destination{Stored: t.DestinationName(row), Host: t.DestinationHost(row)}
+	d := destination.Destination{Stored: t.DestinationName(row), Host: t.DestinationHost(row), Bare: t.DestinationBare(row)}
 	d.Whole = destination.WholeOf(t.Route.Adapter, t.Route.Address, t.Written)
 	for _, name := range append(d.Aliases(), d.Stored) {
 		all = append(all, name, fullName(t.Route.Broker, name))

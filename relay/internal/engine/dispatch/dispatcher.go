@@ -315,7 +315,7 @@ func (p *Dispatcher) Hanging(now time.Time) map[*buffer.Item]bool {
 // are stuck here, so the relay stops renewing its lease.
 func (p *Dispatcher) Overdue(now time.Time) bool {
 	for b, sent := range p.inFlight {
-		if now.Sub(sent) > 3*p.cfg.PublishTimeout && !p.slowStart.withholds(b) {
+		if now.Sub(sent) > 3*p.publisher.TimeoutOf(&b.Batch) && !p.slowStart.withholds(b) {
 			return true
 		}
 	}

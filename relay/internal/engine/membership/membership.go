@@ -53,6 +53,8 @@ type Membership struct {
 
 	nextRenew   time.Time
 	nextRelease time.Time
+
+	retiring bool
 }
 
 // Settings are those of the relay and of one database.
@@ -289,6 +291,19 @@ func (m *Membership) standBy() {
 		m.giveUp(m.owned.Minus(m.releasing))
 	}
 }
+
+// Retire gives up each lane of a stopping relay as soon as it is idle, unless the relay is alone.
+func (m *Membership) Retire() {
+	if len(m.members) < 2 {
+		return
+	}
+	m.retiring = true
+	m.giveUp(m.owned.Minus(m.releasing))
+	m.RenewSoon()
+}
+
+// Retiring reports whether Retire was called.
+func (m *Membership) Retiring() bool { return m.retiring }
 
 // Rerouted is told of a reload before its routes are used.
 func (m *Membership) Rerouted(now time.Time) {

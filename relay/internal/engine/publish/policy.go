@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
@@ -30,6 +31,9 @@ import (
 //	otherwise    the destination's judge decides who is at fault
 //
 // While the event's route is on trial ([readiness.Trial]), a refusal goes to that judge too.
+//
+// A request that has reached a customer always counts, so that only the route's schedule repeats it.
+// The judge then decides only whether the customer's other events wait.
 type Policy struct {
 	*env.Env
 	connection *storeconn.Connection
@@ -72,7 +76,7 @@ func (p *Policy) weighRefusals(b *Batch, errs []error) {
 		}
 	}
 	for i, it := range b.Items {
-		if errs[i] != nil && errclass.Refused(errs[i]) {
+		if errs[i] != nil && errclass.Refused(errs[i]) && !destination.ReachedCustomer(errs[i]) {
 			errs[i] = p.trial.Refused(it.Queue.Topic.Route, it.Dest, &it.Row, errs[i])
 		}
 	}
@@ -147,7 +151,10 @@ func resultOf(it *buffer.Item, err error) judge.Result[destinations.EventRef] {
 func (p *Policy) Fail(b *Batch, it *buffer.Item, err error, moreProbes bool) (buffer.Verdict, judge.Fault) {
 	if !errclass.Refused(err) {
 		r := resultOf(it, err)
+		moreProbes = moreProbes && !cannotConnect(err) // one probe shows that
 		switch v := p.breaker.Decide(it.Dest, &r, p.call(b), moreProbes); {
+		case followsSchedule(it, err):
+			return p.schedule(it, err), judge.Proven
 		case v.Fault == judge.Outage:
 			return buffer.Verdict{Mark: it.WithError(errclass.CauseOf(buffer.Uncounted(v.Failures, err)))}, v.Fault
 		case v.Limited && v.Wait > waitnote.Step:
@@ -166,10 +173,30 @@ func (p *Policy) Fail(b *Batch, it *buffer.Item, err error, moreProbes bool) (bu
 	return v, judge.Proven
 }
 
+func cannotConnect(err error) bool {
+	return destination.IsCustomerError(err) && !destination.ReachedCustomer(err)
+}
+
+// followsSchedule reports whether a failure that is no refusal counts all the same. A customer that asks
+// for a pause, or for a longer wait than the schedule has, gets that instead.
+func followsSchedule(it *buffer.Item, err error) bool {
+	return destination.ReachedCustomer(err) && !errclass.WantsPause(err) && errclass.RetryDelay(err) <= it.Queue.Topic.Route.LongestRetry()
+}
+
+// schedule is count for such a failure.
+func (p *Policy) schedule(it *buffer.Item, err error) buffer.Verdict {
+	it.Dest.Judge.Forget(it.EventRef())
+	v := p.count(it, errclass.Rejected(err))
+	if v.Mark.Held == driver.HeldRetry {
+		return v.HeldFor(p.BeforeExpiry(it, max(v.Mark.After, errclass.RetryDelay(err))))
+	}
+	return v
+}
+
 // WorthNoting reports whether operators should see a failure in its row although it is taken for
-// an outage. At a quiet destination, a poison event has no other.
+// an outage. At a quiet destination, a poison event has no other, and a customer may ask days later.
 func WorthNoting(it *buffer.Item, err error) bool {
-	return errclass.IsAmbiguous(err) && it.Dest.FailedAgain()
+	return (errclass.IsAmbiguous(err) || destination.IsCustomerError(err)) && it.Dest.FailedAgain()
 }
 
 // count counts an attempt. The event is tried again after its back-off, unless its attempts

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -32,9 +33,9 @@ type Publisher struct {
 
 // Settings are those that the publisher needs.
 type Settings struct {
-	Timeout time.Duration
-	Share   *routing.Share
-	Trace   func(events []driver.Event, results []error, began time.Time) // may be nil
+	Timeout, WebhookTimeout time.Duration
+	Share                   *routing.Share
+	Trace                   func(events []driver.Event, results []error, began time.Time) // may be nil
 	// RowsLocked says that a competing claim keeps the rows in place while they are published.
 	RowsLocked bool
 }
@@ -46,6 +47,14 @@ func NewPublisher(cfg Settings, store *adapter.Store, c *storeconn.Connection, r
 
 // Timeout is the publish timeout.
 func (p *Publisher) Timeout() time.Duration { return p.cfg.Timeout }
+
+// TimeoutOf returns how long a batch may take, without its wait for a slot.
+func (p *Publisher) TimeoutOf(b *Batch) time.Duration {
+	if b.Outlet.IsWebhook() {
+		return p.cfg.WebhookTimeout
+	}
+	return p.cfg.Timeout
+}
 
 // Prepare gives a resolution to the batches that resolve their payloads. Batches with the
 // same query share one.
@@ -80,7 +89,10 @@ func (p *Publisher) Publish(ctx context.Context, b *Batch, queueing time.Duratio
 	if b.probe {
 		ctx = adapter.WithProbe(ctx)
 	}
-	timeout := p.cfg.Timeout
+	timeout := p.TimeoutOf(b)
+	if timeout > p.cfg.Timeout {
+		ctx = destination.WithLeastTimeout(ctx, p.cfg.Timeout)
+	}
 	if b.Outlet.PerEvent() {
 		ctx, timeout = adapter.WithRequestTimeout(ctx, timeout), timeout+max(queueing, 0)
 		ctx = ability.WithAttempts(ctx, b.Items[0].Row.Attempts)

@@ -61,6 +61,10 @@ func (r *reach) unreachable(now time.Time) []string {
 			continue
 		}
 		s := r.checks.state(d.BrokerName, instant.Earlier(d.Judge.Since(), now.Add(-r.cfg.Lease/2)))
+		if d.CustomerFails() { // after asking for the check, by which the broker judges its network
+			d.Outage.Reset()
+			continue
+		}
 		ended := s.recovered
 		if d.Hangs() { // a call from before the recovery may time out after it
 			ended = ended.Add(r.cfg.PublishTimeout)

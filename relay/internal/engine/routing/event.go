@@ -58,6 +58,11 @@ func (t *Topic) DestinationHost(row *driver.Row) string {
 	return destination.HostAt(t.Route.Adapter, t.addressed(row))
 }
 
+// DestinationBare returns [destination.Destination].Bare.
+func (t *Topic) DestinationBare(row *driver.Row) string {
+	return destination.BareOf(t.addressed(row).Destination)
+}
+
 // addressed returns the fields of an event on which its destination depends.
 func (t *Topic) addressed(row *driver.Row) driver.Event {
 	src := t.source(t.Route, row)

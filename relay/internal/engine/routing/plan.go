@@ -89,7 +89,7 @@ func shareOf(cfg *spec.Config, routes []*Route) Share {
 	bytes, longest := max(1<<20, cfg.Memory/int64(len(cfg.Databases))), backoff.LongestRetry
 	var resolveRoom int64
 	for _, r := range routes {
-		longest = max(longest, retryWithDefaults(r.Retry).Longest)
+		longest = max(longest, r.LongestRetry())
 		if r.Resolve != "" {
 			resolveRoom = bytes / resolveShare
 		}

@@ -75,6 +75,9 @@ func RetryWait(r spec.Retry, n int) time.Duration {
 	return min(d+backoff.JitterUp(d), r.Longest)
 }
 
+// LongestRetry is the longest wait of the route's schedule.
+func (r *Route) LongestRetry() time.Duration { return retryWithDefaults(r.Retry).Longest }
+
 // RetryDelay is the wait by the default schedule: 1, 2, 4 … s, and at last 54 to 60 s.
 func RetryDelay(n int) time.Duration { return RetryWait(spec.Retry{}, n) }
 

@@ -1,0 +1,75 @@
+package webhook
+
+import (
+	"context"
+	"fmt"
+	"time"
+)
+
+// # Requests that give way
+//
+// The default timeout is longer than a healthy event may wait. So after the least timeout, a request
+// gives its slot to a URL of its host that lacks its share, if it probably hangs: its URL has never
+// been slow, has answered nothing since, and
+//
+//   - has answered before, and keeps another request in flight, or
+//   - is at a host whose last long request has timed out.
+//
+// The URL then counts as hanging, and its requests get the whole timeout.
+
+var errGaveWay = fmt.Errorf("%w early, for another URL of its host (setting relay.publish_timeout prevents that)", context.DeadlineExceeded)
+
+const giveWayEvery = 250 * time.Millisecond
+
+// mayGiveWay returns the context of the turn's request. Call done when that has ended.
+func (t *turn) mayGiveWay(ctx context.Context, least time.Duration) (_ context.Context, done func(progress)) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(least, func() {
+		for !t.givesWay() {
+			if !waitFor(ctx, time.Now().Add(giveWayEvery)) {
+				return
+			}
+		}
+		cancel(errGaveWay)
+	})
+	return ctx, func(came progress) {
+		if wasLong := !timer.Stop(); wasLong {
+			t.noteLong(came == replied)
+		}
+		cancel(nil)
+	}
+}
+
+func (t *turn) noteLong(answered bool) {
+	t.hosts.mu.Lock()
+	defer t.hosts.mu.Unlock()
+	t.host.timesOut = !answered
+	t.slot.receiver.slow = t.slot.receiver.slow || answered
+}
+
+// givesWay reports true at most once for each request that waits.
+func (t *turn) givesWay() bool {
+	t.hosts.mu.Lock()
+	defer t.hosts.mu.Unlock()
+	if !t.probablyHangs() {
+		return false
+	}
+	beyondShare := t.slot.as == untried && t.host.used[untried]+t.host.used[hanging] > t.host.size/6
+	for _, w := range t.host.waiting {
+		starves := w.receiver.inFlight == 0 && w.receiver.standing != hanging
+		owed := beyondShare && w.receiver.standing == proven
+		if (starves || owed) && !w.promised {
+			w.promised = true
+			return true
+		}
+	}
+	return false
+}
+
+func (t *turn) probablyHangs() bool {
+	r := t.slot.receiver
+	if t.slot.as == hanging || r.slow || r.answered.After(t.slot.began) {
+		return false
+	}
+	return t.host.timesOut || t.slot.as == proven && r.inFlight > 1
+}

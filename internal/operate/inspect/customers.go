@@ -1,0 +1,97 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay"
+)
+
+// Some customer is always down. So the old events and the dead letters of a topic that goes to customers
+// are only notes. That takes a live relay, which would report a failure on its own side as an outage.
+
+// markCustomers marks those topics. The relays and the pauses must have been read.
+func (s *Status) markCustomers(pattern bool) {
+	s.Topics = slices.Clone(s.Topics)
+	for i, t := range s.Topics {
+		schema, topic := "", t.Topic
+		if pattern {
+			schema, topic = relay.SplitTopic(t.Topic)
+		}
+		sends := func(r Relay) bool { return r.sendsToCustomers(schema, topic, t.Branch) }
+		holds := func(p Pause) bool {
+			ofTopic := p.Kind != "destination" && cmp.Or(p.Name, topic) == topic
+			return ofTopic && cmp.Or(p.Branch, t.Branch) == t.Branch
+		}
+		s.Topics[i].Customers = slices.ContainsFunc(s.Relays, sends) && !slices.ContainsFunc(s.Pauses, holds)
+	}
+}
+
+func (r Relay) sendsToCustomers(schema, topic, branch string) bool {
+	if r.expired || r.report.Fleet == nil || r.report.Error != "" {
+		return false
+	}
+	for _, a := range r.report.Fleet.Addresses {
+		takes := relay.MatchTopic(a.Topic, topic) && relay.MatchTopic(cmp.Or(a.Schema, "*"), schema)
+		if takes && slices.Contains(a.Branches, branch) {
+			return a.Customers
+		}
+	}
+	return false
+}
+
+// failsCustomers reports whether the relay has an outage of its own on the way to customers.
+func (r Relay) failsCustomers() bool {
+	if r.expired || r.report.Fleet == nil {
+		return false
+	}
+	return slices.ContainsFunc(r.report.Outages, func(o selfreport.Outage) bool {
+		ofBroker := func(a selfreport.Address) bool { return a.Customers && a.Broker == o.Broker }
+		return !o.Customer && slices.ContainsFunc(r.report.Fleet.Addresses, ofBroker)
+	})
+}
+
+// OldestOwn returns the topic with the oldest event that does not just wait for a customer.
+func (s *Status) OldestOwn() (oldest relay.TopicReport) {
+	unserved, excused := slices.ContainsFunc(s.Relays, Relay.failsCustomers), false
+	for _, t := range s.Topics {
+		if t.Customers && !unserved {
+			excused = true
+		} else if oldest.Topic == "" || t.OldestPendingSeconds > oldest.OldestPendingSeconds {
+			oldest = t
+		}
+	}
+	if !excused {
+		oldest.OldestPendingSeconds = s.OldestPendingSeconds
+	}
+	return oldest
+}
+
+// OldestOwnSeconds returns the age of that event in a store's report.
+func (o Outbox) OldestOwnSeconds(ctx context.Context, r relay.Report) float64 {
+	s := Status{Report: r.WithBranches()}
+	s.Relays, _, _ = o.Relays(ctx) // without them, every event counts
+	s.markCustomers(o.Hub != "")
+	return s.OldestOwn().OldestPendingSeconds
+}
+
+func (s *Status) deadOfCustomers() (events int64) {
+	for _, t := range s.Topics {
+		if t.Customers {
+			events += t.DeadEvents
+		}
+	}
+	return events
+}
+
+// customersDown returns one note for each broker.
+func customersDown(outages []outage) []Concern {
+	all := brokersDown(outages)
+	for i := range all {
+		all[i].Kind, all[i].Broker = "note", ""
+		all[i].Hint = "The failure is on the customers' side. Their events are retried, and delay no other customer."
+	}
+	return all
+}

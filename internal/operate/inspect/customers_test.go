@@ -1,0 +1,36 @@
+package inspect
+
+import (
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay"
+)
+
+func TestCustomers_AreNoIncident(t *testing.T) {
+	t.Parallel()
+	for want, change := range map[string]func(*Status){
+		"Nothing is late, stuck or dead":              func(*Status) {},
+		"Delivery is interrupted and events are late": func(s *Status) { s.Relays[0].report.Outages[0].Customer = false },
+		"Events are late": func(s *Status) {
+			s.Topics = append(s.Topics, relay.TopicReport{Topic: "orders", PendingEvents: 1, OldestPendingSeconds: 600})
+		},
+		"Events are late and there are dead letters": func(s *Status) { s.Pauses = []Pause{{Kind: "topic", Name: "webhooks"}} },
+	} {
+		s := NewStatus("db")
+		s.PendingEvents, s.OldestPendingSeconds, s.DeadEvents = 5, 9000, 2
+		s.Topics = []relay.TopicReport{{Topic: "webhooks", PendingEvents: 5, OldestPendingSeconds: 9000, DeadEvents: 2}}
+		s.Relays = []Relay{{Lanes: 256, report: selfreport.Report{
+			Outages: []selfreport.Outage{{Broker: "hooks", Destination: "d", Customer: true}},
+			Fleet:   &selfreport.Announcement{Addresses: []selfreport.Address{{Topic: "webhooks", Branches: []string{""}, Broker: "hooks", Customers: true}}},
+		}}}
+		change(&s)
+		s.markCustomers(false)
+		a := Assessment{LateAfter: time.Minute}
+		a.AddStatus(&s)
+		if got := a.Verdict(); got.Headline != want || len(got.Concerns) < 2 {
+			t.Errorf("%+v, want %q", got, want)
+		}
+	}
+}
