@@ -80,6 +80,7 @@ need() {
 			;;
 		deploy)
 			forge kubernetes-helm "$HELM"; forge goreleaser "$GORELEASER"
+			forge prometheus "$PROMETHEUS" tools/prometheus-server
 			if have promtool || have apt-get; then
 				cached tools/prometheus installed unpack_promtool
 			else

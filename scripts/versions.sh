@@ -13,6 +13,7 @@ MONGODB=8.0.23                   # conda-forge: mongodb
 MONGODB_SOAK=7.0.34              # for "make soak" alone
 RABBITMQ=4.2.5                   # conda-forge: rabbitmq-server
 VALKEY=9.1.0                     # conda-forge: valkey-server, for the Redis tests
+PROMETHEUS=2.34.0                # conda-forge: prometheus
 HELM=4.2.0                       # conda-forge: kubernetes-helm
 GORELEASER=2.11.2                # conda-forge
 SYFT=1.44.0                      # conda-forge; it writes the SBOMs

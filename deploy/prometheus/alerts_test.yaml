@@ -414,3 +414,99 @@ tests:
         expr: count by (alertname) (ALERTS{alertstate="firing", alertname!="OutboxNoRelay"})
         exp_samples:
           - {labels: '{alertname="ReconcileAbsent"}', value: 1}
+
+  - name: customers raise nothing, but the relay's failures and other dead letters do
+    interval: 1m
+    input_series:
+      - {series: 'outbox_database_up{database="shop"}', values: 1+0x40 0+0x8 1+0x10}
+      - {series: 'outbox_blocked_keys{database="shop"}', values: 0+0x60}
+      - {series: 'outbox_oldest_pending_seconds{database="shop", topic="webhooks", customers="true"}', values: 9000+60x60}
+      - {series: 'outbox_pending_events{database="shop", topic="webhooks", customers="true"}', values: 10000+0x60}
+      - {series: 'outbox_dead_events{database="shop", topic="webhooks", customers="true"}', values: 1+1x60}
+      - {series: 'outbox_dead_total{database="shop"}', values: 1+1x60}
+      - {series: 'outbox_destination_down_seconds{database="shop", broker="b", destination="d", customers="true"}', values: 9000+60x60}
+      - {series: 'outbox_unserved_customers{database="shop"}', values: 0+0x20 3+0x9 0+0x30}
+      - {series: 'outbox_dead_events{database="shop", topic="orders"}', values: _x55 1+0x5}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 26m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxCustomersUnserved"}', value: 1}
+      - eval_time: 35m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 47m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxCustomersUnserved"}', value: 1}
+          - {labels: '{alertname="OutboxDatabaseDown"}', value: 1}
+      - eval_time: 58m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxDeadLetters"}', value: 1}
+          - {labels: '{alertname="OutboxNewDeadLetters"}', value: 1}
+
+  - name: a relay falls behind its customers
+    interval: 1m
+    input_series:
+      - {series: 'outbox_database_up{database="shop"}', values: 1+0x60}
+      - {series: 'outbox_blocked_keys{database="shop"}', values: 0+0x60}
+      - {series: 'outbox_oldest_pending_seconds{database="shop", topic="webhooks", customers="true"}', values: 9000+60x60}
+      - {series: 'outbox_commit_to_ack_seconds_bucket{database="shop", le="300"}', values: 0+90x20 1800+0x40}
+      - {series: 'outbox_commit_to_ack_seconds_bucket{database="shop", le="+Inf"}', values: 0+100x60}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: []
+      - eval_time: 45m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxCustomersLate"}', value: 1}
+
+  - name: a restart resolves no alert, and the recovery does
+    interval: 1m
+    input_series:
+      - {series: 'outbox_database_up{database="shop"}', values: 1+0x9 stale 1+0x20}
+      - {series: 'outbox_blocked_keys{database="shop"}', values: 0+0x9 stale 0+0x20}
+      - {series: 'inbox_source_up{consumer="billing"}', values: 0+0x9 stale 0+0x5 1+0x10}
+      - {series: 'outbox_oldest_pending_seconds{database="shop", topic="orders"}', values: 0+60x9 stale 660+60x5 stale}
+      - {series: 'outbox_destination_down_seconds{database="shop", broker="b", destination="d", instance="a"}', values: 0+60x9 stale}
+      - {series: 'outbox_destination_down_seconds{database="shop", broker="b", destination="d", instance="b"}', values: _x11 5+60x5 stale}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxEventsLate"}', value: 1}
+          - {labels: '{alertname="OutboxDestinationDown"}', value: 1}
+          - {labels: '{alertname="ConsumerSourceDown"}', value: 1}
+      - eval_time: 11m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxEventsLate"}', value: 1}
+          - {labels: '{alertname="OutboxDestinationDown"}', value: 1}
+          - {labels: '{alertname="ConsumerSourceDown"}', value: 1}
+      - eval_time: 12m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxEventsLate"}', value: 1}
+          - {labels: '{alertname="OutboxDestinationDown"}', value: 1}
+          - {labels: '{alertname="ConsumerSourceDown"}', value: 1}
+      - eval_time: 19m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples: []
+
+  - name: a job has never been scraped, although another is
+    interval: 1m
+    input_series:
+      - {series: 'outbox_database_up{database="shop"}', values: 1+0x60}
+      - {series: 'outbox_blocked_keys{database="shop"}', values: 0+0x60}
+      - {series: 'up{job="postrider-billing"}', values: 0+0x20}
+      - {series: 'up{job="unrelated"}', values: 0+0x20}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="OutboxNoRelay"}', value: 1}

@@ -1,19 +1,39 @@
 # Alerts for Postrider. The runbook says of each what it means and what to do.
 #
 # Whichever relay reports on an outbox, and however many do, it is one alert: hence max,
-# and no label of the instance.
+# and no label of the instance. An alert outlasts a restart, because last_over_time stands in
+# while no process reports. Series with the label customers are about customers' servers, of
+# which some are always down.
 groups:
   - name: postrider
     rules:
       # The one that matters: ten thousand events during an import are normal, one old
       # event never is.
       - alert: OutboxEventsLate
-        expr: max by (job, database, topic) (outbox_oldest_pending_seconds) > 300
+        expr: |
+          max by (job, database, topic) (
+            outbox_oldest_pending_seconds{customers=""}
+              or (last_over_time(outbox_oldest_pending_seconds{customers=""}[3m]) unless on (job, database) outbox_blocked_keys)
+          ) > 300
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "An event of {{ $labels.topic }} in {{ $labels.database }} has waited for {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxeventslate
+
+      # It replaces OutboxEventsLate for the events that go to customers.
+      - alert: OutboxCustomersUnserved
+        expr: |
+          max by (job, database) (max_over_time(outbox_unserved_customers[90s])) > 0
+            or (
+              min by (job, database) (outbox_database_up) == 0
+                and on (job, database) outbox_pending_events{customers="true"} > 0
+            )
+        for: 4m
+        labels: {severity: critical}
+        annotations:
+          summary: "Customers get no events of {{ $labels.database }}, because of a failure on the relay's side."
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxcustomersunserved
 
       # Gauges by topic are absent while an outbox is empty; outbox_blocked_keys is there
       # whenever a relay can read the tables.
@@ -27,12 +47,15 @@ groups:
           summary: "No relay reports on {{ $labels.database }}: events may be late without an alert."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxunwatched
 
+      # A job that has never been scraped is known only by its name.
       - alert: OutboxNoRelay
-        expr: absent(outbox_database_up)
+        expr: |
+          absent(outbox_database_up)
+            or max by (job) (up{job=~".*postrider.*"}) == 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Prometheus scrapes no relay at all."
+          summary: "Prometheus scrapes no relay {{ with $labels.job }}of the job {{ . }}{{ else }}at all{{ end }}."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxnorelay
 
       # Lanes are free for a moment whenever they move.
@@ -54,7 +77,11 @@ groups:
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxrelaysconflict
 
       - alert: OutboxKeysBlocked
-        expr: max by (job, database) (outbox_blocked_keys) > 0
+        expr: |
+          (
+            max by (job, database) (outbox_blocked_keys)
+              or max by (job, database) (last_over_time(outbox_blocked_keys[3m]))
+          ) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -98,7 +125,11 @@ groups:
 
       # A row that is left out is not pending, so OutboxEventsLate does not see it.
       - alert: OutboxRowsLeftOut
-        expr: max by (job, database) (outbox_left_out_events) > 0
+        expr: |
+          (
+            max by (job, database) (outbox_left_out_events)
+              or max by (job, database) (last_over_time(outbox_left_out_events[3m]))
+          ) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -107,22 +138,45 @@ groups:
 
       # Counts stop at 10,000: a higher threshold might never be reached.
       - alert: OutboxBacklogLarge
-        expr: max by (job, database, topic) (outbox_pending_events) >= 10000
+        expr: |
+          max by (job, database, topic) (
+            outbox_pending_events{customers=""}
+              or (last_over_time(outbox_pending_events{customers=""}[3m]) unless on (job, database) outbox_blocked_keys)
+          ) >= 10000
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "At least {{ $value }} events of {{ $labels.topic }} are pending in {{ $labels.database }}."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxbackloglarge
 
+      # Nine in ten deliveries are late, which a few failing customers do not explain.
+      - alert: OutboxCustomersLate
+        expr: |
+          sum by (job, database) (rate(outbox_commit_to_ack_seconds_bucket{le=~"300(.0)?"}[5m]))
+            / sum by (job, database) (rate(outbox_commit_to_ack_seconds_bucket{le="+Inf"}[5m])) < 0.1
+            and on (job, database) outbox_oldest_pending_seconds{customers="true"} > 300
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Most events of {{ $labels.database }} reach their customers after more than five minutes."
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxcustomerslate
+
+      # A new relay counts from zero.
       - alert: OutboxDestinationDown
-        expr: max by (job, database, broker, destination) (outbox_destination_down_seconds) > 120
+        expr: |
+          max by (job, database, broker, destination) (max_over_time(outbox_destination_down_seconds{customers=""}[5m])) > 120
+            and on (job, database, broker, destination) last_over_time(outbox_destination_down_seconds[2m])
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.destination }} of broker {{ $labels.broker }} takes no events."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxdestinationdown
 
       - alert: OutboxDatabaseDown
-        expr: min by (job, database) (outbox_database_up) == 0
+        expr: |
+          (
+            min by (job, database) (outbox_database_up)
+              or min by (job, database) (last_over_time(outbox_database_up[3m]))
+          ) == 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -138,14 +192,27 @@ groups:
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxtopicwithoutroute
 
       - alert: OutboxDeadLetters
-        expr: max by (job, database, topic) (outbox_dead_events) > 0
+        expr: |
+          max by (job, database, topic) (
+            outbox_dead_events{customers=""}
+              or (last_over_time(outbox_dead_events{customers=""}[3m]) unless on (job, database) outbox_blocked_keys)
+          ) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} events of {{ $labels.topic }} in {{ $labels.database }} are dead letters."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxdeadletters
 
+      # The counter has no topic. Beside customers' dead letters, those of another topic must have grown.
       - alert: OutboxNewDeadLetters
-        expr: sum by (job, database) (increase(outbox_dead_total[15m])) > 0
+        expr: |
+          sum by (job, database) (increase(outbox_dead_total[15m])) > 0
+            unless on (job, database) (
+              last_over_time(outbox_dead_events{customers="true"}[20m])
+                unless on (job, database) (
+                  sum by (job, database) (outbox_dead_events{customers=""})
+                    > (sum by (job, database) (outbox_dead_events{customers=""} offset 15m) or 0 * sum by (job, database) (outbox_dead_total))
+                )
+            )
         labels: {severity: warning}
         annotations:
           summary: "A relay has given up on events of {{ $labels.database }} in the last 15 minutes."
@@ -202,7 +269,11 @@ groups:
   - name: postrider-consumers
     rules:
       - alert: ConsumerSourceDown
-        expr: min by (job, consumer) (inbox_source_up) == 0
+        expr: |
+          (
+            min by (job, consumer) (inbox_source_up)
+              or min by (job, consumer) (last_over_time(inbox_source_up[3m]))
+          ) == 0
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -220,7 +291,11 @@ groups:
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#consumerabsent
 
       - alert: ConsumerDatabaseDown
-        expr: min by (job, consumer) (inbox_database_up) == 0
+        expr: |
+          (
+            min by (job, consumer) (inbox_database_up)
+              or min by (job, consumer) (last_over_time(inbox_database_up[3m]))
+          ) == 0
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -69,6 +69,15 @@ true
 {{ ternary . (toJson .) (kindIs "string" .) | quote }}
 {{- end }}
 
+{{- /* Kubernetes takes only texts as the values of labels and annotations. */}}
+{{- define "postrider.texts" -}}
+{{- $texts := dict }}
+{{- range $name, $value := . }}
+{{- $_ := set $texts $name (ternary $value (toJson $value) (kindIs "string" $value)) }}
+{{- end }}
+{{- toYaml $texts }}
+{{- end }}
+
 {{- define "postrider.consumer" -}}
 {{ include "postrider.text" (required "consumer: name the consumer" .Values.consumer) }}
 {{- end }}

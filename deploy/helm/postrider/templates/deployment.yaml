@@ -29,7 +29,7 @@ spec:
       annotations:
         checksum/config: {{ include "postrider.config" . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
+        {{- include "postrider.texts" . | nindent 8 }}
         {{- end }}
     spec:
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}

@@ -24,7 +24,7 @@ metadata:
   {{- include "postrider.metadata" . | nindent 2 }}
   {{- with .Values.ingress.annotations }}
   annotations:
-    {{- toYaml . | nindent 4 }}
+    {{- include "postrider.texts" . | nindent 4 }}
   {{- end }}
 spec:
   {{- with .Values.ingress.className }}

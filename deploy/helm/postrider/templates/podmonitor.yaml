@@ -4,7 +4,7 @@ kind: PodMonitor
 metadata:
   {{- include "postrider.metadata" . | nindent 2 }}
     {{- with .Values.podMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
+    {{- include "postrider.texts" . | nindent 4 }}
     {{- end }}
 spec:
   selector:

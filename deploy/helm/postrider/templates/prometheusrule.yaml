@@ -4,7 +4,7 @@ kind: PrometheusRule
 metadata:
   {{- include "postrider.metadata" . | nindent 2 }}
     {{- with .Values.prometheusRule.labels }}
-    {{- toYaml . | nindent 4 }}
+    {{- include "postrider.texts" . | nindent 4 }}
     {{- end }}
 spec:
   {{- .Files.Get "files/alerts.yaml" | fromYaml | toYaml | nindent 2 }}

@@ -92,7 +92,7 @@ func TestDeploy_AlertsOnLagFirstBacklogSecond(t *testing.T) {
 	t.Parallel()
 	rules := clitest.Shipped(t, "deploy/prometheus/alerts.yaml")
 	for metric, want := range map[string]string{"outbox_oldest_pending_seconds": "critical", "outbox_pending_events": "warning"} {
-		if m := regexp.MustCompile(`(?s)\(` + metric + `\).*?severity: (\w+)`).FindStringSubmatch(rules); m == nil || m[1] != want {
+		if m := regexp.MustCompile(`(?s)\(\s*` + metric + `\b.*?severity: (\w+)`).FindStringSubmatch(rules); m == nil || m[1] != want {
 			t.Errorf("the alert on %s is not %s: %q", metric, want, m)
 		}
 	}
@@ -123,6 +123,16 @@ func TestDeploy_TheDashboardAsksForWhatIsServed(t *testing.T) {
 	runTool(t, "promtool", "check", "rules", clitest.PutFile(t, t.TempDir(), "rules.yaml", rules.String()))
 }
 
+func TestDeploy_EachCriticalAlertHasAPanel(t *testing.T) {
+	t.Parallel()
+	dashboard := clitest.Shipped(t, "deploy/grafana/postrider.json")
+	for rule := range strings.SplitSeq(clitest.Shipped(t, "deploy/prometheus/alerts.yaml"), "- alert: ") {
+		if query, _, critical := strings.Cut(rule, "severity: critical"); critical {
+			clitest.Contains(t, dashboard, regexp.MustCompile(`(outbox|inbox|postrider)_\w+`).FindAllString(query, -1)...)
+		}
+	}
+}
+
 func TestDeploy_TheChart(t *testing.T) {
 	t.Parallel()
 	helm := func(command string, more ...string) string {
@@ -133,8 +143,8 @@ func TestDeploy_TheChart(t *testing.T) {
 		t.Error("deploy/kubernetes/postrider.yaml is not what the chart makes: deploy/README.md has the command")
 	}
 	clitest.Contains(t, helm("template shop", "--set", "migrateSecret=owner,podMonitor.enabled=true,podMonitor.labels.a=b,config.admin.base_path=/outbox,"+
-		"networkPolicy.egress[0].ports[0].port=5432,serviceAccountName=relay,env[0].name=A,podAnnotations.a=b,tolerations[0].key=a"),
-		"name: shop-postrider", "initContainers:", "/outbox/healthz", "/outbox/readyz", "/outbox/metrics", "[Ingress, Egress]", `serviceAccountName: "relay"`)
+		"networkPolicy.egress[0].ports[0].port=5432,serviceAccountName=relay,env[0].name=A,podAnnotations.a=true,tolerations[0].key=a"),
+		"name: shop-postrider", `a: "true"`, "initContainers:", "/outbox/healthz", "/outbox/readyz", "/outbox/metrics", "[Ingress, Egress]", `serviceAccountName: "relay"`)
 
 	var configMap map[string]any
 	if err := yaml.Unmarshal([]byte(helm("template postrider", "--show-only", "templates/configmap.yaml")), &configMap); err != nil {
