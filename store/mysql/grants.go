@@ -70,6 +70,7 @@ func Grants(names outbox.Names, roles Roles) []string {
 	if roles.Relay != "" { // These come last, because they fail on the tables of an earlier release.
 		grant("SELECT,INSERT,UPDATE", "outbox_history_gap", roles.Relay)
 		grant("SELECT", "outbox_release", roles.Relay)
+		grant("SELECT,INSERT,UPDATE,DELETE", "outbox_condition", roles.Relay)
 	}
 	return out
 }

@@ -44,6 +44,7 @@ func Grants(names outbox.Names, roles Roles) []string {
 		grant("INSERT,DELETE", "TABLE {{version}}", roles.Relay)
 		out = append(out, pgcatalog.GrantIfExists("SELECT, INSERT, UPDATE", names.Expand(outbox.Postgres, "{{outbox_history_gap}}"), identifier(roles.Relay)))
 		out = append(out, pgcatalog.GrantIfExists("SELECT", names.Expand(outbox.Postgres, "{{outbox_release}}"), identifier(roles.Relay)))
+		out = append(out, pgcatalog.GrantIfExists("SELECT, INSERT, UPDATE, DELETE", names.Expand(outbox.Postgres, "{{outbox_condition}}"), identifier(roles.Relay)))
 		// For an outbox table that is not ours (store/adopted).
 		grant("SELECT,INSERT,UPDATE,DELETE", "TABLE {{hold}}", roles.Relay)
 		grant("SELECT,INSERT,UPDATE,DELETE", "TABLE {{outbox_progress}}", roles.Relay)

@@ -27,6 +27,7 @@ var traces = []trace{
 	{9, "", 4},
 	{11, "", 5},
 	{12, "outbox_release", 6},
+	{13, "outbox_condition", 7},
 }
 
 type trace struct {

@@ -38,6 +38,7 @@ TAILS = (
     "json_text",
     "release",
     "history_gap",
+    "condition",
     "write",
     "write_row",
     "bell",
