@@ -26,6 +26,8 @@ type Branch struct {
 	Topic, Name string
 	// Recorded says that the relays split the topic's events for this branch now.
 	Recorded bool
+	// Overruled is [branchrecord.IsOverruled].
+	Overruled bool
 }
 
 // Branches are in no particular order, and may repeat.
@@ -38,7 +40,7 @@ func BranchesOf(controls []relay.Control) (all Branches) {
 		switch {
 		case c.Kind == relay.ControlBranches:
 			for _, name := range branchrecord.Names(c.Reason) {
-				all = append(all, Branch{c.Name, name, true})
+				all = append(all, Branch{c.Name, name, true, branchrecord.IsOverruled(c.Reason, name)})
 			}
 		case name == "" || c.IsGuard():
 		case topic == "":

@@ -46,7 +46,7 @@ func (pl Planner) countUnsplit(ctx context.Context, p *Plan) error {
 			return err
 		}
 		reaches = func(e Event) (bool, error) {
-			return slices.Contains(branches, Branch{e.Topic, p.filter.Branch, true}), nil
+			return slices.Contains(branches, Branch{Topic: e.Topic, Name: p.filter.Branch, Recorded: true}), nil
 		}
 	default:
 		return nil

@@ -30,13 +30,17 @@ func WithoutLeases(s relay.Store) relay.Store {
 
 type store struct {
 	ability.RowLocks
+	ability.BranchConditions
 
 	inner relay.Store
 	in    *Injector
 }
 
 func wrapStore(s relay.Store, in *Injector) *store {
-	return &store{RowLocks: ability.RowLocksBy(ability.LockFinderOf(s)), inner: s, in: in}
+	return &store{
+		inner: s, in: in,
+		RowLocks: ability.RowLocksBy(ability.LockFinderOf(s)), BranchConditions: ability.BranchConditionsIn(ability.ConditionStoreOf(s)),
+	}
 }
 
 // do makes one call: fault, effect, fault.

@@ -132,7 +132,7 @@ func (t *tables) clone() tables {
 		c.claimed = false
 		out.rows[i] = &c
 	}
-	out.members = maps.Clone(t.members)
+	out.members, out.conditions = maps.Clone(t.members), maps.Clone(t.conditions)
 	for k, m := range out.members {
 		c := *m
 		out.members[k] = &c

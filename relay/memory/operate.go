@@ -374,6 +374,19 @@ func (w writer) Resume(ctx context.Context, t operate.Target, by operate.Actor) 
 	return w.replacePause(ctx, "Resume", t, by)
 }
 
+func (w writer) ReplaceRecord(ctx context.Context, action string, target operate.Target, old, next string, by operate.Actor) (bool, error) {
+	return call(ctx, w.s, "ReplaceRecord", func() (bool, error) {
+		t := &w.s.tables
+		at := t.control(relay.ControlBranches, target.Name)
+		if at < 0 || t.controls[at].Reason != old {
+			return false, nil
+		}
+		t.controls[at].Reason = next
+		t.journal.record(by, action, 0, target.String())
+		return true, nil
+	})
+}
+
 func (w writer) RequestProbe(ctx context.Context, target operate.Target, by operate.Actor) error {
 	_, err := call(ctx, w.s, "RequestProbe", func() (none, error) {
 		t := &w.s.tables

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -52,6 +53,7 @@ type Database struct {
 // optional interface of a store.
 type Store struct {
 	*Database
+	branchConditions
 
 	mu     sync.Mutex
 	closed bool
@@ -74,12 +76,16 @@ var (
 func New(cfg Config) *Store {
 	d := &Database{cfg: cfg, identity: "memory/" + cfg.Name, listeners: map[*listener]struct{}{}, open: map[*Tx]struct{}{}}
 	d.streams = map[*stream]struct{}{}
-	d.tables.members = map[string]*member{}
+	d.tables.members, d.tables.conditions = map[string]*member{}, map[string]string{}
 	return d.Connect()
 }
 
 // Connect returns another store of the same database, as another relay has.
-func (d *Database) Connect() *Store { return &Store{Database: d} }
+func (d *Database) Connect() *Store {
+	s := &Store{Database: d}
+	s.branchConditions = ability.BranchConditionsIn(bulk{s})
+	return s
+}
 
 // MutateServer gives the server another identity, as after a failover or a
 // restore. See [Database.Restore] for one that also lost commits.

@@ -26,6 +26,7 @@ type tables struct {
 	erased    []relay.Ref // the delivered and dead rows that have lost their content
 	journal   journal
 
+	conditions  map[string]string // of branches, by topic
 	checkpoints map[string]string // by broker; replaced, never changed
 }
 

@@ -27,6 +27,7 @@ import (
 //
 //	ready    A bad relay that has been found out is never ready again, and a good one becomes ready.
 //	status   While only bad relays run and events wait, "status" fails.
+//	bound    After a rollback to routes that lack a branch, the other branches and topics are not delayed.
 //	hole     In the end, each place has every event, in the order of its key.
 //	attempt  No event has used an attempt.
 //
@@ -121,6 +122,9 @@ func (b *badRollout) run() {
 		b.startGood()
 	}
 	b.startBad()
+	if b.mistake == missingBranch { // each such history has a rollback
+		b.play("outlive")
+	}
 	for range 4 {
 		op := oneOf(b.random, "join", "restart", "lull", "outlive", "outlive", "undo")
 		b.t.Log(b.mistake, ":", op)
@@ -156,7 +160,18 @@ func (b *badRollout) play(op string) {
 		if len(b.bad) > 0 && len(statusOf(b.t, b.db).Unassigned()) == 0 {
 			b.t.Errorf("status: %d events wait, and the verdict is %+v", len(b.db.Pending()), verdictOn(b.t, b.db))
 		}
+		if len(b.bad) > 0 && b.mistake == missingBranch {
+			b.checkOnlyYWaits()
+		}
 		b.startGood()
+	}
+}
+
+func (b *badRollout) checkOnlyYWaits() {
+	for _, row := range b.db.Pending() {
+		if _, branch := relay.CutBranch(row.Topic); branch != "y" && time.Since(row.Queued) > 2*rolloutTick {
+			b.t.Fatalf("bound: event %s of %q has waited %v", row.Payload, row.Topic, time.Since(row.Queued))
+		}
 	}
 }
 

@@ -42,7 +42,6 @@ func (w *world) wantNoAttempt() {
 func TestRollout_ABranchEndsOnlyByName(t *testing.T) {
 	t.Parallel()
 	for name, orders := range map[string]relay.Route{
-		"removed": {Branches: []relay.Branch{branchTo("a")}},
 		"renamed": {Branches: []relay.Branch{branchTo("a"), branchTo("c")}},
 		"plain":   {Destination: "a", Formerly: []string{"a"}},
 		"dropped": {Drop: true, Formerly: []string{"a"}},
@@ -63,7 +62,7 @@ func TestRollout_ABranchEndsOnlyByName(t *testing.T) {
 				w.put("audit", "k", "another topic")
 				time.Sleep(time.Millisecond)
 				bad.neverReady(defaultLease)
-				bad.wantUnready(`add "retired: true" to it, or "formerly: b"`)
+				bad.wantUnready(`"postrider retire --topic orders --branch b"`)
 				if waits := bad.status().BranchWaits; len(waits) != 1 || w.has("2") || !w.has("another topic") {
 					t.Errorf("accepted %q, and the waits are %+v", w.accepted(), waits)
 				}

@@ -13,6 +13,7 @@ import (
 type Store struct {
 	needsFloors
 	rowLocks
+	branchConditions
 
 	// Each part depends only on parts above it, and none knows the Store.
 	db       *client
@@ -57,6 +58,7 @@ func New(c Config) (*Store, error) {
 	s.rowLocks = ability.RowLocksBy(s.settler)
 	s.claimer = &claimer{db: s.db, settler: s.settler}
 	s.splitter = &splitter{db: s.db, floorer: s.floorer}
+	s.branchConditions = ability.BranchConditionsIn(s.splitter)
 	s.pruner = &pruner{db: s.db}
 	s.tailer = &tailer{db: s.db}
 	s.waker = &waker{db: s.db, tailer: s.tailer, signal: make(chan struct{}, 1)}

@@ -42,6 +42,7 @@ type Schemas struct {
 	relay.Waker
 	relay.Pauser
 	rowLocks
+	branchConditions
 
 	cfg      SchemasConfig
 	hub      *Store
@@ -85,6 +86,7 @@ func NewSchemas(c SchemasConfig) (*Schemas, error) {
 		return nil, err
 	}
 	s := &Schemas{Leaser: hub, Waker: hub, Pauser: hub, cfg: c, hub: hub, notesSQL: hub.db.cfg.expand(queryNotes)}
+	s.branchConditions = ability.BranchConditionsIn(tenantSplitter{s})
 	s.rowLocks = ability.RowLocksBy(tenantLocks{s})
 	return s, nil
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/storetest"
@@ -25,7 +26,9 @@ func TestSchemas_Suite_S51(t *testing.T) {
 		keeping := func(delivered, dead time.Duration) func(testing.TB) relay.Store {
 			return func(t testing.TB) relay.Store {
 				s := e.open(t, func(c *SchemasConfig) { c.Retention, c.DeadRetention = delivered, dead })
-				return oneOf{s, a.names.Schema}
+				one := oneOf{Schemas: s, schema: a.names.Schema}
+				one.branchConditions = ability.BranchConditionsIn(one)
+				return one
 			}
 		}
 		pause := e.hub.Pause
@@ -48,6 +51,7 @@ func TestSchemas_Suite_S51(t *testing.T) {
 // suite writes and expects.
 type oneOf struct {
 	*Schemas
+	branchConditions
 	schema string
 }
 
@@ -64,6 +68,20 @@ func (o oneOf) topicIn(t *string)    { *t = relay.SchemaPrefix(o.schema) + *t }
 func (o oneOf) topicOut(t *string)   { _, *t = relay.SplitTopic(*t) }
 func (o oneOf) keyIn(k *relay.Key)   { o.topicIn(&k.Topic) }
 func (o oneOf) keyOut(k *relay.Key)  { o.topicOut(&k.Topic) }
+
+func (o oneOf) Conditions(ctx context.Context, topics []string) (map[string]string, error) {
+	found, err := ability.ConditionStoreOf(o.Schemas).Conditions(ctx, changed(topics, o.topicIn))
+	own := map[string]string{}
+	for topic, text := range found {
+		o.topicOut(&topic)
+		own[topic] = text
+	}
+	return own, err
+}
+
+func (o oneOf) SetConditions(ctx context.Context, topics []string, text string) error {
+	return ability.ConditionStoreOf(o.Schemas).SetConditions(ctx, changed(topics, o.topicIn), text)
+}
 
 func (o oneOf) Archive() relay.Archive { return archiveOfOne{o.Schemas.Archive(), o} }
 

@@ -15,6 +15,7 @@ import (
 type Store struct {
 	schemaSlot
 	rowLocks
+	branchConditions
 
 	// Each part depends only on parts above it, and none knows the Store.
 	db       *client
@@ -83,6 +84,7 @@ func New(c Config) (*Store, error) {
 	s.settler = &settler{db: s.db, policies: s.policies}
 	s.rowLocks = ability.RowLocksBy(s.settler)
 	s.splitter = &splitter{db: s.db, policies: s.policies, fetcher: s.fetcher}
+	s.branchConditions = ability.BranchConditionsIn(s.splitter)
 	s.leaser = &leaser{db: s.db}
 	s.pruner = &pruner{db: s.db}
 	s.notifier = &notifier{db: s.db}

@@ -3,6 +3,7 @@ package sqlite
 import (
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -10,6 +11,8 @@ import (
 // [relay.Store] it is a [relay.Leaser] of one lane, a [relay.Waker], a
 // [relay.Claimer], a [relay.Reporter], a [relay.Resolver] and a [relay.Splitter].
 type Store struct {
+	branchConditions
+
 	// Each part depends only on parts above it, and none knows the Store.
 	db       *client
 	large    *largeRows
@@ -49,6 +52,7 @@ func New(cfg Config) (*Store, error) {
 	s.settler = &settler{db: s.db, large: s.large, leaser: s.leaser}
 	s.claimer = &claimer{db: s.db, large: s.large, settler: s.settler}
 	s.splitter = &splitter{db: s.db, large: s.large}
+	s.branchConditions = ability.BranchConditionsIn(s.splitter)
 	s.reporter = &reporter{db: s.db, large: s.large}
 	s.bell.armed = make(chan struct{}, 1)
 	return s, nil

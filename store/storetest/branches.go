@@ -2,11 +2,14 @@ package storetest
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -18,6 +21,26 @@ func copiesWaitFor(t testing.TB, s relay.Splitter, branches ...string) {
 }
 
 var branchCases = []testcase{
+	{"conditions are stored, replaced and removed by topic", func(t *testing.T, d *desk) {
+		store := ability.ConditionStoreOf(d.Store)
+		splitter, splits := d.Store.(relay.Splitter)
+		if store == nil || !splits {
+			t.Skip("this store keeps no conditions")
+		}
+		topics := []string{"replaced", "Replaced", "it's removed"}
+		const first, second = `{"a":{}}`, `{"a":{"type":"\"?'*"}}`
+		for _, topic := range topics {
+			if _, err := splitter.SetBranches(t.Context(), topic, []string{"a"}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		unwritten := errors.Join(store.SetConditions(t.Context(), topics, first),
+			store.SetConditions(t.Context(), topics[:1], second), store.SetConditions(t.Context(), topics[2:], ""))
+		got, err := store.Conditions(t.Context(), append(topics, "unknown"))
+		if err := errors.Join(unwritten, err); err != nil || !maps.Equal(got, map[string]string{topics[0]: second, topics[1]: first}) {
+			t.Errorf("%q, %v", got, err)
+		}
+	}},
 	{"SetBranches writes, changes and removes the record", func(t *testing.T, d *desk) {
 		s := d.branched(t)
 		d.hasControls(t)

@@ -66,3 +66,17 @@ func (w writer) RemoveProbeRequest(ctx context.Context, target operate.Target) e
 		return err
 	})
 }
+
+// ReplaceRecord need not exclude splits, because it adds and removes no branch.
+func (w writer) ReplaceRecord(ctx context.Context, action string, target operate.Target, old, next string, by operate.Actor) (changed bool, err error) {
+	record := bson.M{"_id": mongobase.PauseID{Kind: relay.ControlBranches, Name: target.Name}, "reason": old}
+	err = w.write(ctx, func(ctx context.Context, t transaction) error {
+		result, err := t.db.Control.UpdateOne(ctx, record, bson.M{"$set": bson.M{"reason": next}})
+		changed = err == nil && result.MatchedCount > 0
+		if !changed {
+			return err
+		}
+		return t.Record(ctx, by, action, 0, target.String())
+	})
+	return changed, err
+}

@@ -151,13 +151,15 @@ func (s *Status) refusedBranches() (all []Concern) {
 func branchReasons(e Event, branches operate.Branches, relays []Relay, owner string) (reasons []Reason) {
 	recorded := branches.Recorded(e.Topic)
 	i := slices.IndexFunc(relays, func(r Relay) bool { return !r.expired && (r.Instance == owner || r.competes()) })
-	if i >= 0 && e.Branch == "" {
-		for topic, branch := range relays[i].missingBranches() {
-			if topic == e.Topic {
-				cause, hint := selfreport.ExplainLack(topic, branch)
-				return []Reason{{Code: "no_route", Text: cause, Hint: hint, Relay: relays[i].Instance}}
-			}
+	if i >= 0 {
+		missing := relays[i].missingBranches()[e.Topic]
+		holdsTopic := len(missing) > 0 && !relays[i].carries(e.Topic)
+		if e.Branch == "" && holdsTopic || slices.Contains(missing, e.Branch) {
+			cause, hint := selfreport.ExplainLack(e.Topic, holdsTopic, missing...)
+			return []Reason{{Code: "no_route", Text: cause, Hint: hint, Relay: relays[i].Instance}}
 		}
+	}
+	if i >= 0 && e.Branch == "" {
 		if reasons = formerBranchReasons(e.Topic, recorded, relays[i]); reasons != nil {
 			return reasons // the record is outdated, so it does not tell where the event will go
 		}

@@ -157,6 +157,12 @@ func (o Outbox) readRenewal(renewal []string) (read string, report selfreport.Re
 	if encoded == "" && slices.ContainsFunc(unreachable, hashedName.MatchString) { // an older relay writes only these
 		report = selfreport.Report{Outages: []selfreport.Outage{{}}, Partial: true}
 	}
+	if report.Fleet != nil { // a lacked branch has a concern of its own, with other remedies
+		report.NoRoute = slices.DeleteFunc(report.NoRoute, func(stored string) bool {
+			_, branch := relay.CutBranch(stored)
+			return branch != "" && slices.Contains(report.Fleet.Lacks, stored)
+		})
+	}
 	if o.hasHub() {
 		report = ofSchema(report, o.Backend.Traits().Schema)
 	}
@@ -201,7 +207,7 @@ func ofSchema(r selfreport.Report, schema string) selfreport.Report {
 	}
 	r.Locks = locks
 	if r.Outages, r.Drains, r.NoRoute = outages, drains, own(r.NoRoute); r.Fleet != nil {
-		r.Fleet.Routed, r.Fleet.Lacks = own(r.Fleet.Routed), own(r.Fleet.Lacks)
+		r.Fleet.Routed, r.Fleet.Lacks, r.Fleet.Carries = own(r.Fleet.Routed), own(r.Fleet.Lacks), own(r.Fleet.Carries)
 	}
 	return r
 }

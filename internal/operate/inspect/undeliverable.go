@@ -1,8 +1,9 @@
 package inspect
 
 import (
+	"context"
 	"fmt"
-	"iter"
+	"maps"
 	"slices"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
@@ -27,12 +28,16 @@ func (s *Status) undeliverable() (all []Concern) {
 }
 
 // lackedBranches is about topics whose record has a branch that a relay's routes lack. That is only
-// a note while no event of the topic waits.
+// a note while no event waits for it.
 func (s *Status) lackedBranches(r Relay) (stuck, notes []Concern) {
-	for topic, branch := range r.missingBranches() {
-		cause, hint := selfreport.ExplainLack(topic, branch)
+	missing := r.missingBranches()
+	for _, topic := range slices.Sorted(maps.Keys(missing)) {
+		cause, hint := selfreport.ExplainLack(topic, !r.carries(topic), missing[topic]...)
 		c := Concern{Kind: "note", Text: capital(cause), Hint: capital(hint) + "."}
-		waits := func(t relay.TopicReport) bool { return t.Topic == topic && t.Branch == "" && t.PendingEvents > 0 }
+		waits := func(t relay.TopicReport) bool {
+			held := t.Branch == "" && !r.carries(topic) || slices.Contains(missing[topic], t.Branch)
+			return t.Topic == topic && held && t.PendingEvents > 0
+		}
 		if s.Estimated || slices.ContainsFunc(s.Topics, waits) {
 			c.Kind, c.State, c.Topic = "stuck", "pending", topic
 			stuck = append(stuck, c)
@@ -54,18 +59,40 @@ func (s *Status) idleLacks() (all []Concern) {
 	return all
 }
 
-// missingBranches yields the topics and the branches that the relay announces it lacks.
-func (r Relay) missingBranches() iter.Seq2[string, string] {
-	return func(yield func(topic, branch string) bool) {
-		if r.report.Fleet == nil {
-			return
-		}
-		for _, stored := range r.report.Fleet.Lacks {
-			if topic, branch := relay.CutBranch(stored); branch != "" && !yield(topic, branch) {
-				return
-			}
+// missingBranches returns, by topic, the branches that the relay announces it lacks.
+func (r Relay) missingBranches() map[string][]string {
+	missing := map[string][]string{}
+	if r.report.Fleet == nil {
+		return missing
+	}
+	for _, stored := range r.report.Fleet.Lacks {
+		if topic, branch := relay.CutBranch(stored); branch != "" {
+			missing[topic] = append(missing[topic], branch)
 		}
 	}
+	return missing
+}
+
+// carries reports whether the relay makes the copies for those branches, so that their topic flows.
+func (r Relay) carries(topic string) bool {
+	return r.report.Fleet != nil && slices.Contains(r.report.Fleet.Carries, topic)
+}
+
+// overruledBranches is about branches that an operator has retired, while relays still have them.
+func (s *Status) overruledBranches() (all []Concern) {
+	for _, b := range s.Branches {
+		if b.Overruled {
+			cause, hint := selfreport.ExplainOverruled(b.Topic, b.Name)
+			all = append(all, Concern{Kind: "note", Text: capital(cause), Hint: capital(hint) + "."})
+		}
+	}
+	return all
+}
+
+// ServesBranches reports whether a live relay lacks no recorded branch.
+func (o Outbox) ServesBranches(ctx context.Context) (bool, error) {
+	relays, _, err := o.Relays(ctx)
+	return slices.ContainsFunc(relays, func(r Relay) bool { return !r.expired && len(r.missingBranches()) == 0 }), err
 }
 
 // lackedRoutes is about topics for which no live relay has a route.

@@ -158,7 +158,7 @@ func TestVersion6_MySQLNeedsNoNewGrants(t *testing.T) {
 		upgrade := d.atVersion5(t)
 		courier, monitor := d.server.User(t), d.server.User(t)
 		grants := mysql.Grants(outbox.Names{}, mysql.Roles{Relay: courier, Monitor: monitor})
-		d.exec(t, grants[:len(grants)-2]...)
+		d.exec(t, grants[:len(grants)-3]...)
 		d.exec(t, upgrade, "INSERT INTO outbox (topic) VALUES ('t')")
 		if got := closing(t, connectMySQL(t, testenv.As(t, d.url, monitor))).rows(t, "SELECT topic, branch FROM outbox_health"); got != "[[t ]]" {
 			t.Errorf("the monitor reads %s", got)

@@ -12,6 +12,7 @@ import (
 const (
 	deleteGuard        = "DELETE FROM {{control}} WHERE kind = $1 AND name = $2 AND by = $3"
 	deletePause        = "DELETE FROM {{control}} WHERE kind = $1 AND name = $2 AND by <> $3"
+	replaceRecord      = "UPDATE {{control}} SET reason = $1 WHERE kind = $2 AND name = $3 AND reason = $4"
 	deleteProbeRequest = "DELETE FROM {{control}} WHERE kind = '" + selfreport.ProbeRequest + "' AND name = $1"
 )
 
@@ -55,6 +56,13 @@ func (w writer) RemoveProbeRequest(ctx context.Context, t operate.Target) error 
 	return w.write(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		_, err := w.exec(ctx, tx, deleteProbeRequest, t.Name)
 		return err
+	})
+}
+
+func (w writer) ReplaceRecord(ctx context.Context, action string, t operate.Target, old, next string, by operate.Actor) (bool, error) {
+	return w.control(ctx, action, t, by, func(ctx context.Context, tx *sql.Tx) (bool, error) {
+		rows, err := w.exec(ctx, tx, replaceRecord, next, relay.ControlBranches, t.Name, old)
+		return rows > 0, err
 	})
 }
 

@@ -14,6 +14,24 @@ const retiredMark = ":retired"
 // Retired returns the entry which says that a branch is retired.
 func Retired(name string) string { return name + retiredMark }
 
+// Overruled returns the third entry of a branch that an operator has retired while relays still had
+// it. Those relays keep it retired, where they would otherwise record it anew. The entry leaves with
+// the branch.
+func Overruled(name string) string { return Retired(name + ":operator") }
+
+// IsOverruled reports whether a record has that entry.
+func IsOverruled(record, name string) bool {
+	return slices.Contains(strings.Split(record, ","), Overruled(name))
+}
+
+// Marked returns a record in which a branch has exactly the given further entries.
+func Marked(record, name string, marks ...string) string {
+	entries := slices.DeleteFunc(strings.Split(record, ","), func(entry string) bool { return entry == Retired(name) || entry == Overruled(name) })
+	entries = append(entries, marks...)
+	slices.Sort(entries)
+	return strings.Join(entries, ",")
+}
+
 // Names returns the branches of a record, retired or not.
 func Names(record string) []string {
 	return slices.DeleteFunc(strings.Split(record, ","), func(entry string) bool {
@@ -27,14 +45,9 @@ func Active(record string) []string {
 	return slices.DeleteFunc(Names(record), func(name string) bool { return slices.Contains(entries, Retired(name)) })
 }
 
-// Lacked returns a branch that takes new events by a record and that a route does not name, or "".
-func Lacked(record string, named func(branch string) bool) string {
-	for _, name := range Active(record) {
-		if !named(name) {
-			return name
-		}
-	}
-	return ""
+// Lacked returns the branches that take new events by a record and that a route does not name.
+func Lacked(record string, named func(branch string) bool) []string {
+	return slices.DeleteFunc(Active(record), named)
 }
 
 // NeedsDrain reports whether a change of a record's entries must wait for the copies of other branches:

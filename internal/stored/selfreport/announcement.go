@@ -47,6 +47,8 @@ type Announcement struct {
 	// Lacks lists the first stored topics that this relay is known to need a route for: those of a
 	// recorded branch's copies, and one for which another relay had events.
 	Lacks []string `json:"lacks,omitempty"`
+	// Carries lists the topics of those branches whose copies it makes all the same.
+	Carries []string `json:"carries,omitempty"`
 	// Routed lists topics for which this relay has a route: those for which another relay has none,
 	// and some of those that have events.
 	Routed []string `json:"routed,omitempty"`

@@ -157,7 +157,7 @@ func (r Report) encode() string {
 			settings.Reaches, settings.Serves, settings.Unopened, r.Fleet = nil, nil, nil, &settings
 		case r.Fleet != nil && len(r.Fleet.Proven)+len(r.Fleet.Suspected)+len(r.Fleet.Refused) > 0, r.Fleet != nil && len(r.Fleet.Lacks) > 1:
 			r.Fleet = new(*r.Fleet)
-			r.Fleet.Proven, r.Fleet.Suspected, r.Fleet.Refused = nil, nil, nil
+			r.Fleet.Proven, r.Fleet.Suspected, r.Fleet.Refused, r.Fleet.Carries = nil, nil, nil, nil
 			r.Fleet.Lacks = r.Fleet.Lacks[:min(len(r.Fleet.Lacks), 1)]
 		default:
 			r = Report{Fleet: r.Fleet}

@@ -1,6 +1,11 @@
 package selfreport
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+
+	"github.com/postrider/postrider/internal/escape"
+)
 
 // Reason is why a relay leaves all events to another.
 type Reason string
@@ -30,13 +35,29 @@ func (s Standby) Unfit() bool {
 	return s.Reason == NoRoute || s.Reason == NoDatabase || s.Reason == NoPrivilege
 }
 
-// ExplainLack returns the cause and the next step for a branch that a topic's record has and a relay's routes lack.
-func ExplainLack(topic, branch string) (cause, hint string) {
-	return fmt.Sprintf("no route has the branch %q of topic %q, which was not retired, so the topic's events wait", branch, topic), endBranch(branch)
+// ExplainLack returns the cause and the next step for branches that a topic's record has and a
+// relay's routes lack. holdsTopic says that the whole topic is known to wait.
+func ExplainLack(topic string, holdsTopic bool, branches ...string) (cause, hint string) {
+	waiting := "its events"
+	if holdsTopic {
+		waiting = "the topic's events"
+	}
+	return fmt.Sprintf("no route has the branch %q of topic %q, which was not retired, so %s wait", branches[0], topic, waiting), endBranches(topic, branches...)
 }
 
-func endBranch(branch string) string {
-	return fmt.Sprintf(`bring the branch back; to end it, add "retired: true" to it, or "formerly: %s" to the branch or route that takes over`, branch)
+func endBranches(topic string, branches ...string) string {
+	return fmt.Sprintf(`bring the branch back, or end it with "%s"; if a branch or route takes over, give that "formerly: %s"`,
+		retireCommand(topic, branches...), branches[0])
+}
+
+// ExplainOverruled is for a branch that an operator has retired while the routes still have it.
+func ExplainOverruled(topic, branch string) (cause, hint string) {
+	return fmt.Sprintf("an operator has retired the branch %q of topic %q, so it takes no new events", branch, topic),
+		fmt.Sprintf(`roll out routes without it, or bring it back with "%s --undo"`, retireCommand(topic, branch))
+}
+
+func retireCommand(topic string, branches ...string) string {
+	return "postrider retire --topic " + escape.Shell(topic) + " --branch " + strings.Join(branches, " --branch ")
 }
 
 // Explain returns the cause and the next step. cutBranch is relay.CutBranch.
@@ -46,7 +67,7 @@ func (s Standby) Explain(cutBranch func(stored string) (topic, branch string)) (
 		return fmt.Sprintf("the relay on %s is of an earlier release, which cannot share the outbox with this one", s.Host),
 			"finish the upgrade: the current relays take over when the last earlier one has stopped"
 	case s.Reason == NoRoute && branch != "":
-		return fmt.Sprintf("no route has the branch %q of topic %q, which the relay on %s serves", branch, topic, s.Host), endBranch(branch)
+		return fmt.Sprintf("no route has the branch %q of topic %q, which the relay on %s serves", branch, topic, s.Host), endBranches(topic, branch)
 	case s.Reason == NoRoute:
 		return fmt.Sprintf("no route matches topic %q, for which the relay on %s has events and a route", topic, s.Host),
 			`correct the routes, and reload or restart the relay; to stop delivering the topic on purpose, give it a route with "drop: true"`

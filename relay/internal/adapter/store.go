@@ -39,12 +39,13 @@ type Store struct {
 	Bulk        ability.Bulk[driver.Split, driver.Control]
 	NeedsFloors ability.NeedsFloors
 	LockFinder  ability.LockFinder
+	Conditions  ability.ConditionStore
 }
 
 // StoreOf resolves the optional interfaces of a store, which may be nil.
 func StoreOf(store driver.Store) *Store {
 	s := &Store{Store: store, Bulk: ability.BulkOf[driver.Split, driver.Control](store), NeedsFloors: ability.NeedsFloorsOf(store)}
-	s.LockFinder = ability.LockFinderOf(store)
+	s.LockFinder, s.Conditions = ability.LockFinderOf(store), ability.ConditionStoreOf(store)
 	s.Archiver, _ = store.(driver.Archiver)
 	s.Attender, _ = store.(driver.Attender)
 	s.BranchChecker, _ = store.(ability.BranchChecker)

@@ -169,7 +169,7 @@ func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial b
 func (p events) Describe(a *selfreport.Announcement) {
 	a.Routes, a.Branches, a.Standby = p.rerouter.plan.Announced, p.rerouter.plan.Branches, p.membership.Balancer().Verdict()
 	a.Branches.Refused, a.Denied, a.Unopened = p.registry.Misconfigured(), errclass.SafeError(p.privileges.Denied()), nil
-	a.Competes, a.Lacks = p.competes(), p.registry.Lacks()
+	a.Competes, a.Lacks, a.Carries = p.competes(), p.registry.Lacks(), p.registry.Carries()
 	if unfit := p.membership.Balancer().Unfit(); unfit.Reason == selfreport.NoRoute {
 		a.Lacks = append(slices.Clip(a.Lacks), unfit.Subject)
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // eventCommands inspect or change the events of either an outbox or a consumer.
-const eventCommands = "status doctor tail events why audit retry skip cancel dead pause resume acknowledge replay rewind prune operations"
+const eventCommands = "status doctor tail events why audit retry skip cancel dead pause resume retire acknowledge replay rewind prune operations"
 
 // defaultConsumer applies POSTRIDER_CONSUMER to such a command, unless a flag selects its tables.
 func (l *configLoader) defaultConsumer(cmd *cobra.Command) {

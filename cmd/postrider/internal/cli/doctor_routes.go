@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/operate/doctor"
@@ -31,10 +32,10 @@ func (c routesCheck) run(ctx context.Context) (found doctor.Findings, unread err
 			if record.Kind != relay.ControlBranches || !c.routed(topic, "") {
 				continue
 			}
-			branch := branchrecord.Lacked(record.Reason, func(name string) bool { return c.routed(topic, name) })
-			if copies := relay.CopyTopic(record.Name, branch); branch != "" && !named[copies] {
+			lacked := branchrecord.Lacked(record.Reason, func(name string) bool { return c.routed(topic, name) })
+			if copies := relay.CopyTopic(record.Name, strings.Join(lacked, ",")); len(lacked) > 0 && !named[copies] {
 				named[copies] = true
-				cause, hint := selfreport.ExplainLack(topic, branch)
+				cause, hint := selfreport.ExplainLack(topic, false, lacked...)
 				found = append(found, doctor.Finding{Severity: doctor.Action, Problem: "with this configuration, " + cause, Hint: hint})
 			}
 		}

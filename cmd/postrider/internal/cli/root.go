@@ -157,6 +157,7 @@ var subcommands = []func(*app) *cobra.Command{
 	newDeadCommand,
 	newPauseCommand,
 	newResumeCommand,
+	newRetireCommand,
 	newAcknowledgeCommand,
 	newReplayCommand,
 	newReconcileCommand,

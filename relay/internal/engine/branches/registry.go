@@ -34,25 +34,26 @@ import (
 //	                           │          ▲
 //	                           └──────────┘ copies of former branches wait
 //
-// Only a relay whose routes are in force changes a record (package lanes), and only if they name each
-// branch that it would lose (registry_lack.go).
+// Only a relay whose routes are in force changes a record (package lanes), and it keeps each
+// branch that they do not end by name (registry_lack.go).
 //
 // A branch may take over from one that has already left the record, so that the store sees no change.
 // A topic whose branches name former ones therefore also waits until this relay has seen that their
 // copies are gone.
 type Registry struct {
 	*env.Env
-	store   *adapter.Store
-	bulk    bulk
-	timeout time.Duration // of one call
-	sweep   time.Duration
-	lease   *membership.Lease
-	router  *destinations.Router
-	buffer  *buffer.Buffer
-	poller  *poll.Poller
-	check   *ReadCheck
-	expiry  *recordExpiry
-	events  Events
+	store      *adapter.Store
+	bulk       bulk
+	timeout    time.Duration // of one call
+	sweep      time.Duration
+	lease      *membership.Lease
+	router     *destinations.Router
+	buffer     *buffer.Buffer
+	poller     *poll.Poller
+	check      *ReadCheck
+	expiry     *recordExpiry
+	conditions *conditions
+	events     Events
 
 	listed  map[string]string         // by topic, as of the last read or the last change
 	known   map[string]time.Time      // the topics that have had a record during this run, and when this relay last wrote it
@@ -64,7 +65,8 @@ type Registry struct {
 	failing bool
 	current bool // a read has listed the records since this relay last gained lanes
 
-	lacking     map[string]string // by topic, a recorded branch that its route lacks
+	amended     forks
+	lacking     map[string][]string // by topic, the recorded branches that its route lacks
 	lacks       []string
 	wantsSurvey bool
 	surveying   bool
@@ -83,6 +85,7 @@ func NewRegistry(cfg Settings, store *adapter.Store, c *storeconn.Connection, le
 		lease: lease, router: router, buffer: b, poller: poller, events: events,
 	}
 	r.check, r.expiry = &ReadCheck{registry: r}, &recordExpiry{Env: c.Env, store: store, registry: r, connection: c}
+	r.conditions = &conditions{Env: c.Env, store: store.Conditions, registry: r}
 	r.Reset()
 	return r
 }
@@ -114,9 +117,11 @@ const (
 func (r *Registry) Reset() {
 	r.check.reset()
 	r.expiry.reset()
+	r.conditions.reset()
+	r.amended = forks{}
 	r.listed, r.known, r.changes = map[string]string{}, map[string]time.Time{}, map[string]*recordChange{}
 	r.cleared, r.running, r.failing, r.many = map[string]*routing.Route{}, false, false, false
-	r.lacking, r.current, r.wantsSurvey, r.surveying = map[string]string{}, false, true, false
+	r.lacking, r.current, r.wantsSurvey, r.surveying = map[string][]string{}, false, true, false
 	r.reportLacks()
 }
 
@@ -126,11 +131,15 @@ func (r *Registry) Read(controls []driver.Control) {
 	if r.bulk.splitter == nil {
 		return
 	}
+	var changed []string
 	if !r.current {
 		r.current = true
 		r.Loop.WakeBy(time.Now())
+		for name := range r.listed {
+			r.conditions.forget(name)
+			changed = append(changed, name)
+		}
 	}
-	var changed []string
 	count := 0
 	for _, c := range controls {
 		if c.Kind != driver.ControlBranches {
@@ -184,6 +193,7 @@ func RecordsOf(controls []driver.Control) map[string]string {
 
 func (r *Registry) list(topic, record string) {
 	delete(r.cleared, topic)
+	r.conditions.forget(topic)
 	r.listed[topic] = record
 	if record == "" {
 		delete(r.listed, topic)
@@ -215,18 +225,16 @@ func (r *Registry) Rerouted(now time.Time) {
 func (r *Registry) review(topics []string) {
 	began, ended, news := false, false, false
 	for _, name := range topics {
-		t, record, lacked := r.router.Topic(name), r.listed[name], ""
-		if t.Route != nil {
-			lacked = t.Route.Lacks(record)
-		}
-		if r.noteLack(name, lacked) { // the wait begins anew, or a record that is no longer listed would be overwritten
+		t, record := r.router.Topic(name), r.listed[name]
+		fork := r.conditions.forkOf(t, record)
+		if r.noteFork(t, record, fork) { // the wait begins anew, or a record that is no longer listed would be overwritten
 			news, ended = true, r.end(name) || ended
 		}
 		switch {
-		case lacked != "":
+		case r.amended.holds(name):
 			began = true
 			r.begin(name, time.Now())
-		case t.Route == nil, !t.Fits(), record == t.Route.Record && !r.inherits(t):
+		case t.Route == nil, !t.Fits(), record == fork.Record && !r.inherits(t):
 			ended = r.end(name) || ended
 		case record != "":
 			began = true
@@ -261,7 +269,7 @@ func (r *Registry) Meet(t *destinations.Topic) {
 // refused is told that a split has met another record. If that is news, a fetch shows it first.
 func (r *Registry) refused(t *destinations.Topic) {
 	due := time.Now()
-	if r.listed[t.Name] == t.Route.Record {
+	if r.listed[t.Name] == r.amended.of(t).Record {
 		due = due.Add(recordPause)
 	}
 	r.begin(t.Name, due)

@@ -114,13 +114,19 @@ func (r *expiryRound) run(ctx context.Context) (more bool, _ error) {
 			return err == nil, err
 		}
 		wanted := make(map[string][]string, len(some))
+		var removed []string
 		for _, c := range some {
 			wanted[c.Name] = nil
 			if r.used[c.Name] {
 				wanted[c.Name] = strings.Split(c.Reason, ",")
+			} else {
+				removed = append(removed, c.Name)
 			}
 		}
 		_, err = r.store.Bulk.SetBranches(ctx, wanted)
+		if err == nil && len(removed) > 0 && r.store.Conditions != nil {
+			_ = r.store.Conditions.SetConditions(ctx, removed, "") // tables of an earlier schema have none
+		}
 	}
 	return false, err
 }

@@ -1,12 +1,15 @@
 package branches
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -16,8 +19,9 @@ import (
 // # A branch ends only by name
 //
 // A route may leave out a recorded branch only if the record says that it is retired, or if the route
-// names it in formerly. Otherwise the relay lacks the branch, as with an outdated file. It leaves the
-// record as it is, so the topic waits, and it is not ready. That needs no other relay as a witness.
+// names it in formerly. Otherwise the relay lacks the branch, as with an outdated file. It is not
+// ready, which needs no other relay as a witness. It keeps the branch in the record and goes on making its
+// copies, so only those wait. [routing.Fork.Under] says when the whole topic must wait instead.
 //
 // A relay learns the records from its fetches. One that does not fetch surveys them instead: at its
 // start, after a reload, and from time to time while it lacks a branch.
@@ -37,36 +41,69 @@ type Events interface {
 // Lacks returns the stored topics of the copies of the first branches that the routes lack.
 func (r *Registry) Lacks() []string { return r.lacks }
 
-// noteLack reports whether that is news. branch is "" if the topic's route lacks none.
-func (r *Registry) noteLack(topic, branch string) bool {
-	if r.lacking[topic] == branch {
-		return false
+// Carries returns the topics of those branches whose copies the relay makes.
+func (r *Registry) Carries() (topics []string) {
+	for _, stored := range r.lacks {
+		if topic, _ := naming.CutBranch(stored); !r.amended.holds(topic) {
+			topics = append(topics, topic)
+		}
 	}
-	delete(r.lacking, topic)
-	if branch != "" {
-		r.lacking[topic] = branch
-	}
-	return true
+	return slices.Compact(topics)
 }
 
-// reportLacks follows some calls of noteLack.
+// forks has, by topic, the results of [routing.Fork.Under] that are not the route's own fork.
+type forks map[string]*routing.Fork
+
+func (all forks) of(t *destinations.Topic) *routing.Fork { return cmp.Or(all[t.Name], &t.Route.Fork) }
+
+// holds reports whether a topic waits until an operator acts.
+func (all forks) holds(topic string) bool {
+	fork, amended := all[topic]
+	return amended && fork == nil
+}
+
+// noteFork reports whether the topic lacks other branches than before, or whether its hold begins or ends.
+func (r *Registry) noteFork(t *destinations.Topic, record string, fork *routing.Fork) (news bool) {
+	lacked, held := r.lacking[t.Name], r.amended.holds(t.Name)
+	_, wasAmended := r.amended[t.Name]
+	delete(r.lacking, t.Name)
+	delete(r.amended, t.Name)
+	if t.Route != nil && fork != &t.Route.Fork {
+		r.amended[t.Name] = fork
+		if names := t.Route.Lacks(record); len(names) > 0 {
+			r.lacking[t.Name] = names
+		}
+		if names := t.Route.Overruled(record); len(names) > 0 && !wasAmended {
+			cause, hint := selfreport.ExplainOverruled(t.Name, names[0])
+			r.Log.Warn("branch retired", "cause", cause, errclass.HintAttr(hint))
+		}
+	}
+	return !slices.Equal(lacked, r.lacking[t.Name]) || held != r.amended.holds(t.Name)
+}
+
+// reportLacks follows some calls of noteFork.
 func (r *Registry) reportLacks() {
-	before := r.lacks
+	before, topics := r.lacks, slices.Sorted(maps.Keys(r.lacking))
 	r.lacks = nil
-	topics := slices.Sorted(maps.Keys(r.lacking))
-	for _, topic := range topics[:min(len(topics), listedLacks)] {
-		r.lacks = append(r.lacks, naming.CopyTopic(topic, r.lacking[topic]))
+	for _, topic := range topics {
+		for _, branch := range r.lacking[topic] {
+			if len(r.lacks) < listedLacks {
+				r.lacks = append(r.lacks, naming.CopyTopic(topic, branch))
+			}
+		}
 	}
-	switch {
-	case slices.Equal(before, r.lacks):
-	case len(r.lacks) == 0:
-		r.Log.Info("the routes no longer lack a branch")
-		r.events.BranchLacked(nil)
-	default:
-		err := routing.LackedBranch(naming.CutBranch(r.lacks[0]))
+	if len(topics) == 0 {
+		if len(before) > 0 {
+			r.Log.Info("the routes no longer lack a branch")
+			r.events.BranchLacked(nil)
+		}
+		return
+	}
+	err := routing.LackedBranches(topics[0], false, r.lacking[topics[0]])
+	if !slices.Equal(before, r.lacks) {
 		r.Log.Warn("not ready", "cause", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
-		r.events.BranchLacked(err)
 	}
+	r.events.BranchLacked(err)
 }
 
 // Survey reads the records, before the loop runs.
@@ -94,7 +131,7 @@ func (r *Registry) surveyed(records []driver.Control) {
 	r.wantsSurvey = false
 	topics := slices.Collect(maps.Keys(r.lacking))
 	for _, c := range records {
-		if route := r.router.RouteOf(c.Name); route != nil && route.Lacks(c.Reason) != "" {
+		if route := r.router.RouteOf(c.Name); route != nil && len(route.Lacks(c.Reason)) > 0 {
 			topics = append(topics, c.Name)
 		}
 	}

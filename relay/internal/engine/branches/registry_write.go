@@ -25,6 +25,7 @@ func (r *Registry) mayWrite(now time.Time) bool {
 // Step writes the records that are due.
 func (r *Registry) Step(now time.Time) {
 	r.stepSurvey(now)
+	r.conditions.step(now)
 	if len(r.changes) == 0 || r.running {
 		return
 	}
@@ -34,13 +35,13 @@ func (r *Registry) Step(now time.Time) {
 	var calls []*recordCall
 	r.next = now.Add(time.Hour)
 	for name, c := range r.changes {
-		if r.lacking[name] != "" {
+		if r.amended.holds(name) {
 			continue
 		}
 		if !now.Before(c.due) {
 			t := r.router.Topic(name)
 			first := t.Route.BeforeMerge(strings.Split(r.listed[name], ","))
-			calls = append(calls, &recordCall{topic: name, route: t.Route, group: r.bulk.groupOf(t, c.failures), first: first})
+			calls = append(calls, &recordCall{topic: name, route: t.Route, fork: r.amended.of(t), group: r.bulk.groupOf(t, c.failures), first: first})
 		}
 		r.next = instant.Earlier(r.next, c.due)
 	}
@@ -56,6 +57,7 @@ func (r *Registry) Step(now time.Time) {
 type recordCall struct {
 	topic string
 	route *routing.Route
+	fork  *routing.Fork
 	group callGroup
 	first []string // a record to write before the route's
 
@@ -72,7 +74,7 @@ func (r *Registry) call(ctx context.Context, group []*recordCall) {
 		if c.first != nil {
 			first[c.topic] = c.first
 		}
-		final[c.topic], inherits = c.route.Entries, inherits || len(c.route.Former) > 0
+		final[c.topic], inherits = c.fork.Entries, inherits || len(c.route.Former) > 0
 	}
 	var results map[string]ability.RecordResult
 	_, err := r.bulk.setGroup(ctx, first, false)
@@ -123,7 +125,7 @@ func (r *Registry) written(calls []*recordCall, finished int64, rest time.Durati
 		c := r.changes[call.topic]
 		switch {
 		case call.err == nil && len(call.waiting) == 0:
-			r.list(call.topic, call.route.Record)
+			r.list(call.topic, call.fork.Record)
 			r.known[call.topic] = now
 			r.cleared[call.topic] = call.route
 			recorded = append(recorded, call.topic)
@@ -164,9 +166,9 @@ func (c *recordChange) postpone(call *recordCall, finished int64, now time.Time,
 // Busy reports whether a Drain must wait for another call: events have left the outbox since the last.
 func (r *Registry) Busy() bool {
 	for name, c := range r.changes {
-		if r.lacking[name] == "" && (c.err != nil || c.finished != r.Metrics.Finished()) {
+		if !r.amended.holds(name) && (c.err != nil || c.finished != r.Metrics.Finished()) {
 			return true
 		}
 	}
-	return r.running
+	return r.running || r.conditions.busy()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
@@ -80,9 +81,9 @@ func (s *Splitter) Prepare(items []*buffer.Item) func(context.Context) []error {
 		failures[name] = r.failures
 	}
 	earlierRelay := s.registry.lease.Balancer().HearsEarlierRelease()
-	expectsLocks := s.buffer.Locked.Any()
+	expectsLocks, amended := s.buffer.Locked.Any(), maps.Clone(s.registry.amended)
 	return func(ctx context.Context) []error {
-		return s.splitUnlessLocked(ctx, items, expectsLocks, func() []error { return s.splitAll(ctx, items, failures, earlierRelay) })
+		return s.splitUnlessLocked(ctx, items, expectsLocks, func() []error { return s.splitAll(ctx, items, amended, failures, earlierRelay) })
 	}
 }
 
@@ -94,9 +95,9 @@ type topicSplit struct {
 }
 
 // splitAll takes the failures of each topic so far, and whether a relay of an earlier release is present.
-func (s *Splitter) splitAll(ctx context.Context, items []*buffer.Item, failures map[string]int, earlierRelay bool) []error {
+func (s *Splitter) splitAll(ctx context.Context, items []*buffer.Item, amended forks, failures map[string]int, earlierRelay bool) []error {
 	errs := make([]error, len(items))
-	calls, untaken := planSplits(items, errs)
+	calls, untaken := planSplits(items, amended, errs)
 	// After a crash, other conditions might take a dropped event. It must not follow later ones then.
 	if len(untaken) > 0 && !s.drop(ctx, untaken) {
 		return errclass.SameResult(errclass.ErrNotSent, len(errs))
@@ -120,11 +121,11 @@ func (s *Splitter) splitAll(ctx context.Context, items []*buffer.Item, failures 
 }
 
 // planSplits decides which branches get each event, and fills in the results of those that fail.
-func planSplits(items []*buffer.Item, errs []error) (calls []*topicSplit, untaken []*buffer.Item) {
+func planSplits(items []*buffer.Item, amended forks, errs []error) (calls []*topicSplit, untaken []*buffer.Item) {
 	byTopic, failed := map[string]*topicSplit{}, map[*buffer.Queue]bool{}
 	for i, it := range items {
 		t := it.Queue.Topic
-		branches, err := t.BranchesOf(&it.Row)
+		branches, err := t.BranchesOf(amended.of(t), &it.Row)
 		switch {
 		case failed[it.Queue]:
 			errs[i] = errclass.ErrHeld
@@ -135,7 +136,7 @@ func planSplits(items []*buffer.Item, errs []error) (calls []*topicSplit, untake
 		default:
 			call := byTopic[t.Name]
 			if call == nil {
-				call = &topicSplit{Split: driver.Split{Topic: t.Name, Branches: t.Route.Entries}, topic: t}
+				call = &topicSplit{Split: driver.Split{Topic: t.Name, Branches: amended.of(t).Entries}, topic: t}
 				byTopic[t.Name], calls = call, append(calls, call)
 			}
 			call.add(i, driver.SplitRow{Ref: it.Row.Ref, Key: it.Row.Key.Key, Branches: branches})

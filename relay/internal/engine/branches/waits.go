@@ -19,9 +19,15 @@ func (r *Registry) Waits() (all []spec.BranchWait) {
 	for name, c := range r.changes {
 		all = append(all, r.waitsOf(name, c)...)
 	}
+	for topic, branches := range r.lacking {
+		if !r.amended.holds(topic) {
+			err := routing.LackedBranches(topic, false, branches)
+			all = append(all, spec.BranchWait{Topic: topic, Branch: branches[0], NoRoute: true, Problem: err.Error(), Hint: errclass.HintOf(err)})
+		}
+	}
 	for t := range r.router.Topics() {
 		c := r.changes[t.Base]
-		listed := r.lacking[t.Base] == t.Branch || c != nil && slices.Contains(c.waiting, t.Branch)
+		listed := slices.Contains(r.lacking[t.Base], t.Branch) || c != nil && slices.Contains(c.waiting, t.Branch)
 		if t.Route == nil && t.Branch != "" && !listed {
 			f := routing.MissingBranch(t.Base, t.Branch)
 			all = append(all, spec.BranchWait{Topic: t.Base, Branch: t.Branch, NoRoute: true, Problem: f.Problem, Hint: f.Hint})
@@ -35,8 +41,8 @@ func (r *Registry) Waits() (all []spec.BranchWait) {
 
 // waitsOf describes what a topic waits for.
 func (r *Registry) waitsOf(topic string, c *recordChange) (all []spec.BranchWait) {
-	if branch := r.lacking[topic]; branch != "" {
-		err := routing.LackedBranch(topic, branch)
+	if r.amended.holds(topic) {
+		branch, err := r.router.RouteOf(topic).WhyHeld(topic, r.listed[topic])
 		return []spec.BranchWait{{Topic: topic, Branch: branch, HoldsTopic: true, NoRoute: true, Problem: err.Error(), Hint: errclass.HintOf(err)}}
 	}
 	for _, branch := range c.waiting {

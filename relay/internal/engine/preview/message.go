@@ -59,7 +59,7 @@ func (v *previewer) message(ctx context.Context, t *destinations.Topic, row *dri
 // compose fills in what the route makes of a row. The error is the event's failure.
 func (v *previewer) compose(ctx context.Context, m *spec.PreviewMessage, t *destinations.Topic, row *driver.Row) error {
 	if !routing.Sends(t.Route.Given) {
-		return sinkOutcome(m, t, row)
+		return v.sinkOutcome(m, t, row)
 	}
 	m.Broker, m.Format = t.Route.Broker, t.Route.Format
 	e, err := v.event(ctx, t, row)

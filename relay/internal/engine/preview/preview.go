@@ -3,6 +3,7 @@
 package preview
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -51,7 +52,7 @@ func Read(ctx context.Context, cfg Settings, store *adapter.Store, o spec.Previe
 		PreviewOptions: o, cfg: cfg, store: store, connection: c, screen: buffer.NewScreen(c, share),
 		router:    destinations.NewRouter(cfg.Outbox, cfg.Plan.Routes, destinations.NewPauses(e, nil), func() map[string]bool { return nil }),
 		publisher: publish.NewPublisher(publish.Settings{Share: share, RowsLocked: cfg.Competes}, store, c, nil),
-		stopped:   map[driver.Key]bool{}, records: map[string]string{},
+		stopped:   map[driver.Key]bool{}, records: map[string]string{}, conditions: map[string]string{},
 	}
 	v.out.Database = cfg.Outbox.Database
 	v.out.Err = v.read(share.Limit(ctx))
@@ -75,10 +76,11 @@ type previewer struct {
 	seen    []driver.RowID
 	without []string
 	// stopped are the keys whose later events would wait behind a listed one.
-	stopped map[driver.Key]bool
-	events  int      // listed so far
-	sources []string // the stored topic of each message's row
-	records map[string]string
+	stopped    map[driver.Key]bool
+	events     int      // listed so far
+	sources    []string // the stored topic of each message's row
+	records    map[string]string
+	conditions map[string]string // of the topics whose route lacks a branch
 }
 
 // previewPages bounds the queries of each kind, and with them the number of held rows that
@@ -100,7 +102,6 @@ func (v *previewer) read(ctx context.Context) error {
 	if err := v.readRetries(ctx); err != nil {
 		return err
 	}
-	v.awaitLackedBranches()
 	if v.store.Reporter != nil {
 		report, err := v.store.Reporter.Report(ctx)
 		if err != nil {
@@ -187,11 +188,17 @@ func (v *previewer) list(ctx context.Context, rows []driver.Row) {
 
 // messages decides what would become of a row, and of each of its copies.
 func (v *previewer) messages(ctx context.Context, t *destinations.Topic, row *driver.Row) (all []spec.PreviewMessage) {
+	v.readConditions(ctx, t)
 	own := v.message(ctx, t, row)
+	leaves := own.Outcome == spec.OutcomeSend || own.Outcome == spec.OutcomeDrop
+	if leaves && v.forkOf(t) == nil {
+		_, why := t.Route.WhyHeld(t.Name, v.records[t.Name])
+		own.Outcome, own.Reason = spec.OutcomeNoRoute, errclass.CauseOf(why)
+	}
 	if t.Route == nil || t.Route.Adapter != routing.Splits || own.Outcome != spec.OutcomeSend {
 		return []spec.PreviewMessage{own}
 	}
-	branches, _ := t.BranchesOf(row) // message has reported an error
+	branches, _ := t.BranchesOf(v.forkOf(t), row) // message has reported an error
 	for _, branch := range branches {
 		copied := *row
 		copied.Topic, copied.Attempts, copied.LastError = naming.CopyTopic(t.Name, branch), 0, ""
@@ -201,13 +208,13 @@ func (v *previewer) messages(ctx context.Context, t *destinations.Topic, row *dr
 }
 
 // sinkOutcome fills in what a route that sends nothing does with a row. The error is the event's failure.
-func sinkOutcome(m *spec.PreviewMessage, t *destinations.Topic, row *driver.Row) error {
+func (v *previewer) sinkOutcome(m *spec.PreviewMessage, t *destinations.Topic, row *driver.Row) error {
 	reason := "its route drops the event"
 	if t.Branch != "" {
 		reason = "its branch drops the event"
 	}
 	if t.Route.Adapter == routing.Splits {
-		if branches, err := t.BranchesOf(row); err != nil || len(branches) > 0 {
+		if branches, err := t.BranchesOf(cmp.Or(v.forkOf(t), &t.Route.Fork), row); err != nil || len(branches) > 0 {
 			return err
 		}
 		reason = "no branch takes the event, and its route drops such events"
@@ -216,17 +223,17 @@ func sinkOutcome(m *spec.PreviewMessage, t *destinations.Topic, row *driver.Row)
 	return nil
 }
 
-// awaitLackedBranches corrects the messages of the topics whose route lacks a recorded branch.
-func (v *previewer) awaitLackedBranches() {
-	for i, stored := range v.sources {
-		m, rt := &v.out.Messages[i], v.router.RouteOf(stored)
-		if rt == nil || m.Outcome != spec.OutcomeSend && m.Outcome != spec.OutcomeDrop {
-			continue
-		}
-		if branch := rt.Lacks(v.records[stored]); branch != "" {
-			m.Outcome, m.Reason = spec.OutcomeNoRoute, errclass.CauseOf(routing.LackedBranch(stored, branch))
-		}
+func (v *previewer) readConditions(ctx context.Context, t *destinations.Topic) {
+	if t.Route == nil || v.store.Conditions == nil || v.forkOf(t) != nil {
+		return
 	}
+	found, _ := v.store.Conditions.Conditions(ctx, []string{t.Name}) // a relay would have to do without them too
+	maps.Copy(v.conditions, found)
+}
+
+// forkOf returns nil for a topic that would wait for an operator.
+func (v *previewer) forkOf(t *destinations.Topic) *routing.Fork {
+	return t.Route.Under(v.records[t.Name], v.conditions[t.Name])
 }
 
 // awaitFormerBranches corrects the messages of the topics that would wait for the copies of a former

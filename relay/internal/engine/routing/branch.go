@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/stored/branchrecord"
-	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/naming"
@@ -89,6 +88,7 @@ type Fork struct {
 	Former       []string          // the names that they take over
 	Entries      []string          // of the topic's record, for the store
 	Record       string            // as the store has them
+	Conditions   string            // of the branches, as the store has them
 	Longest      int               // the length of the longest name
 }
 
@@ -126,7 +126,7 @@ func (r *Route) attach(brokers map[string]driver.Broker, reuse func(*Route) *Rou
 	slices.Sort(entries)
 	r.Fork = Fork{
 		BranchRoutes: branches, Takers: takers, Names: names, Former: formers,
-		Entries: entries, Record: driver.BranchRecord("", entries).Reason, Longest: longest,
+		Entries: entries, Record: driver.BranchRecord("", entries).Reason, Conditions: conditionsOf(branches), Longest: longest,
 	}
 	return errors.Join(errs...)
 }
@@ -176,17 +176,6 @@ func (f *Fork) BeforeMerge(recorded []string) []string {
 		return nil
 	}
 	return rest
-}
-
-// Lacks returns a branch that takes new events by a topic's record and that the route does not name, or "".
-func (f *Fork) Lacks(record string) string {
-	return branchrecord.Lacked(record, func(name string) bool { return f.Takers[name] != nil })
-}
-
-// LackedBranch returns the error of a relay whose route for a topic lacks a recorded branch.
-func LackedBranch(topic, branch string) error {
-	cause, hint := selfreport.ExplainLack(topic, branch)
-	return errclass.Hint(errors.New(cause), hint)
 }
 
 // Sends reports whether the route itself hands events to a broker.

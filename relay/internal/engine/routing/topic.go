@@ -78,12 +78,12 @@ func (t *Topic) Fits() bool {
 	return t.Route.Longest == 0 || len(t.Written)+len(naming.CopyMark)+t.Route.Longest <= maxTopicBytes
 }
 
-// BranchesOf returns the branches that get a copy of a row. An event without any is to be dropped.
-func (t *Topic) BranchesOf(row *driver.Row) (names []string, err error) {
+// BranchesOf returns the branches of a fork that get a copy of a row. An event without any is to be dropped.
+func (t *Topic) BranchesOf(f *Fork, row *driver.Row) (names []string, err error) {
 	if !t.Fits() {
 		return nil, errLongTopic
 	}
-	for _, b := range t.Route.BranchRoutes {
+	for _, b := range f.BranchRoutes {
 		if b.Rule.Takes(row) {
 			names = append(names, b.Rule.Name)
 		}

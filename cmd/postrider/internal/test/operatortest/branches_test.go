@@ -128,3 +128,43 @@ func TestWhy_SaysThatCopiesHaveOtherRowNumbers(t *testing.T) {
 		t.Errorf("for a UUID, it says %s", said)
 	}
 }
+
+func TestRetire_EndsABranchAfterARollback(t *testing.T) {
+	t.Parallel()
+	retireAfterRollback(branchedOutbox{t: t, env: clitest.NewFileDB(t).Env(), dir: t.TempDir()})
+}
+
+func TestRetire_EndsABranchInASchemaOfAPattern(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	d := clitest.NewPG(t)
+	d.Exec(t, "CREATE SCHEMA tenant_a")
+	retireAfterRollback(branchedOutbox{t: t, env: d.Env(), dir: t.TempDir(), database: `, schema: "tenant_*"`, scope: []string{"--schema", "tenant_a"}})
+}
+
+func retireAfterRollback(b branchedOutbox) {
+	const write = "write --topic orders --key k --payload {}"
+	everywhere := b
+	everywhere.scope = nil
+	b.configure(threeBranches)
+	b.run(clitest.ExitFine, "migrate up")
+	b.run(clitest.ExitFine, write)
+	b.run(clitest.ExitFine, "relay --once")
+
+	b.configure("{name: stream}")
+	b.run(clitest.ExitFine, write)
+	_, hinted, _ := strings.Cut(clitest.Exits(b.t, clitest.ExitFailed, b.env, "relay", "--once", "--config", b.dir+"/postrider.yaml").Shown(), "postrider retire")
+	command := "retire" + hinted[:strings.IndexAny(hinted, `\"`)]
+	b.run(clitest.ExitFine, "events --branch eu", "no pending events")
+	for _, mistake := range []string{"retire", "retire --all --branch eu", "retire --all --topic="} {
+		b.run(clitest.ExitMistake, mistake)
+	}
+	b.run(clitest.ExitFailed, "retire --branch serach", `no selected topic has a branch "serach"`)
+	everywhere.run(clitest.ExitFine, "retire --all --dry-run", `branch "stream" of topic "orders" would be retired`)
+	everywhere.run(clitest.ExitFine, command, `branch "search" of topic "orders" is now retired`, "1 copy still waits", "cancel --topic orders --branch search")
+	everywhere.run(clitest.ExitFine, command+" --json", `"changed": false`, `"pending_events": 1`)
+	b.run(clitest.ExitFine, "audit", "retire", "eu,search")
+	b.run(clitest.ExitFine, "cancel --branch search")
+	b.run(clitest.ExitFine, write)
+	b.run(clitest.ExitFine, "relay --once", "delivered 1 event")
+}

@@ -1,0 +1,142 @@
+package branches
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/eventloop"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/errclass"
+)
+
+// conditions owns what the relay knows of the stored conditions of each topic's branches.
+//
+// A relay whose routes are in force stores them once the topic's record is its own, and reads them
+// if it lacks a branch. No delivery waits for a write. So tables of an earlier schema still work,
+// and only a topic with a lacked branch waits there.
+type conditions struct {
+	*env.Env
+	store    ability.ConditionStore // nil if the store keeps none
+	registry *Registry
+
+	stored map[string]string        // by topic, as last read or written
+	due    map[string]conditionCall // by topic
+	sent   map[string]bool          // the topics of the call in flight whose result still counts; nil without a call
+	failed map[string]bool          // the topics to review at retryAt
+
+	retryAt time.Time
+	pauses  backoff.Backoff
+	warned  bool
+}
+
+// conditionCall is equal for the topics that can share a call.
+type conditionCall struct {
+	schema string
+	reads  bool
+	text   string // to write
+}
+
+func (c *conditions) reset() {
+	c.stored, c.due, c.sent, c.failed = map[string]string{}, map[string]conditionCall{}, nil, map[string]bool{}
+	c.pauses = backoff.Backoff{Base: time.Second, Cap: time.Minute}
+}
+
+// forget is told that another relay may have changed the conditions of a topic.
+func (c *conditions) forget(topic string) {
+	delete(c.stored, topic)
+	delete(c.sent, topic)
+	delete(c.failed, topic)
+}
+
+// forkOf returns the result of [routing.Fork.Under] for a topic, and plans the call that it needs.
+func (c *conditions) forkOf(t *destinations.Topic, record string) *routing.Fork {
+	delete(c.due, t.Name)
+	if t.Route == nil {
+		return nil
+	}
+	text, known := c.stored[t.Name]
+	fork := t.Route.Under(record, text)
+	switch {
+	case c.store == nil || c.failed[t.Name]:
+	case fork == nil && !known:
+		c.due[t.Name] = conditionCall{schema: t.Schema, reads: true}
+	case fork != nil && fork.Record == record && fork.Conditions != text:
+		c.due[t.Name] = conditionCall{schema: t.Schema, text: fork.Conditions}
+	}
+	return fork
+}
+
+func (c *conditions) busy() bool { return c.sent != nil || len(c.due) > 0 }
+
+func (c *conditions) step(now time.Time) {
+	if len(c.failed) > 0 && c.Loop.Reached(c.retryAt, now) {
+		topics := slices.Collect(maps.Keys(c.failed))
+		clear(c.failed)
+		c.registry.review(topics)
+	}
+	if len(c.due) == 0 || c.sent != nil || !c.registry.mayWrite(now) {
+		return
+	}
+	call, topics := c.takeCall()
+	c.Loop.Query(eventloop.MaintenanceTimeout, func(ctx context.Context) func() {
+		var found map[string]string
+		var err error
+		if call.reads {
+			found, err = c.store.Conditions(ctx, topics)
+		} else {
+			err = c.store.SetConditions(ctx, topics, call.text)
+		}
+		return func() { c.returned(call, found, err) }
+	})
+}
+
+// takeCall chooses a call and its topics, which are sorted so that relays lock them in one order.
+func (c *conditions) takeCall() (call conditionCall, topics []string) {
+	c.sent = map[string]bool{}
+	for topic, due := range c.due {
+		if len(c.sent) == 0 {
+			call = due
+		}
+		if due == call && len(c.sent) < recordsPerCall {
+			c.sent[topic] = true
+			delete(c.due, topic)
+		}
+	}
+	return call, slices.Sorted(maps.Keys(c.sent))
+}
+
+func (c *conditions) returned(call conditionCall, found map[string]string, err error) {
+	topics := slices.Collect(maps.Keys(c.sent))
+	c.sent = nil
+	if err != nil {
+		c.noteFailure(err)
+	}
+	for _, topic := range topics {
+		switch {
+		case err != nil:
+			c.failed[topic] = true
+		case call.reads:
+			c.stored[topic] = found[topic]
+		default:
+			c.stored[topic] = call.text
+		}
+	}
+	c.registry.review(topics)
+}
+
+func (c *conditions) noteFailure(err error) {
+	if len(c.failed) == 0 {
+		c.retryAt = time.Now().Add(c.pauses.Next())
+	}
+	if !c.warned && !c.Loop.Stopping() {
+		c.warned = true
+		c.Log.Warn("conditions of branches not available: a missing branch would stop its topic", "error", errclass.SafeError(err),
+			errclass.HintAttr(`if this lasts, run "postrider migrate up", and apply "postrider grants" again`))
+	}
+}

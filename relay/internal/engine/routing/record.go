@@ -1,0 +1,121 @@
+package routing
+
+import (
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/internal/stored/branchrecord"
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay/internal/errclass"
+)
+
+// This file decides how a route splits a topic whose record says more than the route does.
+
+// condition is the stored form of a [branchRule]. A topic has a JSON object of them, by branch.
+type condition struct {
+	Type    string            `json:"type,omitempty"`
+	Headers map[string]string `json:"when_headers,omitempty"`
+}
+
+func conditionsOf(branches []*Route) string {
+	all := map[string]condition{}
+	for _, b := range branches {
+		if b != nil { // otherwise its route is refused
+			all[b.Rule.Name] = condition{b.Rule.Typ, b.Rule.Headers}
+		}
+	}
+	if len(all) == 0 {
+		return ""
+	}
+	text, _ := json.Marshal(all) // it has only texts
+	return string(text)
+}
+
+// parseConditions returns none for a text that it does not understand in full, as that of a later release.
+func parseConditions(text string) (all map[string]condition) {
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if decoder.Decode(&all) != nil {
+		return nil
+	}
+	return all
+}
+
+// Lacks returns the branches that take new events by a topic's record and that the route does not name.
+func (f *Fork) Lacks(record string) []string {
+	return branchrecord.Lacked(record, func(name string) bool { return f.Takers[name] != nil })
+}
+
+// Overruled returns the branches that take new events by the route, and that an operator has retired.
+func (f *Fork) Overruled(record string) (names []string) {
+	for _, b := range f.BranchRoutes {
+		if !b.Rule.Retired && branchrecord.IsOverruled(record, b.Rule.Name) {
+			names = append(names, b.Rule.Name)
+		}
+	}
+	return names
+}
+
+// Under returns the fork by which a topic is split, given its record and its stored conditions. That
+// has the branches which the route lacks too, and retires those that an operator has retired.
+//
+// It returns nil if the topic must wait: if a lacked branch has no stored conditions, if the route
+// may have replaced it, or if no branch is left.
+func (f *Fork) Under(record, conditions string) *Fork {
+	lacked, overruled := f.Lacks(record), f.Overruled(record)
+	if len(lacked)+len(overruled) == 0 {
+		return f
+	}
+	if len(lacked) > 0 && f.mayReplace(record) {
+		return nil
+	}
+	under := *f
+	under.BranchRoutes, under.Entries = nil, slices.Concat(f.Entries, lacked)
+	for _, b := range f.BranchRoutes {
+		rule := b.Rule
+		if slices.Contains(overruled, rule.Name) {
+			rule.Retired = true
+			under.Entries = append(under.Entries, branchrecord.Retired(rule.Name), branchrecord.Overruled(rule.Name))
+		}
+		under.BranchRoutes = append(under.BranchRoutes, &Route{Rule: rule})
+	}
+	stored := parseConditions(conditions)
+	for _, name := range lacked {
+		c, known := stored[name]
+		if !known {
+			return nil
+		}
+		under.BranchRoutes = append(under.BranchRoutes, &Route{Rule: branchRule{Name: name, Typ: c.Type, Headers: c.Headers}})
+	}
+	slices.Sort(under.Entries)
+	under.Record, under.Conditions = strings.Join(under.Entries, ","), conditionsOf(under.BranchRoutes)
+	if len(branchrecord.Active(under.Record)) == 0 {
+		return nil
+	}
+	return &under
+}
+
+// mayReplace reports whether the route is plain, or has a branch that is new to the record. Either may
+// send to the place of a lacked branch, where its events would overtake that one's copies.
+func (f *Fork) mayReplace(record string) bool {
+	recorded := branchrecord.Names(record)
+	return len(f.Names) == 0 || slices.ContainsFunc(f.Names, func(name string) bool { return !slices.Contains(recorded, name) })
+}
+
+// LackedBranches returns the error of a relay whose route for a topic lacks recorded branches.
+func LackedBranches(topic string, holdsTopic bool, branches []string) error {
+	cause, hint := selfreport.ExplainLack(topic, holdsTopic, branches...)
+	return errclass.Hint(errors.New(cause), hint)
+}
+
+// WhyHeld explains a nil result of [Fork.Under], and returns the branch that it names.
+func (f *Fork) WhyHeld(topic, record string) (branch string, why error) {
+	if lacked := f.Lacks(record); len(lacked) > 0 {
+		return lacked[0], LackedBranches(topic, true, lacked)
+	}
+	branch = f.Overruled(record)[0]
+	cause, hint := selfreport.ExplainOverruled(topic, branch)
+	return branch, errclass.Hint(errors.New(cause+", and no other branch is left"), hint)
+}
