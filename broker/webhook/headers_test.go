@@ -51,7 +51,7 @@ func TestCheck_NoticesARedirect(t *testing.T) {
 
 func TestExcerpt_HasNoDirectionMarks(t *testing.T) {
 	t.Parallel()
-	if got := excerpt([]byte("not\u202e\u2067 found"), &http.Request{URL: &url.URL{}}, &relay.Event{}); got != "not found" {
+	if got := quote([]byte("not\u202e\u2067 found"), &http.Request{URL: &url.URL{}}, &relay.Event{}); got != "not found" {
 		t.Errorf("got %+q", got)
 	}
 }
