@@ -4,17 +4,11 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
-	"net/http"
-	"net/http/httptest"
-	"slices"
-	"strings"
+	"sync/atomic"
 	"testing"
 
-	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/codes"
-	sdk "go.opentelemetry.io/otel/sdk/trace"
-	"go.opentelemetry.io/otel/sdk/trace/tracetest"
+	"go.opentelemetry.io/otel/trace"
+	"go.opentelemetry.io/otel/trace/noop"
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -23,66 +17,31 @@ import (
 	"github.com/postrider/postrider/tracing"
 )
 
+// This module must not require OpenTelemetry's SDK, so examples/embedding checks the spans. Without
+// the SDK, a span has the context of its parent.
 func TestTrace_OneFromTheRequestThroughOutboxAndBrokerToTheHandler(t *testing.T) {
 	onEachPath(t, func(t *testing.T, w *world) {
-		const canary = "ada@example.com"
-		recorded := tracetest.NewInMemoryExporter()
-		provider := sdk.NewTracerProvider(sdk.WithSyncer(recorded))
-		own, tracer := provider.Tracer("bank"), tracing.New(provider)
+		tracer := tracing.New(noop.NewTracerProvider())
 		writer, err := outbox.NewWriter(outbox.Postgres, outbox.Config{Trace: tracer.Write})
 		testutil.Must(t, err)
-		write := func(ctx context.Context, typ string) {
-			tx, err := w.source.BeginTx(ctx, nil)
-			testutil.Must(t, err)
-			e := outbox.Event{Topic: "accounts", Type: typ, Key: canary, Payload: []byte(canary), Headers: map[string]string{"who": canary}}
-			testutil.Must(t, errors.Join(writer.Write(ctx, tx, e), tx.Commit()))
-		}
-		write(t.Context(), "untraced")
-		http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-			ctx, span := own.Start(r.Context(), "request")
-			defer span.End()
-			write(ctx, "opened")
-		}).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/accounts", nil))
+		request := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled})
+		ctx := trace.ContextWithSpanContext(t.Context(), request)
+		tx, err := w.source.BeginTx(ctx, nil)
+		testutil.Must(t, err)
+		e := outbox.Event{Topic: "accounts", Type: "opened", Key: "ada", Payload: []byte("{}")}
+		testutil.Must(t, errors.Join(writer.Write(ctx, tx, e), tx.Commit()))
 
+		var handled atomic.Int64
 		background(t, func(ctx context.Context) error { return w.relay(ctx, relay.Config{Trace: tracer.Publish}) })
 		background(t, func(ctx context.Context) error {
-			return w.consume(ctx, consumer.Config{Trace: tracer.Apply}, func(ctx context.Context, _ *sql.Tx, e consumer.Event) error {
-				if e.Type == "untraced" {
-					return nil
+			return w.consume(ctx, consumer.Config{Trace: tracer.Apply}, func(ctx context.Context, _ *sql.Tx, _ consumer.Event) error {
+				if got := trace.SpanContextFromContext(ctx); !got.WithRemote(false).Equal(request) {
+					t.Errorf("the handler continues %v, want %v", got, request)
 				}
-				if e.Attempt == 1 {
-					return errors.New(canary)
-				}
-				_, span := own.Start(ctx, "handler")
-				span.End()
+				handled.Add(1)
 				return nil
 			})
 		})
-		await := func(name string, status codes.Code) tracetest.SpanStub {
-			find := func() int {
-				return slices.IndexFunc(recorded.GetSpans(), func(s tracetest.SpanStub) bool { return s.Name == name && s.Status.Code == status })
-			}
-			reach(t, "index of span "+name, 0, find)
-			return recorded.GetSpans()[find()]
-		}
-		request, waited, sent := await("request", codes.Unset), await("outbox accounts", codes.Unset), await("send accounts", codes.Unset)
-		refused, processed, handler := await("process opened", codes.Error), await("process opened", codes.Unset), await("handler", codes.Unset)
-
-		for _, s := range []tracetest.SpanStub{waited, sent, refused, processed} {
-			if s.Parent.SpanID() != request.SpanContext.SpanID() {
-				t.Errorf("%s is no child of the request", s.Name)
-			}
-		}
-		if handler.Parent.SpanID() != processed.SpanContext.SpanID() || !slices.Contains(processed.Attributes, attribute.Bool("postrider.applied", true)) {
-			t.Errorf("the handler is no child of a span that applied the event: %v", processed.Attributes)
-		}
-		if !waited.StartTime.Before(request.EndTime) || !waited.EndTime.Equal(sent.StartTime) {
-			t.Errorf("in the outbox from %v to %v; written by %v, sent at %v", waited.StartTime, waited.EndTime, request.EndTime, sent.StartTime)
-		}
-		for _, s := range recorded.GetSpans() {
-			if text := fmt.Sprint(s.Name, s.Attributes, s.Events, s.Status); s.SpanContext.TraceID() != request.SpanContext.TraceID() || strings.Contains(text, canary) {
-				t.Errorf("of another trace, or with personal data: %s", text)
-			}
-		}
+		reach(t, "handled events", 1, func() int { return int(handled.Load()) })
 	})
 }
