@@ -60,6 +60,11 @@ func (o MigrationOptions) validate() error {
 // a migration that was cut off is finished by running it again. A migration that
 // another tool has applied changes nothing.
 //
+// The files are numbered from 1, and goose silently skips a number that it has recorded. So give
+// them a provider of their own, with the options goose.WithTableName("postrider_goose") and
+// goose.WithDisableGlobalRegistry(true). To number them after the application's files instead,
+// run "postrider migrate print --dir".
+//
 // The files have Down sections, which drop the tables, so give them only to goose.
 // [Print] writes SQL that any client can run.
 func Migrations(d Dialect, n Names, o MigrationOptions) (fs.FS, error) {

@@ -133,7 +133,7 @@ func open(t *testing.T, driver string, d outbox.Dialect, url string) database {
 	if d == outbox.SQLite {
 		gooseDialect = goose.DialectSQLite3
 	}
-	provider, err := goose.NewProvider(gooseDialect, db, migrations)
+	provider, err := goose.NewProvider(gooseDialect, db, migrations, goose.WithTableName("postrider_goose"))
 	testutil.Must(t, err)
 	if _, err := provider.Up(t.Context()); err != nil {
 		t.Fatal(err)

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/migrate"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox"
@@ -189,13 +192,14 @@ type migratePrintCommand struct {
 	term   *terminal
 	loader *configLoader
 
-	format, dialect, hub string
+	format, dialect, hub, dir string
 }
 
 func newMigratePrintCommand(a *app) *cobra.Command {
 	c := &migratePrintCommand{term: a.term, loader: a.loader}
 	cmd := &cobra.Command{Use: "print", Args: cobra.NoArgs, RunE: c.run}
-	cmd.Flags().StringVar(&c.format, "format", "goose", "output format: goose, flyway, atlas or sql")
+	cmd.Flags().StringVar(&c.format, "format", "goose", "output format: goose, flyway, atlas or sql, or with --dir golang-migrate")
+	cmd.Flags().StringVar(&c.dir, "dir", "", "add the missing files to this `folder` of goose or golang-migrate")
 	cmd.Flags().StringVar(&c.hub, "attach", "", "print only the SQL that attaches the schema to this `hub` (coordination schema)")
 	cmd.Flags().StringVar(&c.dialect, "dialect", "", "SQL dialect, if no database is given: postgres, mysql or sqlite")
 	return cmd
@@ -230,6 +234,9 @@ func (c *migratePrintCommand) run(cmd *cobra.Command, _ []string) error {
 		if cmd.Flags().Changed("no-triggers") || cmd.Flags().Changed("triggers") {
 			return wrong("--attach prints only the attachment: omit --no-triggers and --triggers")
 		}
+		if c.dir != "" {
+			return wrong("--attach prints only the attachment: omit --dir")
+		}
 		return c.printAttachment(plugin, d)
 	}
 	if plugin.PrintMigrations == nil {
@@ -239,10 +246,35 @@ func (c *migratePrintCommand) run(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
+	if cmd.Flags().Changed("dir") {
+		return c.addToFolder(plugin, d, options)
+	}
+	if outbox.Format(c.format) == migrate.FormatGolangMigrate {
+		return wrong("--format golang-migrate: name the folder of your migrations with --dir")
+	}
 	if err := plugin.PrintMigrations(c.term.stdout, d, outbox.Format(c.format), options); err != nil {
 		return mistake{err}
 	}
 	return nil
+}
+
+func (c *migratePrintCommand) addToFolder(plugin plugins.Database, d config.Database, options dbapi.MigrateOptions) error {
+	folder, err := migrate.OpenFolder(c.dir, outbox.Format(c.format))
+	if err != nil {
+		return mistake{fmt.Errorf("--dir: %w", err)}
+	}
+	var printed strings.Builder
+	if err := plugin.PrintMigrations(&printed, d, folder.PrintFormat(), options); err != nil {
+		return mistake{err}
+	}
+	paths, err := folder.Add(printed.String(), plugins.NamesOf(d), time.Now())
+	for _, path := range paths {
+		fmt.Fprintln(c.term.stdout, path)
+	}
+	if err == nil && len(paths) == 0 {
+		fmt.Fprintln(c.term.stderr, c.dir, "is up to date")
+	}
+	return err
 }
 
 func (c *migratePrintCommand) printAttachment(plugin plugins.Database, d config.Database) error {
