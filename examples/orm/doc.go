@@ -1,5 +1,5 @@
 // Package orm shows how each of the usual database libraries writes an event in
-// the transaction of its change: one file per library, one function in each,
+// the transaction of its change: one file per library, each with
 // the same business row. Copy the function that is yours.
 //
 // The one question is where a library keeps its transaction:
@@ -9,6 +9,14 @@
 //	gorm                       tx.Statement.ConnPool, inside Transaction
 //	bun                        tx.Tx, never the bun.Tx around it
 //	ent                        the driver's transaction, or the generated Tx
+//
+// A postrider.Service takes the same values in WriteTx. In a handler, the question is the
+// reverse: how a library uses the handler's *sql.Tx.
+//
+//	sqlc   queries.WithTx(tx)
+//	bun    Conn(tx) on each query
+//	gorm   JoinGorm
+//	ent    JoinEnt
 package orm
 
 import "github.com/postrider/postrider/outbox"

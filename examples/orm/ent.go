@@ -2,8 +2,10 @@ package orm
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 
+	"entgo.io/ent/dialect"
 	entsql "entgo.io/ent/dialect/sql"
 
 	"github.com/postrider/postrider/outbox"
@@ -35,3 +37,16 @@ func PlaceEnt(ctx context.Context, driver *entsql.Driver, w *outbox.Writer, o Or
 	}
 	return began.Commit()
 }
+
+// JoinEnt returns a driver whose statements run in a handler's transaction. Make a client of it
+// with ent.NewClient(ent.Driver(driver)).
+func JoinEnt(dialectName string, tx *sql.Tx) dialect.Driver {
+	return joinedDriver{entsql.NewDriver(dialectName, entsql.Conn{ExecQuerier: tx})}
+}
+
+// joinedDriver stays in its transaction where ent would begin one, as it does for UpdateOneID. A
+// rollback of ent's then undoes nothing, so the handler must return each error.
+type joinedDriver struct{ dialect.Driver }
+
+func (d joinedDriver) Tx(context.Context) (dialect.Tx, error) { return dialect.NopTx(d), nil }
+func (joinedDriver) Close() error                             { return nil }

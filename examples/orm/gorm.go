@@ -2,6 +2,7 @@ package orm
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 
 	"gorm.io/gorm"
@@ -36,4 +37,12 @@ func gormTx(tx *gorm.DB) (outbox.Tx, error) {
 		return nil, fmt.Errorf("gorm: no transaction is open, the pool is a %T", tx.Statement.ConnPool)
 	}
 	return open, nil
+}
+
+// JoinGorm returns a session of db whose statements run in a handler's transaction. Because it has
+// a context, the session gets a statement of its own, and db stays as it was.
+func JoinGorm(ctx context.Context, db *gorm.DB, tx *sql.Tx) *gorm.DB {
+	session := db.Session(&gorm.Session{Context: ctx, NewDB: true})
+	session.Statement.ConnPool = tx
+	return session
 }
