@@ -57,13 +57,18 @@ type event struct {
 // Run tests the application that the command line starts. Call it from a sibling of this package.
 func Run(t *testing.T, commandLine ...string) {
 	t.Helper()
+	run(t, commandLine, func(testCase) bool { return false })
+}
+
+func run(t *testing.T, commandLine []string, leaveOut func(testCase) bool) {
+	t.Helper()
 	text, err := os.ReadFile("../../../sdk/vectors/handlers.json")
 	testutil.Must(t, err)
 	var cases []testCase
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
 	testutil.Must(t, decoder.Decode(&cases))
-	for _, c := range cases {
+	for _, c := range slices.DeleteFunc(cases, leaveOut) {
 		t.Run(c.Name, func(t *testing.T) {
 			if !c.Usual {
 				tier.Full(t)
