@@ -10,15 +10,12 @@ import (
 	"github.com/postrider/postrider"
 	queue "github.com/postrider/postrider/consumer/memory"
 	"github.com/postrider/postrider/database/sqlite"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/memory"
 	"github.com/postrider/postrider/wire"
 )
 
-// This service writes an event and relays it to a broker in memory.
+// This service writes an event and handles it, as a test would.
 func Example() {
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
+	ctx := context.Background()
 	dir, err := os.MkdirTemp("", "example")
 	if err != nil {
 		panic(err)
@@ -29,16 +26,16 @@ func Example() {
 		panic(err)
 	}
 	defer db.Close()
-	broker := memory.NewBroker(memory.ServerConfig{Verdict: func(e relay.Event) error {
-		fmt.Println(e.Destination, e.Key, e.Type, string(e.Payload))
-		stop()
-		return nil
-	}})
 
-	svc, err := postrider.New(sqlite.SQL(db), postrider.Config{Broker: broker})
+	svc, err := postrider.New(sqlite.SQL(db), postrider.Config{Local: "mailer"})
 	if err != nil {
 		panic(err)
 	}
+	defer svc.Close()
+	postrider.OnWithoutTx(svc.Local(), "order.placed", func(_ context.Context, order map[string]int, e postrider.Event) error {
+		fmt.Println("order", e.Key, "costs", order["cents"])
+		return nil
+	})
 	if err := svc.Migrate(ctx); err != nil {
 		panic(err)
 	}
@@ -53,10 +50,10 @@ func Example() {
 	if err := tx.Commit(); err != nil {
 		panic(err)
 	}
-	if err := svc.Run(ctx); err != nil {
+	if _, err := svc.Drain(ctx); err != nil {
 		panic(err)
 	}
-	// Output: orders 42 order.placed {"cents":999}
+	// Output: order 42 costs 999
 }
 
 // This service consumes an event from a queue in memory.

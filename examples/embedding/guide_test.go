@@ -20,15 +20,14 @@ import (
 
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/broker/file"
-	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/consumer/memory"
+	"github.com/postrider/postrider/broker/nats"
+	natsconsumer "github.com/postrider/postrider/consumer/nats"
 	"github.com/postrider/postrider/database/postgres"
 	"github.com/postrider/postrider/database/sqlite"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/wire"
 )
 
 func TestMain(m *testing.M) {
@@ -48,7 +47,11 @@ func TestGuide_PrintsTheTestedCode(t *testing.T) {
 	}
 	tests := read("guide_test.go") + read("components_test.go") + read("../../internal/test/outboxsql/guide_test.go")
 	code := read("main.go") + strings.ReplaceAll(tests, "testutil.Must(t, err)\n", "") + read("../../tracing/example_test.go")
-	for _, guide := range []string{"embedding", "writing-events", "consumers", "tracing"} {
+	_, program, _ := strings.Cut(read("main.go"), "package main")
+	if !strings.Contains(strings.ReplaceAll(read("../../doc.go"), "\n//", "\n"), program) {
+		t.Error("the package's comment does not have the program")
+	}
+	for _, guide := range []string{"embedding", "writing-events", "consumers", "tracing", "../../README"} {
 		blocks := strings.Split(read("../../docs/guides/"+guide+".md"), "```go\n")[1:]
 		if len(blocks) == 0 {
 			t.Errorf("the guide %s has no Go code", guide)
@@ -68,7 +71,7 @@ func TestGuide_Program(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, os.Args[0])
-	cmd.Env = append(os.Environ(), "EMBEDDING_RUN_MAIN=1", "DATABASE_URL="+url, "NATS_URL="+testenv.StartNATS(t, testenv.NATSConfig{}).URL())
+	cmd.Env = append(os.Environ(), "EMBEDDING_RUN_MAIN=1", "DATABASE_URL="+url)
 	var log bytes.Buffer
 	cmd.Stderr = &log
 	stdout, err := cmd.StdoutPipe()
@@ -147,45 +150,49 @@ func TestGuide_OptionsAndStop(t *testing.T) {
 	}
 }
 
-func TestGuide_Handlers(t *testing.T) {
+func TestGuide_HandlersBesideABroker(t *testing.T) {
 	t.Parallel()
-	ctx, stop := context.WithCancel(t.Context())
+	ctx, stop := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer stop()
-	db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "app.db")+"?_pragma=busy_timeout(5000)")
+	url := testenv.StartNATS(t, testenv.NATSConfig{}).URL()
+	db, err := sql.Open("sqlite", filepath.Join(t.TempDir(), "app.db")+"?_pragma=busy_timeout(180000)")
 	testutil.Must(t, err)
-	defer db.Close()
-	svc, err := postrider.New(sqlite.SQL(db), postrider.Config{Logger: slog.New(slog.DiscardHandler)})
-	testutil.Must(t, err)
-	testutil.Must(t, svc.Migrate(ctx))
-	_, err = db.ExecContext(ctx, `CREATE TABLE invoices (order_id text, cents integer)`)
-	testutil.Must(t, err)
-	queue := memory.New(0)
-	client := queue.Open()
-
-	billing, err := svc.Subscribe("billing", client, func(c *consumer.Config) { c.MaxAttempts = 5 })
-	testutil.Must(t, err)
-	postrider.On(billing, "order.placed", func(ctx context.Context, tx *sql.Tx, o Order, e postrider.Event) error {
-		if _, err := tx.ExecContext(ctx, `INSERT INTO invoices VALUES ($1, $2)`, e.Key, o.Cents); err != nil {
-			return err
-		}
-		return svc.WriteJSON(ctx, tx, "invoices", e.Key, "invoice.created", o)
-	})
-	billing.Ignore("order.viewed", "cart.*")
-
-	for _, eventType := range []string{"order.viewed", "cart.filled", "order.placed"} {
-		queue.Send("orders", wire.Message{
-			Headers: map[string]string{"ce-specversion": "1.0", "ce-id": eventType, "ce-type": eventType, "ce-subject": "42"},
-			Payload: []byte(`{"cents": 999}`),
-		})
+	t.Cleanup(func() { _ = db.Close() })
+	database := sqlite.SQL(db)
+	var billed, mailed int
+	handler := func(_ context.Context, _ *sql.Tx, o Order, _ postrider.Event) error {
+		billed += o.Cents
+		stop()
+		return nil
 	}
-	done := make(chan error, 1)
-	go func() { done <- svc.Run(ctx) }()
-	testutil.Within(t, time.Minute, "the queue is empty", func() bool { return queue.Len() == 0 })
-	stop()
-	testutil.Must(t, <-done)
-	var cents, written, dead int
-	testutil.Must(t, db.QueryRow(`SELECT (SELECT sum(cents) FROM invoices), (SELECT count(*) FROM outbox), (SELECT count(*) FROM inbox_dead)`).Scan(&cents, &written, &dead))
-	if cents != 999 || written != 1 || dead != 0 {
-		t.Errorf("%d cents invoiced, %d events written, %d dead letters; want 999, 1, 0", cents, written, dead)
+
+	broker, err := nats.New(nats.Config{URL: url, CreateStream: true})
+	testutil.Must(t, err)
+	svc, err := postrider.New(database, postrider.Config{Broker: broker, Local: "mailer", LocalTopics: []string{"mail.*"}})
+	testutil.Must(t, err)
+	orders, err := natsconsumer.New(natsconsumer.Config{URL: url, Stream: "orders", Consumer: "billing"})
+	testutil.Must(t, err)
+	billing, err := svc.Subscribe("billing", orders)
+	testutil.Must(t, err)
+	postrider.On(billing, "order.placed", handler)
+	postrider.OnWithoutTx(svc.Local(), "receipt", func(_ context.Context, o Order, _ postrider.Event) error {
+		mailed += o.Cents
+		return nil
+	})
+	testutil.Must(t, svc.Migrate(ctx))
+	tx, err := db.BeginTx(ctx, nil)
+	testutil.Must(t, err)
+	testutil.Must(t, svc.WriteJSON(ctx, tx, "orders", "42", "order.placed", Order{999}))
+	testutil.Must(t, svc.WriteJSON(ctx, tx, "mail.orders", "42", "receipt", Order{7}))
+	testutil.Must(t, tx.Commit())
+
+	t.Cleanup(svc.Close)
+	report, err := svc.Drain(ctx)
+	if err != nil || report.Delivered != 2 || mailed != 7 {
+		t.Fatalf("report %+v, error %v, %d cents mailed", report, err, mailed)
+	}
+	testutil.Must(t, svc.Run(ctx))
+	if billed != 999 {
+		t.Errorf("%d cents billed, want 999", billed)
 	}
 }

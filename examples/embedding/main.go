@@ -1,5 +1,5 @@
-// Command embedding creates Postrider's tables, writes one event, relays it to NATS and
-// consumes it. It reads DATABASE_URL and NATS_URL, and runs until it is interrupted.
+// Command embedding is the program of docs/guides/embedding.md. It writes an event and handles it,
+// and needs only the PostgreSQL database in DATABASE_URL.
 package main
 
 import (
@@ -13,12 +13,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/postrider/postrider"
-	"github.com/postrider/postrider/broker/nats"
-	natsconsumer "github.com/postrider/postrider/consumer/nats"
 	"github.com/postrider/postrider/database/postgres"
 )
 
-// Order is the payload of the event "order.placed".
+// Order is the event's payload.
 type Order struct {
 	Cents int `json:"cents"`
 }
@@ -30,22 +28,14 @@ func main() {
 	check(err)
 	defer pool.Close()
 
-	broker, err := nats.New(nats.Config{URL: os.Getenv("NATS_URL"), CreateStream: true})
-	check(err)
-	svc, err := postrider.New(postgres.Pool(pool), postrider.Config{Broker: broker})
+	svc, err := postrider.New(postgres.Pool(pool), postrider.Config{Local: "billing"})
 	check(err)
 	check(svc.Migrate(ctx))
-
-	orders, err := natsconsumer.New(natsconsumer.Config{URL: os.Getenv("NATS_URL"), Stream: "orders", Consumer: "billing"})
-	check(err)
-	billing, err := svc.Subscribe("billing", orders)
-	check(err)
-	postrider.On(billing, "order.placed", func(ctx context.Context, tx pgx.Tx, o Order, e postrider.Event) error {
-		fmt.Printf("order %s: %d cents\n", e.Key, o.Cents) // make your changes in tx here
-		return nil
+	postrider.On(svc.Local(), "order.placed", func(ctx context.Context, tx pgx.Tx, o Order, e postrider.Event) error {
+		fmt.Printf("order %s: %d cents\n", e.Key, o.Cents)
+		return nil // changes in tx commit exactly once
 	})
-
-	check(pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { // insert the order in the same tx
+	check(pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { // first change your rows in tx
 		return svc.WriteJSON(ctx, tx, "orders", "42", "order.placed", Order{Cents: 999})
 	}))
 	check(svc.Run(ctx))
@@ -53,7 +43,6 @@ func main() {
 
 func check(err error) {
 	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+		panic(err)
 	}
 }
