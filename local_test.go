@@ -126,15 +126,18 @@ func besideABroker[T any](t *testing.T, a app[T]) {
 	})
 	var mailed []int
 	postrider.OnWithoutTx(s.Local(), "p*", func(_ context.Context, n int, _ postrider.Event) error {
+		if n < 0 {
+			return errors.New("no such address")
+		}
 		mailed = append(mailed, n)
 		return nil
 	})
 	first := event("k", "placed", 1)
-	s.commit(first, event("k", "paid", 7))
+	s.commit(first, event("k", "paid", -7), event("k", "paid", 7))
 	for _, n := range []any{-1, -2, 2, -3, -4, `"text"`, 3} {
 		s.commit(event("k", "placed", n))
 	}
-	s.drain(7, 5)
+	s.drain(7, 6)
 	s.commit(first) // as after a crash between the handler's commit and the relay's
 	s.drain(1, 0)
 

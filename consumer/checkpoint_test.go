@@ -26,7 +26,7 @@ type memoryLog struct {
 	first, delivered, end int64
 	acked                 map[int64]bool
 	read                  int // messages that were read from the log
-	unreadable            error
+	unreadable, unlisted  error
 }
 
 type (
@@ -87,6 +87,9 @@ func (logReader) Locate(context.Context, sourcelog.Partition, time.Time) (int64,
 func (l logReader) Partitions(context.Context) ([]sourcelog.Partition, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.unlisted != nil {
+		return nil, l.unlisted
+	}
 	p := sourcelog.Partition{Name: "p", First: l.first, Acked: l.first, End: l.end, Counted: true}
 	for l.acked[p.Acked] {
 		p.Acked++

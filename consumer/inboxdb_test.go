@@ -92,7 +92,10 @@ func TestOrder_FollowsBothTheSubjectAndTheProducersKey(t *testing.T) {
 	})
 }
 
-var errConflict = errors.New("write conflict")
+var (
+	errConflict     = errors.New("write conflict")
+	errDisconnected = errors.New("connection reset")
+)
 
 type records struct {
 	inbox     map[string]bool
@@ -111,6 +114,8 @@ type memoryDB struct {
 	mu sync.Mutex
 	records
 	apply func(*memoryTx, consumer.Event) error
+	// commit, if set, decides each commit.
+	commit func(*memoryTx) (takesEffect bool, err error)
 }
 
 func (db *memoryDB) open(inboxdb.Config) (inboxdb.DB[consumer.Event], error) { return db, nil }
@@ -123,6 +128,9 @@ func (db *memoryDB) Begin(context.Context) (inboxdb.Tx[consumer.Event], error) {
 func (*memoryDB) Classify(err error) inboxdb.Class {
 	if errors.Is(err, errConflict) {
 		return inboxdb.Busy
+	}
+	if errors.Is(err, errDisconnected) {
+		return inboxdb.Unavailable
 	}
 	return inboxdb.Refused
 }
@@ -150,10 +158,16 @@ func (*memoryTx) Guard(ctx context.Context, fn func(context.Context) error) erro
 
 func (tx *memoryTx) Apply(_ context.Context, e consumer.Event) error { return tx.db.apply(tx, e) }
 
-func (tx *memoryTx) Commit(context.Context) error {
-	tx.db.records = tx.records
-	tx.db.mu.Unlock()
-	return nil
+func (tx *memoryTx) Commit(context.Context) (err error) {
+	defer tx.db.mu.Unlock()
+	takesEffect := true
+	if tx.db.commit != nil {
+		takesEffect, err = tx.db.commit(tx)
+	}
+	if takesEffect {
+		tx.db.records = tx.records
+	}
+	return err
 }
 
 func (tx *memoryTx) Rollback(context.Context) error {
@@ -197,8 +211,10 @@ func (tx *memoryTx) RemoveCrashes(_ context.Context, id string) error {
 	return nil
 }
 
-func (tx *memoryTx) Positions(context.Context, []string) (sourcelog.Positions, error) {
-	return maps.Clone(tx.positions), nil
+func (tx *memoryTx) Positions(_ context.Context, names []string) (sourcelog.Positions, error) {
+	asked := maps.Clone(tx.positions)
+	maps.DeleteFunc(asked, func(name string, _ int64) bool { return !slices.Contains(names, name) })
+	return asked, nil
 }
 
 func (tx *memoryTx) Peek(_ context.Context, name string) (int64, error) {
