@@ -57,10 +57,10 @@ type event struct {
 // Run tests the application that the command line starts. Call it from a sibling of this package.
 func Run(t *testing.T, commandLine ...string) {
 	t.Helper()
-	run(t, commandLine, func(testCase) bool { return false })
+	run(t, commandLine, false)
 }
 
-func run(t *testing.T, commandLine []string, leaveOut func(testCase) bool) {
+func run(t *testing.T, commandLine []string, embedded bool) {
 	t.Helper()
 	text, err := os.ReadFile("../../../sdk/vectors/handlers.json")
 	testutil.Must(t, err)
@@ -68,13 +68,17 @@ func run(t *testing.T, commandLine []string, leaveOut func(testCase) bool) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
 	testutil.Must(t, decoder.Decode(&cases))
-	for _, c := range slices.DeleteFunc(cases, leaveOut) {
+	if embedded {
+		cases = slices.DeleteFunc(cases, needsChild)
+	}
+	for _, c := range cases {
 		t.Run(c.Name, func(t *testing.T) {
 			if !c.Usual {
 				tier.Full(t)
 			}
 			t.Parallel()
 			w := newWorld(t, c.Events)
+			w.embedded = embedded
 			w.writeFiles(c)
 			w.launch(commandLine, c.Options)
 			w.check(c)
@@ -89,6 +93,7 @@ type world struct {
 	db           *sql.DB
 	events       map[string]*event // by id
 	app          *application
+	embedded     bool // the relay runs in the application's process
 }
 
 func newWorld(t *testing.T, scripts []script) *world {

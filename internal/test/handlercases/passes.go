@@ -46,6 +46,9 @@ func (w *world) checkPasses(passes []pass) {
 			output = w.awaitPass()
 		}
 		w.checkPass(p, output)
+		if p.Killed && w.embedded {
+			continue // the relay has died too, and the next pass must take its lanes
+		}
 		testutil.Within(w.t, patience, "the relay leaves", func() bool {
 			return w.count("outbox_lane WHERE owner IS NOT NULL") == 0
 		})
