@@ -1,8 +1,6 @@
 package postgres
 
 import (
-	"strings"
-
 	"github.com/postrider/postrider/internal/sql/pgcatalog"
 	"github.com/postrider/postrider/internal/sql/pgpolicy"
 	"github.com/postrider/postrider/internal/sql/schema"
@@ -36,13 +34,11 @@ type queries struct {
 }
 
 func newQueries(c Config) queries {
-	x := func(sql string) string {
-		return c.expand(strings.ReplaceAll(sql, "/payload/", historyPayload(c.History)))
-	}
+	x := c.expand
 	table := c.literalName("{{outbox}}")
 	return queries{
 		readKeys: x(queryReadKeys), heldKeys: x(queryHeldKeys),
-		keep: x(queryKeep), copy: x(queryCopy), drop: x(queryDrop), mark: x(queryMark), bury: x(queryBury),
+		keep: x(queryKeep(c.History)), copy: x(queryCopy(c.History)), drop: x(queryDrop), mark: x(queryMark), bury: x(queryBury("{{relay}}")),
 		added: x(queryAdded(table)), buryUnpromotable: x(queryBuryUnpromotable),
 		scheduleFloor: x(queryScheduleFloor),
 		join:          x(queryJoin), rivals: x(queryRivals), members: x(queryMembers), renew: x(queryRenew), fenced: x(queryFenced),

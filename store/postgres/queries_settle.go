@@ -6,8 +6,10 @@ import (
 )
 
 // eventColumns are the outbox's columns that the history takes over as they are.
-const eventColumns = `id, event_id, generation, topic, key, type, schema_version, subject_version,
-	/payload/, created_at, queued_at, available_at, held, retry_at, attempts`
+func eventColumns(h History) string {
+	return `id, event_id, generation, topic, key, type, schema_version, subject_version,
+	` + historyPayload(h) + `, created_at, queued_at, available_at, held, retry_at, attempts`
+}
 
 // historyPayload is the part of the event that history: head leaves out. The word in
 // place of the headers keeps a replay from taking the event for a tombstone.
@@ -43,27 +45,33 @@ const runSubscript = `(r.at + (o.id - r.first))`
 // outbox and on the one part of the history that is being filled.
 //
 // $1 to $6 as inRuns, $7 width of a slot in seconds, $8 the runBounds of the dropped rows.
-const queryKeep = `
+func queryKeep(h History) string {
+	return `
 WITH gone AS (
 	DELETE FROM {{outbox}} o USING ` + inRuns + `
 	RETURNING o.*
-)` + keepGone
+)` + keepGone(h)
+}
 
 // queryCopy is queryKeep without the delete, for rows that the transaction has locked.
 //
 // Index: outbox_pkey, one look-up per run. Parameters as queryKeep.
-const queryCopy = `
+func queryCopy(h History) string {
+	return `
 WITH gone AS (
 	SELECT o.* FROM {{outbox}} o, ` + inRuns + `
-)` + keepGone
+)` + keepGone(h)
+}
 
 // keepGone has the slot in a sub-select, which the server computes once and not for each row.
-const keepGone = `
+func keepGone(h History) string {
+	return `
 INSERT INTO {{delivered}} (slot, delivered_at, id, event_id, generation, topic, key, type, schema_version, subject_version,
 	payload, content_type, headers, created_at, queued_at, available_at, held, retry_at, attempts, last_error)
-SELECT (SELECT (floor(extract(epoch FROM statement_timestamp()) / $7::float8)::bigint % 8)::smallint), statement_timestamp(), ` + eventColumns + `,
+SELECT (SELECT (floor(extract(epoch FROM statement_timestamp()) / $7::float8)::bigint % 8)::smallint), statement_timestamp(), ` + eventColumns(h) + `,
 	CASE WHEN width_bucket(id, $8::bigint[]) % 2 = 1 THEN '` + relay.DroppedNote + `' ELSE last_error END
 FROM gone`
+}
 
 // queryDrop settles delivered rows without a history.
 //
@@ -100,9 +108,10 @@ WHERE o.id = ANY (ARRAY[s.id]) AND o.event_id = s.event_id AND o.generation = s.
 // EXCLUSIVE on outbox and the dead letters, FOR KEY SHARE on one lease row.
 //
 // $4 attempts, $5 classes, $6 causes, $7 instance, $8 epoch.
-const queryBury = `
+func queryBury(leases string) string {
+	return `
 WITH fence AS MATERIALIZED (
-	SELECT 1 FROM {{relay}} WHERE instance = $7::text AND epoch = $8::bigint FOR KEY SHARE
+	SELECT 1 FROM ` + leases + ` WHERE instance = $7::text AND epoch = $8::bigint FOR KEY SHARE
 ),
 gone AS (
 	DELETE FROM {{outbox}} o USING unnest($1::bigint[], $2::uuid[], $3::int[], $4::int[], $5::text[], $6::text[])
@@ -117,6 +126,7 @@ INSERT INTO {{dead}} (id, event_id, generation, topic, key, type, schema_version
 SELECT id, event_id, generation, topic, key, type, schema_version, subject_version,
 	payload, content_type, headers, created_at, queued_at, available_at, held, retry_at, attempts, cause, class, cause
 FROM gone` + replaceDead
+}
 
 // queryTouchDead changes nothing. Unlike LOCK, it needs no transaction block.
 //

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -131,7 +130,7 @@ func (s *Schemas) storeOf(ctx context.Context, t *tenant) (*Store, error) {
 	store.db.pool = s.hub.db.pool
 	store.db.unnamed.Store(s.hub.db.unnamed.Load())
 	store.db.always = []setting{{"lock_timeout", milliseconds(s.cfg.LockTimeout)}}
-	store.db.sql.bury = strings.ReplaceAll(store.db.sql.bury, c.expand("{{relay}}"), s.hub.db.cfg.expand("{{relay}}"))
+	store.db.sql.bury = c.expand(queryBury(s.hub.db.cfg.expand("{{relay}}")))
 	if t.schema != s.cfg.Hub {
 		store.splitter.ofTenant = true
 	}
