@@ -80,7 +80,7 @@ func (p *pump) leftovers(ctx context.Context, end drain.Ending) []spec.Leftover 
 	if err != nil {
 		return append(left, spec.Leftover{What: "held events", Why: "not known: " + errclass.SafeError(err)})
 	}
-	left = append(left, drain.LeftInStore(report)...)
+	left = append(left, p.progress.LeftInStore(report)...)
 	// After a complete pass, the events that were written since are no failure.
 	overlooked := len(left) == 0 && report.OldestPendingSeconds > time.Since(p.Loop.Started()).Seconds()
 	if report.PendingEvents > 0 && (end == drain.GivenUp || overlooked) {

@@ -38,7 +38,8 @@ type Progress struct {
 	futile  bool
 	err     error
 	refused map[destinations.EventRef]struct{}
-	undated bool // an event without a usable time was delivered since the last count
+	heldFor string // the cause for which this run has last held an event
+	undated bool   // an event without a usable time was delivered since the last count
 
 	counting  bool
 	nextCount time.Time
@@ -98,6 +99,9 @@ func (p *Progress) Published(items []*buffer.Item, errs []error) {
 		p.Advanced()
 	}
 }
+
+// Held is told the cause for which an event waits for a retry, or blocks its key.
+func (p *Progress) Held(cause string) { p.heldFor = cause }
 
 // AwaitOthers is told that only other relays can deliver what may be left.
 func (p *Progress) AwaitOthers(now time.Time) {
@@ -163,12 +167,13 @@ const (
 )
 
 // LeftInStore lists the held events of a store, and the rows that it leaves out.
-func LeftInStore(report driver.Report) (left []spec.Leftover) {
+func (p *Progress) LeftInStore(report driver.Report) (left []spec.Leftover) {
 	if report.HeldEvents > 0 {
-		left = append(left, spec.Leftover{
-			What: naming.Plural(report.HeldEvents, "held event", "held events"),
-			Why:  naming.Plural(report.BlockedKeys, "key", "keys") + " blocked, the others wait for a retry",
-		})
+		why := naming.Plural(report.BlockedKeys, "key", "keys") + " blocked, the others wait for a retry"
+		if p.heldFor != "" {
+			why += "; the last failure: " + p.heldFor
+		}
+		left = append(left, spec.Leftover{What: naming.Plural(report.HeldEvents, "held event", "held events"), Why: why})
 	}
 	for _, l := range report.LeftOut {
 		why := l.Reason

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
@@ -149,6 +150,14 @@ func resultOf(it *buffer.Item, err error) judge.Result[destinations.EventRef] {
 // Fail decides about an event that was sent and not accepted. In an outage, the verdict's mark
 // holds nothing and need not be written. moreProbes says that other events are ready for the destination.
 func (p *Policy) Fail(b *Batch, it *buffer.Item, err error, moreProbes bool) (buffer.Verdict, judge.Fault) {
+	v, fault := p.decide(b, it, err, moreProbes)
+	if v.Mark.Held != "" {
+		p.progress.Held(errclass.CauseOf(err))
+	}
+	return v, fault
+}
+
+func (p *Policy) decide(b *Batch, it *buffer.Item, err error, moreProbes bool) (buffer.Verdict, judge.Fault) {
 	if !errclass.Refused(err) {
 		r := resultOf(it, err)
 		moreProbes = moreProbes && !cannotConnect(err) // one probe shows that
@@ -206,6 +215,9 @@ func (p *Policy) count(it *buffer.Item, err error) buffer.Verdict {
 	m := driver.Mark{Ref: row.Ref, Attempts: backoff.Saturated(row.Attempts), Error: errclass.CauseOf(err)}
 	if !errclass.IsPermanent(err) && (rt.MaxAttempts <= 0 || m.Attempts < rt.MaxAttempts) {
 		m.Held, m.After = driver.HeldRetry, p.BeforeExpiry(it, routing.RetryWait(rt.Retry, m.Attempts))
+		if m.Attempts == 1 && !destination.IsCustomerError(err) {
+			p.logFirstFailure(it, m.Error)
+		}
 		return buffer.Verdict{Mark: m}
 	}
 	attrs := []any{naming.TopicAttr(row.Topic), "key", p.Redact.Key(row.Key.Key), "event", row.EventID, "attempts", m.Attempts, "error", m.Error}
@@ -216,6 +228,21 @@ func (p *Policy) count(it *buffer.Item, err error) buffer.Verdict {
 	p.Log.Warn("key blocked", append(attrs, "hint", `see "postrider why", then "postrider retry" or "postrider skip" with its --id or --key`)...)
 	m.Held = driver.HeldBlocked
 	return buffer.Verdict{Mark: m}
+}
+
+// logFirstFailure tells how to end a wait that can last a day, or have no limit.
+func (p *Policy) logFirstFailure(it *buffer.Item, cause string) {
+	row, topic := &it.Row, it.Queue.Topic
+	skip := "postrider skip --id " + escape.Shell(routing.IdentityOf(row))
+	if topic.Schema != "" {
+		skip += " --schema " + escape.Shell(topic.Schema)
+	}
+	if topic.Branch != "" {
+		skip += " --branch " + escape.Shell(topic.Branch)
+	}
+	hint := `later events of its key wait; give it up with "` + skip + `"`
+	p.Log.Warn("event failed, and will be retried", naming.TopicAttr(row.Topic), "key", p.Redact.Key(row.Key.Key),
+		"event", row.EventID, "error", cause, "hint", hint)
 }
 
 // BeforeExpiry shortens a wait that would outlast the event.
