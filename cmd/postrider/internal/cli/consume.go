@@ -48,7 +48,7 @@ func newConsumeCommand(a *app) *cobra.Command {
 	flags.StringVar(&c.to, "to", "", "`URL` of the handler or of any other destination, or @FILE to read it from a file")
 	flags.BoolVar(&c.migrate, "migrate", false, "create or upgrade the consumer's tables first")
 	flags.Var(&c.settings.Timeout, "timeout", "time limit of one request")
-	flags.IntVar(&c.settings.MaxAttempts, "max-attempts", c.settings.MaxAttempts, "rejections after which an event becomes a dead letter; 0 means no limit")
+	flags.IntVar(&c.settings.MaxAttempts, "max-attempts", 0, "rejections after which an event becomes a dead letter; 0 means no limit (default: retry for about a day)")
 	flags.IntVar(&c.settings.MaxBacklog, "max-backlog", c.settings.MaxBacklog, "stop reading while every handler has this many undelivered events")
 	flags.StringVar(&c.settings.Start, "start", c.settings.Start, "where a new consumer starts: beginning, end or a `TIME`")
 	return cmd
@@ -69,9 +69,9 @@ func (c *consumeCommand) load(cmd *cobra.Command) (*config.Config, error) {
 			one.Timeout = c.settings.Timeout
 		}
 		if cmd.Flags().Changed("max-attempts") {
-			one.MaxAttempts = c.settings.MaxAttempts
+			one.SetMaxAttempts(c.settings.MaxAttempts)
 			for i := range one.Branches {
-				one.Branches[i].MaxAttempts = c.settings.MaxAttempts
+				one.Branches[i].SetMaxAttempts(c.settings.MaxAttempts)
 			}
 		}
 		if cmd.Flags().Changed("max-backlog") {

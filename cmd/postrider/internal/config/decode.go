@@ -62,6 +62,9 @@ func decodeStruct(value any, target reflect.Value, path string, problems *Proble
 		if r, ok := target.Addr().Interface().(*Relay); ok && f.name == "publish_timeout" {
 			r.publishTimeoutSet = true
 		}
+		if section, ok := target.Addr().Interface().(interface{ noteGiven(field string) }); ok {
+			section.noteGiven(f.name)
+		}
 		before := len(problems.List)
 		switch section, branches := target.Addr().Interface().(branching); {
 		case branches && f.name == "branches": // the last field, so the section is complete
