@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/handlerstream"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/relay"
 )
@@ -26,6 +27,8 @@ type configLoader struct {
 	manySchemas bool
 	// ofApplication says that a library runs the command.
 	ofApplication bool
+	// stream leads to the handler that is the broker "default". It is nil unless a library has opened one.
+	stream *handlerstream.Stream
 	// namesConsumers says that the command could work on a consumer, and none is selected.
 	namesConsumers bool
 	// ambient says when the command takes its database from DATABASE_URL or PG variables.
@@ -51,10 +54,15 @@ func (l *configLoader) load() (*config.Config, error) {
 func (l *configLoader) loadFile(read *config.File) (*config.Config, error) {
 	known := plugins.Known()
 	known.Metrics = admin.MetricNames()
+	broker := l.flags.broker
+	if l.stream != nil {
+		broker = config.HandlerScheme + "://application"
+		known.Brokers = append(known.Brokers, config.HandlerScheme)
+	}
 	cfg, err := config.Load(config.Sources{
 		File:     l.flags.config,
 		Database: l.flags.database,
-		Broker:   l.flags.broker,
+		Broker:   broker,
 		Schema:   l.flags.schema,
 		Table:    l.flags.table,
 		Prefix:   l.flags.prefix,
@@ -70,6 +78,9 @@ func (l *configLoader) loadFile(read *config.File) (*config.Config, error) {
 	}, known)
 	if err != nil {
 		return nil, mistake{err}
+	}
+	if l.stream != nil && l.stream.WantsDefaultRetries() {
+		cfg.UseHandlerRetries()
 	}
 	l.noteConsumers(cfg)
 	for _, b := range cfg.Brokers {

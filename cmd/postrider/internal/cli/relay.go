@@ -68,6 +68,15 @@ func (c *relayCommand) run(cmd *cobra.Command, _ []string) error {
 	if c.child.untilStdinCloses {
 		c.loader.ofApplication, c.assembler.application = true, &c.parent
 	}
+	if c.child.handlerStream {
+		if c.loader.flags.broker != "" || c.assembler.handler == "" {
+			return wrong("--handler-stream: needs --handler-name, and replaces --broker")
+		}
+		if err := c.child.openStream(); err != nil {
+			return err
+		}
+		c.loader.stream, c.assembler.stream = c.child.stream, c.child.stream
+	}
 	reloads := &reloader{loader: c.loader, assembler: c.assembler}
 	if !c.once && !c.dry.on {
 		reloads.hangUps = catchHangUps()
@@ -112,16 +121,19 @@ func (c *relayCommand) run(cmd *cobra.Command, _ []string) error {
 		})
 		defer release()
 		if !c.once {
-			return c.serve(ctx, a, cfg, log, reloads, watch)
+			if err := c.serve(ctx, a, cfg, log, reloads, watch); err != nil {
+				return err
+			}
+			return c.child.streamErr()
 		}
 		watch.check(ctx)
 		newCopyCheck(c.conn, a, log).check(ctx)
 		outcome := c.drain(ctx, a)
 		if c.child.untilStdinCloses && cfg.Log.Format == "json" {
 			release() // it can log, and the report must come last
-			return outcome.log(c.term, watch.losses())
+			return outcome.log(c.term, errors.Join(watch.losses(), c.child.streamErr()))
 		}
-		return errors.Join(outcome.print(c.term), watch.losses())
+		return errors.Join(outcome.print(c.term), watch.losses(), c.child.streamErr())
 	})
 }
 

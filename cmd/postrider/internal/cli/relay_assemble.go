@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/cmd/postrider/internal/avro/schemaregistry"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/handlerstream"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/conn/schemachoice"
 	"github.com/postrider/postrider/relay"
@@ -27,6 +28,7 @@ type assembler struct {
 	handler string // the name of the application's handler behind the broker "default", if there is one
 
 	application *schemachoice.Application // nil unless a library runs the relay
+	stream      *handlerstream.Stream     // nil unless that library takes its handler's events from the pipe
 }
 
 // assembled is a relay with what it was made of.
@@ -133,7 +135,7 @@ func (a assembler) newAdapters(cfg *config.Config, previous *adapters) (*adapter
 	for i, b := range cfg.Brokers {
 		if old, from := previous.brokers[b.Name], b.Fingerprint(); old != nil && old.from.Equal(from) {
 			next.brokers[b.Name] = old
-		} else if client, err := plugins.NewBroker(b, a.term.stdout); err != nil {
+		} else if client, err := a.newBroker(b); err != nil {
 			addAll(problems, fmt.Sprintf("brokers[%d]", i), err)
 		} else {
 			next.brokers[b.Name] = &brokerAdapter{from: from, client: client}
@@ -144,6 +146,13 @@ func (a assembler) newAdapters(cfg *config.Config, previous *adapters) (*adapter
 		return nil, err
 	}
 	return next, nil
+}
+
+func (a assembler) newBroker(b config.Broker) (relay.Broker, error) {
+	if a.stream != nil && b.Name == "default" {
+		return a.stream, nil
+	}
+	return plugins.NewBroker(b, a.term.stdout)
 }
 
 func (a assembler) targetsOf(cfg *config.Config) map[string]relay.Target {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/handlerstream"
 	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/relay"
 )
@@ -28,12 +29,16 @@ type childMode struct {
 	term             *terminal
 	untilStdinCloses bool
 	reportStart      bool
+	handlerStream    bool
+
+	stream *handlerstream.Stream // nil until it is opened
 }
 
 func newChildMode(term *terminal, cmd *cobra.Command) *childMode {
 	c := &childMode{term: term}
 	cmd.Flags().BoolVar(&c.untilStdinCloses, "until-stdin-closes", false, "stop as on SIGTERM when standard input, a pipe from the parent process, is closed")
 	cmd.Flags().BoolVar(&c.reportStart, "report-start", false, `print "ready" when a database has been opened, and "waiting: CAUSE" if none could be at first`)
+	cmd.Flags().BoolVar(&c.handlerStream, "handler-stream", false, "with --until-stdin-closes: call the parent's handler through standard output and input")
 	return c
 }
 
@@ -42,6 +47,8 @@ func (c *childMode) check(once, dryRun bool) error {
 	switch {
 	case c.untilStdinCloses && dryRun:
 		return wrong("--until-stdin-closes: not valid with --dry-run")
+	case c.handlerStream && !c.untilStdinCloses:
+		return wrong("--handler-stream: needs --until-stdin-closes")
 	case c.reportStart && (once || dryRun):
 		return wrong("--report-start: not valid with --once or --dry-run")
 	case c.untilStdinCloses && !isPipe(c.term.stdin):
@@ -60,8 +67,27 @@ func isPipe(in io.Reader) bool {
 	return err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0
 }
 
-// bind returns a context that ends with standard input. That end does not count as a signal,
-// because Ctrl-C and service managers signal the relay while its parent closes the pipe.
+// openStream gives standard input and output to the parent's handler.
+func (c *childMode) openStream() error {
+	stream, err := handlerstream.Open(c.term.stdin, c.term.stdout)
+	if err != nil {
+		return err
+	}
+	c.stream = stream
+	c.term.stdout = stream.Output()
+	return nil
+}
+
+// streamErr returns an error if the relay has stopped because of a broken frame.
+func (c *childMode) streamErr() error {
+	if c.stream == nil {
+		return nil
+	}
+	return c.stream.Err()
+}
+
+// bind returns a context that ends with standard input, or when the parent asks. Neither counts as
+// a signal, because Ctrl-C and service managers signal the relay while its parent closes the pipe.
 func (c *childMode) bind(ctx context.Context, log *slog.Logger) (context.Context, context.CancelFunc) {
 	ctx, stop := context.WithCancel(ctx)
 	if !c.untilStdinCloses {
@@ -70,10 +96,18 @@ func (c *childMode) bind(ctx context.Context, log *slog.Logger) (context.Context
 	// The parent also reads the log. Once it is gone, the next line would end the relay before it
 	// has recorded its outcomes and released its lanes.
 	signal.Ignore(syscall.SIGPIPE)
+	var once sync.Once
+	stopFor := func(cause string) {
+		stop() // first, because a full pipe blocks the log
+		once.Do(func() { log.Info("stopping: waiting for the events in flight", "cause", cause) })
+	}
 	go func() {
-		_, _ = io.Copy(io.Discard, c.term.stdin) // a socket that is reset has ended too
-		stop()                                   // first, because a full pipe blocks the log
-		log.Info("stopping: waiting for the events in flight", "cause", "standard input closed")
+		if c.stream != nil {
+			c.stream.Run(func() { stopFor("the application asked") })
+		} else {
+			_, _ = io.Copy(io.Discard, c.term.stdin) // a socket that is reset has ended too
+		}
+		stopFor("standard input closed")
 	}()
 	return ctx, stop
 }

@@ -151,5 +151,6 @@ func TestRelayChild_RefusesWhatCannotEndWithAParent(t *testing.T) {
 	clitest.Contains(t, shown.String(), "not a pipe")
 	clitest.Contains(t, clitest.Exits(t, clitest.ExitMistake, nil, "relay", "--once", "--until-stdin-closes").Errors, "not a pipe")
 	clitest.Contains(t, clitest.Exits(t, clitest.ExitMistake, nil, "relay", "--once", "--report-start").Errors, "--report-start: not valid with --once")
+	clitest.Contains(t, clitest.Exits(t, clitest.ExitMistake, nil, "relay", "--handler-stream").Errors, "--handler-stream: needs --until-stdin-closes")
 	clitest.Contains(t, clitest.Exits(t, clitest.ExitMistake, nil, "relay", "--dry-run", "--until-stdin-closes").Errors, "--until-stdin-closes: not valid with --dry-run")
 }

@@ -87,11 +87,11 @@ type leftover struct {
 }
 
 // log writes the outcome as one line of JSON, whatever the log's level is. The line has the error
-// too, so that nothing follows it. losses is that of the captured tables.
-func (p pass) log(term *terminal, losses error) error {
+// too, so that nothing follows it. other has the errors from outside the pass.
+func (p pass) log(term *terminal, other error) error {
 	report := passReport{Delivered: p.report.Delivered, Dropped: p.report.Dropped, Dead: p.report.Dead, Left: p.left()}
 	log := term.logger(config.Log{Format: "json", Level: "info"})
-	switch err := errors.Join(p.err, losses); {
+	switch err := errors.Join(p.err, other); {
 	case err != nil:
 		log.Error(p.summary(), "report", report, "error", oneLine(err.Error()), "hint", relay.HintOf(err))
 	case len(report.Left) > 0:

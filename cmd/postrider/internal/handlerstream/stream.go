@@ -1,0 +1,98 @@
+package handlerstream
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/relay"
+)
+
+var errEnded = errors.New("the application has ended")
+
+// Stream is the relay's end of the two pipes, and the [relay.Broker] that stands for the handler.
+// It is safe for concurrent use.
+type Stream struct {
+	// Hosts lets the pause of a topic hold all its queues, as it does for a webhook.
+	destination.Hosts
+
+	in             *reader
+	out            *writer
+	calls          *calls
+	defaultRetries bool
+
+	ended chan struct{}
+	err   error // why it has ended
+}
+
+// Open reads the application's first frame. No call ends until Run runs.
+func Open(in io.Reader, out io.Writer) (*Stream, error) {
+	s := &Stream{in: newReader(in), out: newWriter(out), ended: make(chan struct{})}
+	start, err := s.in.next()
+	if err != nil {
+		return nil, fmt.Errorf("open the handler's stream: %w", err)
+	}
+	if start.Kind != kindStart {
+		return nil, fmt.Errorf("open the handler's stream: %w: it is not a start", errBroken)
+	}
+	s.Hosts = destination.NewHosts(func(relay.Event) string { return "" }, false)
+	s.calls = newCalls(start.Concurrency, start.Running, s.out)
+	s.defaultRetries = start.DefaultRetries
+	return s, nil
+}
+
+// WantsDefaultRetries reports whether the application leaves the attempts and the waits to the relay.
+func (s *Stream) WantsDefaultRetries() bool { return s.defaultRetries }
+
+// Output replaces the command's standard output.
+func (s *Stream) Output() io.Writer { return s.out }
+
+// Run serves the stream until the input ends or breaks. It calls stop when the application asks the
+// relay to stop, and then still reads the outcomes of the calls in flight.
+//
+// A failed write does not end it: the application is gone then, but its last outcomes may be unread.
+func (s *Stream) Run(stop func()) {
+	go s.out.run(s.ended)
+	s.err = s.read(stop)
+	if !errors.Is(s.err, errBroken) { // a socket that is reset has ended too
+		s.err = errEnded
+	}
+	close(s.ended)
+}
+
+func (s *Stream) read(stop func()) error {
+	for {
+		m, err := s.in.next()
+		if err != nil {
+			return err
+		}
+		switch m.Kind {
+		case kindStart:
+			return fmt.Errorf("%w: a second start", errBroken)
+		case kindStop:
+			stop()
+		default:
+			if err := s.calls.end(m); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// Err returns an error if a broken frame has ended the stream.
+func (s *Stream) Err() error {
+	if isClosed(s.ended) && errors.Is(s.err, errBroken) {
+		return s.err
+	}
+	return nil
+}
+
+func isClosed(signal <-chan struct{}) bool {
+	select {
+	case <-signal:
+		return true
+	default:
+		return false
+	}
+}
