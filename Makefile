@@ -3,7 +3,7 @@
 ARGS ?=
 AREA ?=
 
-.PHONY: help deps demo test test-servers test-race test-all soak fuzz bench compare compare-publish test-debezium lint api-check docs site site-check fmt build cross release-rehearsal clean
+.PHONY: help deps demo test test-servers test-race test-all soak fuzz bench compare compare-handlers compare-publish test-debezium lint api-check docs site site-check fmt build cross release-rehearsal clean
 
 help: ## show this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-18s %s\n", $$1, $$2}' Makefile
@@ -71,6 +71,9 @@ bench: ## run the Go benchmarks of all modules ("postrider bench" measures your 
 
 compare: ## measure Postrider beside a hand-written loop and Debezium, which it installs (not for CI)
 	@scripts/compare.sh $(ARGS)
+
+compare-handlers: ## measure handlers beside job queues, which it installs (not for CI)
+	@scripts/compare-handlers.sh $(ARGS)
 
 compare-publish: ## put the RESULTS=FILE of "make compare" into the manual's tables and chart
 	@go run ./cmd/postrider/internal/test/compare/publish $(RESULTS)

@@ -1,0 +1,10 @@
+// Package handlerbench compares the libraries' handlers with job queues. Run "make compare-handlers".
+//
+// Each contestant gets a new database on one PostgreSQL server, and one worker process with 32 calls at
+// once. Postrider has its defaults otherwise, and the peers work in batches. A payload has about 300
+// bytes, and each event has its own key.
+//
+// One writer commits a group of jobs with SQL, and measures from its COMMIT until the worker says that
+// it has handled them all. A large group gives a rate, and groups of one give the latency. The
+// contestants take turns, and each figure is the median of three rounds.
+package handlerbench
