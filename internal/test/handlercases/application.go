@@ -65,14 +65,24 @@ func (a *application) kill(withRelay bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if withRelay {
-		_ = a.cmd.Process.Signal(syscall.SIGSTOP)                                            // or it would restart the relay
-		children, _ := exec.Command("pgrep", "-P", strconv.Itoa(a.cmd.Process.Pid)).Output() // it fails if there is none
-		for child := range strings.FieldsSeq(string(children)) {
-			if pid, err := strconv.Atoi(child); err == nil {
-				_ = syscall.Kill(pid, syscall.SIGKILL)
-			}
-		}
+		_ = a.cmd.Process.Signal(syscall.SIGSTOP) // or it would restart the relay
+		a.killChildren()
 	}
 	_ = a.cmd.Process.Kill()
 	<-a.exited
+}
+
+func (a *application) killRelay() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.killChildren()
+}
+
+func (a *application) killChildren() {
+	children, _ := exec.Command("pgrep", "-P", strconv.Itoa(a.cmd.Process.Pid)).Output() // it fails if there is none
+	for child := range strings.FieldsSeq(string(children)) {
+		if pid, err := strconv.Atoi(child); err == nil {
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+		}
+	}
 }

@@ -43,10 +43,10 @@ type testCase struct {
 }
 
 type script struct {
-	Row                       map[string]any
-	Calls                     []string
-	Always, Ends, Error       string
-	Times, Timeouts, Attempts int
+	Row                             map[string]any
+	Calls                           []string
+	Always, Ends, Error             string
+	Times, Used, Timeouts, Attempts int
 }
 
 type event struct {
@@ -106,7 +106,7 @@ func newWorld(t *testing.T, scripts []script) *world {
 	t.Cleanup(func() { testutil.Must(t, w.db.Close()) })
 	for _, s := range scripts {
 		for range max(s.Times, 1) {
-			w.events[w.insert(s.Row)] = &event{script: s}
+			w.events[w.insert(s)] = &event{script: s}
 		}
 	}
 	return w
@@ -119,10 +119,10 @@ func (w *world) postrider(args ...string) (string, error) {
 	return string(out), err
 }
 
-func (w *world) insert(given map[string]any) (id string) {
+func (w *world) insert(s script) (id string) {
 	id = outbox.NewID().String()
-	row := map[string]any{"event_id": id, "topic": "orders", "payload": "{}"}
-	maps.Copy(row, given)
+	row := map[string]any{"event_id": id, "topic": "orders", "payload": "{}", "attempts": s.Used}
+	maps.Copy(row, s.Row)
 	text, err := json.Marshal(row)
 	testutil.Must(w.t, err)
 	columns := slices.Collect(maps.Keys(row))
@@ -133,7 +133,8 @@ func (w *world) insert(given map[string]any) (id string) {
 }
 
 func (w *world) launch(commandLine []string, given map[string]string) {
-	w.app = &application{t: w.t, dir: w.dir}
+	app := &application{t: w.t, dir: w.dir}
+	w.app = app
 	server := httptest.NewServer(http.HandlerFunc(w.handle))
 	w.t.Cleanup(server.Close)
 	options := map[string]string{"database": "sqlite:shop.db", "command": w.command}
@@ -144,9 +145,9 @@ func (w *world) launch(commandLine []string, given map[string]string) {
 	}
 	w.app.start()
 	w.t.Cleanup(func() {
-		w.app.kill(true)
+		app.kill(true)
 		if w.t.Failed() {
-			w.t.Logf("the application printed:\n%s", &w.app.output)
+			w.t.Logf("the application printed:\n%s", &app.output)
 		}
 	})
 }
@@ -181,7 +182,12 @@ func (w *world) handle(answer http.ResponseWriter, r *http.Request) {
 	case "hang":
 		<-r.Context().Done()
 	case "outlast":
-		for r.Context().Err() == nil && !strings.Contains(w.app.latestOutput(), "standard input closed") {
+		for r.Context().Err() == nil && !strings.Contains(w.app.latestOutput(), "stopping: waiting") {
+			time.Sleep(10 * time.Millisecond)
+		}
+	case "kill_relay":
+		w.app.killRelay()
+		for r.Context().Err() == nil && strings.Count(w.app.latestOutput(), "relay started") < 2 {
 			time.Sleep(10 * time.Millisecond)
 		}
 	case "kill", "kill_both":
@@ -226,6 +232,9 @@ func (w *world) check(c testCase) {
 			w.t.Errorf("%+v after %d calls, want %+v", s, calls, e.script)
 		}
 	}
+	if !strings.Contains(w.app.output.String(), c.Log) {
+		w.t.Errorf("want the text %q", c.Log)
+	}
 	if total := w.totalCalls(); c.TotalCalls > 0 && total != c.TotalCalls {
 		w.t.Errorf("%d calls, want %d", total, c.TotalCalls)
 	}
@@ -237,8 +246,8 @@ func (w *world) awaitRelay(c testCase) {
 	started := func() bool { return strings.Contains(w.app.output.String(), "application started") }
 	if len(w.events) == 0 {
 		testutil.Within(t, patience, "the start", func() bool { return started() || w.app.hasExited() })
-		if started() == c.Refused || !strings.Contains(w.app.output.String(), c.Log) {
-			t.Errorf("started: %t, want %t and the text %q", started(), !c.Refused, c.Log)
+		if started() == c.Refused {
+			t.Errorf("started: %t, want %t", started(), !c.Refused)
 		}
 	}
 	if c.Status != "" {

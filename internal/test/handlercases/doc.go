@@ -3,7 +3,7 @@
 // Each library has a small application for this. Its arguments are a URL and the relay's options as
 // name=value. It starts a relay, prints "application started" and runs until it is killed. Its
 // handler posts the event's fields to the URL as JSON, and ends as the answer says: "return",
-// "error", "retry_later" or "never_retry".
+// "error" (an OrderError), "retry_later" or "never_retry".
 //
 // With the option drain, it makes one pass instead, prints "report: DELIVERED DROPPED DEAD" and a
 // line "left: DATABASE: WHAT: WHY" for each leftover, and exits. It always prints the relay's log.

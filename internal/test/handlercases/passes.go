@@ -13,9 +13,9 @@ import (
 
 // pass is what one run of an application that drains must print.
 type pass struct {
-	Report, Left, Error string
-	Killed              bool
-	History             *int // the delivered events that are kept afterwards
+	Report, Left, Why, Error string
+	Killed                   bool
+	History                  *int // the delivered events that are kept afterwards
 }
 
 // olderCommand answers as a release does that cannot make a pass for a library.
@@ -27,6 +27,10 @@ exit 2
 func (w *world) writeFiles(c testCase) {
 	if c.Config != "" {
 		testutil.Must(w.t, os.WriteFile(filepath.Join(w.dir, "relay.yaml"), []byte(c.Config), 0o600))
+	}
+	if c.Options["command"] == "./noisy" {
+		wrapper := "#!/bin/sh\necho starting the relay\nexec '" + w.command + `' "$@"`
+		testutil.Must(w.t, os.WriteFile(filepath.Join(w.dir, "noisy"), []byte(wrapper), 0o700))
 	}
 	if c.Options["command"] == "./older" {
 		testutil.Must(w.t, os.WriteFile(filepath.Join(w.dir, "older"), []byte(olderCommand), 0o700))
@@ -41,7 +45,7 @@ func (w *world) checkPasses(passes []pass) {
 			w.app.start()
 		}
 		output := w.awaitPass()
-		for strings.Contains(output, "interrupted") && w.totalCalls() == 0 { // a busy machine has used up the time
+		for p.Error == "" && strings.Contains(output, "interrupted") && w.totalCalls() == 0 { // a busy machine has used up the time
 			w.app.start()
 			output = w.awaitPass()
 		}
@@ -74,6 +78,9 @@ func (w *world) checkPass(p pass, output string) {
 		t.Error("want nothing left")
 	case p.Left != "" && !strings.Contains(output, "\nleft: default: "+p.Left):
 		t.Errorf("want %q left", p.Left)
+	}
+	if _, left, _ := strings.Cut(output, "\nleft: "); !strings.Contains(left, p.Why) {
+		t.Errorf("want the cause %q", p.Why)
 	}
 	if kept := w.count("outbox_delivered"); p.History != nil && kept != *p.History {
 		t.Errorf("the history has %d events, want %d", kept, *p.History)

@@ -6,9 +6,21 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/handlercases"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 func TestHandlers(t *testing.T) {
 	t.Parallel()
-	handlercases.Run(t, "env", "PYTHONPATH="+inRepository(t, "sdk/python/src"), tools(t), "-B", inRepository(t, "sdk/python/tests/handler_app.py"))
+	handlercases.Run(t, handlerApplication(t, inRepository(t, "."))...)
+}
+
+func TestHandlers_BesideAReleasedLibrary(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	handlercases.RunSideBySide(t, handlerApplication(t, handlercases.ReleasedSource(t)), handlerApplication(t, inRepository(t, ".")))
+}
+
+func handlerApplication(t *testing.T, root string) []string {
+	t.Helper()
+	return []string{"env", "PYTHONPATH=" + root + "/sdk/python/src", tools(t), "-B", root + "/sdk/python/tests/handler_app.py"}
 }

@@ -10,7 +10,11 @@ from urllib.request import ProxyHandler, build_opener
 
 from postrider import NeverRetryError, Received, Relay, RetryLaterError
 
-ERRORS = {"error": ValueError, "retry_later": RetryLaterError, "never_retry": NeverRetryError}
+
+class OrderError(Exception): ...
+
+
+ERRORS = {"error": OrderError, "retry_later": RetryLaterError, "never_retry": NeverRetryError}
 NUMBERS = {"timeout": lambda text: int(text) / 1000, "concurrency": int, "max_attempts": int}
 logging.basicConfig(level=logging.INFO)
 client = build_opener(ProxyHandler({}))

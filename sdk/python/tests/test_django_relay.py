@@ -128,6 +128,16 @@ def test_the_command_starts_whatever_the_projects_checks_do(databases, monkeypat
     run.assert_called_once_with()
 
 
+@pytest.mark.parametrize(
+    ("pool", "calls"),
+    [(False, 8), (True, 3), ({"min_size": 1}, 1), ({"max_size": 6}, 5), ({"max_size": 80}, 8)],
+)
+def test_the_handler_leaves_a_connection_of_the_pool(databases, monkeypatch, pool, calls):
+    monkeypatch.setitem(connection.settings_dict, "OPTIONS", {"pool": pool})
+    assert create_relay(database="sqlite:shop.db", handler=print)._concurrency == calls
+    assert create_relay(database="sqlite:shop.db", handler=print, concurrency=20)._concurrency == 20
+
+
 def test_the_settings_combine_tasks_and_an_asynchronous_handler(databases, shop):
     def query():
         connection.cursor().execute("SELECT 1")

@@ -31,7 +31,7 @@ def test_a_cancelled_pass_finishes_the_call_on_the_callers_loop(shop, caplog):
         async def handle(event):
             loops.append(asyncio.get_running_loop())
             draining.cancel()
-            while "standard input closed" not in caplog.text:
+            while "stopping: waiting" not in caplog.text:
                 await asyncio.sleep(0.01)
 
         draining = asyncio.create_task(Relay(url(shop), handle).adrain())

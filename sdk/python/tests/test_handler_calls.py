@@ -1,4 +1,4 @@
-"""What sdk/vectors/handlers.json cannot show: kept answers, wrapped forwarders, and gevent."""
+"""What sdk/vectors/handlers.json cannot show: wrapped forwarders and gevent."""
 
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
@@ -9,7 +9,6 @@ from unittest.mock import Mock
 import pytest
 
 from postrider import Event, Inbox, NeverRetryError, Outbox, Received
-from postrider._calls import Calls
 from postrider._tasks import NotForwardedError, note_forwarded, note_forwarder, require_forwarding
 from postrider.webhooks import flask_view
 from processes import PATIENCE, python
@@ -22,28 +21,6 @@ def new_process(monkeypatch):
     monkeypatch.setattr("postrider._tasks._Process.targets", None)
     monkeypatch.setattr("postrider._tasks._Process.send", None)
     monkeypatch.setattr("postrider._tasks._Process.acknowledged", deque())
-
-
-@pytest.mark.parametrize(
-    ("status", "took", "repeats"),
-    [(204, 31, [204, 204]), (204, 29, [204, 204]), (204, 1, [0, 0]), (500, 31, [500, 0]), (500, 29, [0, 0])],
-)
-def test_a_late_answer_serves_only_its_event_and_for_ten_minutes(monkeypatch, status, took, repeats):
-    def first(_):
-        seconds.append(took)
-        return status, {}
-
-    def kept(event):
-        return calls.answer(event, lambda _: (0, {}))[0]
-
-    seconds, calls, event = [], Calls(1, 30), Received(id="1")
-    monkeypatch.setattr("postrider._calls.monotonic", lambda: sum(seconds))
-    calls.answer(event, first)
-    others = replace(event, generation=1), replace(event, topic="a branch")
-    assert [kept(each) for each in (*others, event, event)] == [0, 0, *repeats]
-    calls.answer(event, first)
-    seconds.append(600)
-    assert kept(event) == 0
 
 
 def test_a_forwarder_counts_in_any_thread_and_keeps_its_errors():

@@ -1,29 +1,20 @@
 """A relay that runs with the application."""
 
 import asyncio
-import base64
-import json
 import os
 import signal
 import socket
 import threading
-import time
 from functools import partial, wraps
-from http.client import HTTPConnection
 from pathlib import Path
 from queue import SimpleQueue
 from subprocess import PIPE, run
-from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
 from postrider import Event, Names, NeverRetryError, Outbox, Relay, RelayError, RetryLaterError
-from postrider._calls import Calls
 from postrider._handler_name import name_of
-from postrider._listener import Listener, receipt, sign
 from processes import PATIENCE, alive, lines, python, until
-
-VECTORS = json.loads((Path(__file__).parents[2] / "vectors" / "receipts.json").read_text())
 
 
 def write(db, *events, names=None):
@@ -36,15 +27,11 @@ def url(db):
     return f"sqlite:{db.url}"
 
 
-def key_of(secret):
-    return base64.b64decode(secret.removeprefix("whsec_"))
-
-
 def test_a_handler_gets_whole_events_in_order(shop, monkeypatch, tmp_path):
     monkeypatch.chdir(tmp_path)
     Path("postrider.yaml").write_text("meant for: another relay")
     monkeypatch.setenv("POSTRIDER_RELAY__LEASE", "meant for another relay")
-    many = {f"h{n}": "é" for n in range(1000)}  # http.server takes 100
+    many = {f"h{n}": "é" for n in range(1000)}
     events = [
         Event("a/../é %41?#", b"\xff\0", key="é 1", type="t", headers=many, content_type="image/png"),
         Event("..", None),
@@ -316,45 +303,19 @@ def test_each_relay_ends_with_its_worker_of_gunicorn(shop, tmp_path):
         until(lambda: not any(alive(relay) for _, relay in everyone))
 
 
-def test_receipts_match_the_vectors():
-    valid = [case for case in VECTORS if case["valid"]]
-    made = [receipt(key_of(case["secret"]), case["id"], case["timestamp"], case["status"]) for case in valid]
-    assert valid
-    assert made == [case["receipt"] for case in valid]
+def test_a_dead_letter_names_the_class_but_not_the_message(shop):
+    write(shop, Event("orders", b'"Lovelace"'))
+    Relay(url(shop), lambda event: {}[event.json()[::-1]], max_attempts=1).drain()
+    assert shop.column("SELECT cause FROM outbox_dead") == [
+        "the handler raised KeyError (hint: see the application's log)"
+    ]
 
 
-def test_only_the_relay_can_call_the_handler(request):
-    def post(path, key, method="POST"):
-        now = str(int(time.time()))
-        headers = {"ce-specversion": "1.0", "ce-id": "1", "webhook-id": "1", "webhook-timestamp": now}
-        connection = HTTPConnection(ours.netloc, timeout=PATIENCE)
-        connection.request(method, path, headers=headers | {"webhook-signature": sign(key, "1", now, b"")})
-        answer = connection.getresponse()
-        connection.close()
-        return answer.status, answer.getheader("postrider-receipt") is not None
-
-    listeners = [Listener((got := []).append, Calls(1, PATIENCE)), Listener(print, Calls(1, PATIENCE))]
-    for listener in listeners:
-        request.addfinalizer(listener.close)
-    ours, other = (urlsplit(listener.url(1).replace("{destination}", "t")) for listener in listeners)
-    key, other_key = (key_of(parse_qs(each.query)["secret"][0]) for each in (ours, other))
-    assert post(ours.path, other_key) == post(other.path, key) == (401, False)
-    assert (post(ours.path, key, "HEAD"), got) == ((405, False), [])
-    assert (post(ours.path, key), len(got)) == ((204, True), 1)
-
-
-def test_another_listener_on_the_port_gets_no_delivery(shop, monkeypatch):
-    answered = SimpleQueue()
-
-    def accept_without_the_secret(key, id, timestamp, status):
-        answered.put(id)
-        return receipt(b"another secret", id, timestamp, status)
-
-    monkeypatch.setattr("postrider._listener.receipt", accept_without_the_secret)
-    ids = write(shop, Event("orders", b"1"))
-    with Relay(url(shop), lambda _: None, max_attempts=1):
-        assert [answered.get(timeout=PATIENCE) for _ in range(2)] == ids * 2
-    assert shop.ids() == ids
+def test_as_many_calls_run_at_once_as_are_allowed(shop):
+    together = threading.Barrier(3, timeout=PATIENCE)
+    write(shop, *(Event("orders", b"1") for _ in range(3)))
+    assert Relay(url(shop), lambda _: together.wait(), concurrency=3).drain().delivered == 3
+    until(lambda: not any(thread.name == "postrider-handler" for thread in threading.enumerate()))
 
 
 def test_an_older_command_must_be_upgraded(tmp_path):

@@ -4,7 +4,7 @@ import { NotForwardedError } from "./tasks.js";
 
 export type Answer = [status: number, text?: string, headers?: Record<string, string>];
 
-const longestDelaySeconds = 3600; // A relay waits no longer.
+export const longestDelaySeconds = 3600; // A relay waits no longer.
 
 export function answerTo(verdict: RetryLaterError | NeverRetryError): Answer {
   // The header tells this 413 from that of a size limit.

@@ -1,15 +1,15 @@
 // BullMQ jobs that commit with the application's data. `job` makes an event of a job, and `forward`
 // adds it with the application's own Queue, so this package does not import BullMQ.
+import type { Delivery } from "./calls.js";
 import type { ReceivedEvent } from "./cloudevent.js";
 import { NeverRetryError, RetryLaterError } from "./errors.js";
 import type { OutboxEvent } from "./event.js";
 import { jobProblem, jobTopic, jobType, queueHeader, type StoredJob } from "./job.js";
 import { endLapsedWindow, keyOf } from "./job-deduplication.js";
 import { inWritersTrace, telemetryOf } from "./job-trace.js";
-import type { Delivery } from "./listener.js";
 import { kindOf } from "./rules.js";
 import { hasMethod } from "./session.js";
-import { noteForwarded, noteForwarder } from "./tasks.js";
+import { noteForwarded, noteForwarder, pureForwarders } from "./tasks.js";
 
 /** A `Queue` of BullMQ. */
 export interface Queue {
@@ -105,6 +105,7 @@ export function forward<Result = true, Event extends ReceivedEvent = ReceivedEve
     return true;
   };
   noteForwarder(queues, (event) => handle(event as Event)); // Only `otherwise` needs more than a ReceivedEvent.
+  if (!otherwise) pureForwarders.add(handle);
   return handle;
 }
 

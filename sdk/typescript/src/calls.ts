@@ -1,99 +1,158 @@
-// The running calls of a handler.
+// Calls a handler for the events that its relay sends, and tells the relay how each call has ended.
 //
-// A relay repeats its request after the timeout, but a call cannot be cancelled. So the repeat waits
-// for the call that still runs, and an answer that came too late is kept for the next repeat. A call
-// keeps its place until it ends, whether or not a request waits for it.
-//
-// An answer can also cross the relay's timeout on its way. So the success of a slow call serves all
-// repeats, while a failure serves one. A replay has another generation, and is no repeat.
-import type { Answer } from "./answer.js";
-import type { RelayedEvent } from "./cloudevent.js";
+// The relay limits the calls and watches their time. A call can outlive its relay, so the next relay
+// learns which ones still run, and gets their outcomes.
+import { performance } from "node:perf_hooks";
+import { setImmediate } from "node:timers/promises";
+import { inspect, types } from "node:util";
+import { longestDelaySeconds } from "./answer.js";
+import type { ReceivedEvent, RelayedEvent } from "./cloudevent.js";
+import { NeverRetryError } from "./errors.js";
+import { verdictOf } from "./failure.js";
+import { FrameReader, type FrameWriter, type Outcome } from "./frames.js";
+import { type Progress, requestProgress } from "./progress.js";
+import { hasMethod } from "./session.js";
+import { NotForwardedError, requireForwarding } from "./tasks.js";
 
-/** One request of the relay. */
-export interface Request {
-  readonly event: RelayedEvent;
-  /** Reports whether the relay still waits for the answer. */
-  readonly awaited: () => boolean;
-  /** Calls the handler. It resolves to nothing if the call was aborted, which says nothing about the event. */
-  readonly handle: () => Promise<Answer | undefined>;
+/** Describes one call of a handler. */
+export interface Delivery {
+  /** Aborts when the relay no longer waits for this call. If the call then fails, the event is retried. */
+  readonly signal: AbortSignal;
+  /** How many milliseconds the relay waits. */
+  readonly timeout: number;
 }
 
-interface Call {
-  readonly awaited: () => boolean;
-  answer?: Answer | undefined;
+/** Handles an event at least once. The event is delivered when it returns or its promise resolves, and is retried if it throws. */
+export type Handler = (event: ReceivedEvent, delivery: Delivery) => unknown;
+
+/** A `Handler` that also reads the fields that only a relay gives. */
+export type RelayHandler = (event: RelayedEvent, delivery: Delivery) => unknown;
+
+interface Settings {
+  concurrency: number;
+  timeout: number;
+  defaultRetries: boolean;
+  log: (line: string) => void;
 }
 
-const delivered = 204;
-const busy: Answer = [503];
-const hung: Answer = [503, "", { "postrider-retry": "hung" }];
-const keepFor = 600_000; // By then, another relay or an operator has taken the event.
+// After handlers have blocked the event loop for so many milliseconds, their outcomes and the
+// application's own work come before the next call.
+const longestTurn = 10;
+const nextTurn = setImmediate; // A test's fake timers may replace the module's function later.
 
-/** Runs at most `concurrency` calls at once, and one for each event. */
+class Call {
+  readonly progress: Progress = {};
+  #controller: AbortController | undefined; // Most handlers never ask for the signal, which is costly to make.
+  #givenUp = false;
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.#givenUp) this.giveUp();
+    return this.#controller.signal;
+  }
+
+  /** Reports whether the handler has a signal that has aborted. */
+  get aborted(): boolean {
+    return this.#controller?.signal.aborted ?? false;
+  }
+
+  giveUp(): void {
+    this.#givenUp = true;
+    this.#controller?.abort(new Error("the relay no longer waits for this call"));
+  }
+}
+
+/** The running calls of one handler. */
 export class Calls {
   readonly #running = new Map<string, Call>();
-  readonly #late = new Map<string, { answer: Answer; expires: number }>(); // In the order of their expiry.
-  readonly #waiting = new Set<() => void>();
+  #relay: FrameWriter | undefined;
 
-  constructor(private readonly concurrency: number, private readonly timeout: number) {}
+  constructor(private readonly handler: RelayHandler, private readonly settings: Settings) {}
 
-  async answer(request: Request): Promise<Answer> {
-    const { source, id, replay, topic, key, headers } = request.event;
-    const name = JSON.stringify([source, id, replay, topic, key, headers]); // Two branches can send the same event.
-    // A refusal must come before the timeout, which the relay could hold against the event.
-    const halfTime = performance.now() + this.timeout / 2;
-    this.#forgetExpired();
-    let joined: Call | undefined;
-    while (request.awaited()) {
-      const answer = joined?.answer ?? this.#late.get(name)?.answer;
-      if (answer) {
-        if (answer[0] !== delivered) this.#late.delete(name);
-        return answer;
-      }
-      joined = this.#running.get(name);
-      if (!joined && this.#running.size < this.concurrency) return this.#run(name, request, halfTime);
-      const patience = halfTime - performance.now();
-      if (patience <= 0 && this.#allHung()) return hung;
-      if (patience <= 0 && !joined) return busy;
-      await this.#nextEnd(patience > 0 ? patience : this.timeout);
-    }
-    return busy;
-  }
-
-  async #run(name: string, { awaited, handle }: Request, halfTime: number): Promise<Answer> {
-    const call: Call = { awaited };
-    this.#running.set(name, call);
+  /** Serves one relay until its output ends, and passes on what it prints. It rejects for a broken frame. */
+  async serve(relay: FrameWriter, output: AsyncIterable<Buffer>, print: (text: Buffer) => void): Promise<void> {
+    const { concurrency, defaultRetries } = this.settings;
+    relay.send({ kind: "start", concurrency, default_retries: defaultRetries, running: [...this.#running.keys()] });
+    this.#relay = relay;
+    const reader = new FrameReader();
     try {
-      call.answer = await handle();
-      const slowSuccess = call.answer?.[0] === delivered && performance.now() >= halfTime;
-      if (call.answer && (slowSuccess || !awaited())) this.#late.set(name, { answer: call.answer, expires: performance.now() + keepFor });
-      return call.answer ?? busy;
+      for await (const chunk of output) {
+        let turnBegan = performance.now();
+        for (const frame of reader.read(chunk)) {
+          if (frame.kind === "event") void this.#run(frame.call, frame.event);
+          else if (frame.kind === "timeout") this.#running.get(frame.call)?.giveUp();
+          else print(frame.text);
+          if (performance.now() - turnBegan < longestTurn) continue;
+          await nextTurn();
+          turnBegan = performance.now();
+        }
+      }
     } finally {
-      this.#running.delete(name);
-      for (const wake of this.#waiting) wake();
+      this.#relay = undefined;
+      for (const call of this.#running.values()) call.giveUp();
     }
   }
 
-  #allHung(): boolean {
-    return [...this.#running.values()].filter((call) => !call.awaited()).length >= this.concurrency;
+  /** Reports whether the caller is part of a call of the handler that has not ended. */
+  isInHandler(): boolean {
+    return [...this.#running.values()].some((call) => call.progress === requestProgress.getStore());
   }
 
-  /** Resolves when any call ends, or after the given time. */
-  #nextEnd(milliseconds: number): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = (): void => {
-        clearTimeout(timer);
-        this.#waiting.delete(wake);
-        resolve();
-      };
-      const timer = setTimeout(wake, milliseconds).unref();
-      this.#waiting.add(wake);
-    });
-  }
-
-  #forgetExpired(): void {
-    for (const [name, { expires }] of this.#late) {
-      if (performance.now() < expires) return;
-      this.#late.delete(name);
+  async #run(name: string, event: RelayedEvent): Promise<void> {
+    const call = new Call();
+    const delivery = {
+      timeout: this.settings.timeout,
+      get signal() {
+        return call.signal;
+      },
+    };
+    this.#running.set(name, call);
+    let outcome: Outcome = { kind: "delivered" };
+    try {
+      requireFinished(await requireForwarding(event, () => requestProgress.run(call.progress, this.handler, event, delivery)));
+      if (call.progress.state === "started") throw new TypeError("inbox.process failed or is still running (hint: await the transaction, and let errors propagate)");
+    } catch (error) {
+      outcome = this.#failed(error, event, call);
     }
+    this.#running.delete(name);
+    this.#relay?.send({ call: name, ...outcome });
   }
+
+  #failed(error: unknown, event: RelayedEvent, call: Call): Outcome {
+    let outcome: Outcome = { kind: "failed" };
+    try {
+      outcome = outcomeOf(error);
+      this.settings.log(`postrider: event ${JSON.stringify(event.id)} failed: ${outcome.kind === "failed" ? inspect(error) : String(error)}`);
+    } catch {
+      // An odd error or a failing log must not leave the call without an outcome.
+    }
+    return outcome.kind === "failed" && call.aborted ? { kind: "aborted" } : outcome;
+  }
+}
+
+/** Refuses a result that does its work only when it is read, or the event would count as delivered. */
+function requireFinished(result: unknown): void {
+  if (types.isGeneratorObject(result)) throw new TypeError("the handler returned a generator instead of doing its work (hint: use an async function)");
+  if (hasMethod(result, "subscribe") && hasMethod(result, "pipe")) {
+    throw new TypeError("the handler returned an observable instead of doing its work (hint: return lastValueFrom(observable))");
+  }
+}
+
+// The relay stores the outcome, so it gets no message that could quote the event.
+function outcomeOf(error: unknown): Outcome {
+  const verdict = verdictOf(error);
+  if (!verdict) return { kind: "failed", class: classOf(error) };
+  if (verdict instanceof NeverRetryError) return { kind: "never_retry", class: classOf(error) };
+  if (verdict instanceof NotForwardedError) return { kind: "unforwarded" };
+  const seconds = Math.min((verdict.delay ?? 0) / 1000, longestDelaySeconds);
+  return { kind: "retry_later", class: classOf(error), delay: seconds > 0 ? seconds : 0 };
+}
+
+// A bundler can rename a class, and a DOMException has its kind only in `name`. But many subclasses
+// inherit the name "Error", and that of a thrown value may be data.
+function classOf(error: unknown): string {
+  if (error === null || error === undefined) return String(error);
+  const { name, stack } = error as Partial<Error>;
+  if (stack && /^\w+(Error|Exception)$/.test(String(name))) return String(name);
+  return String((Object.getPrototypeOf(error) as object | null)?.constructor.name ?? "Object");
 }

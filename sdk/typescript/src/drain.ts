@@ -46,7 +46,7 @@ export async function runPass(command: Command, timeLimit: number | undefined): 
   const timer = timeLimit === undefined ? undefined : setTimeout(() => void child.stop(), timeLimit);
   const reason = await child.ended;
   clearTimeout(timer);
-  if (!last) throw relayError(reason);
+  if (!last || child.broken) throw relayError(reason);
   if (last.error) throw new RelayError(last.hint ? `${last.error}\nhint: ${last.hint}` : last.error);
   return last.report;
 }

@@ -1,19 +1,19 @@
 // Runs the relay with the application, as a supervised child process.
 import cluster from "node:cluster";
 import { applicationName } from "./application-name.js";
+import { Calls, type RelayHandler } from "./calls.js";
 import { findCommand } from "./command.js";
 import { type DrainReport, runPass } from "./drain.js";
 import { jobTopic, queueHeader } from "./job.js";
-import { Listener, type RelayHandler } from "./listener.js";
 import { type Command, Supervisor } from "./supervisor.js";
-import { hasForwarder } from "./tasks.js";
+import { hasForwarder, pureForwarders } from "./tasks.js";
 import { unknownNames } from "./warnings.js";
 import { writerArguments } from "./writers.js";
 
 export type { RelayedEvent } from "./cloudevent.js";
 export type { DrainReport, Leftover } from "./drain.js";
 export { RelayError } from "./errors.js";
-export type { Delivery, Handler, RelayHandler } from "./listener.js";
+export type { Delivery, Handler, RelayHandler } from "./calls.js";
 
 /** Configures `startRelay`. It needs a `database` with a `handler` or a `broker`, or else a `config`. */
 export interface RelayOptions {
@@ -38,9 +38,9 @@ export interface RelayOptions {
   prefix?: string | undefined;
   /** How many milliseconds a delivery may take, and `stop` waits for it. Default 30,000 for a handler. */
   timeout?: number | undefined;
-  /** How many calls of the handler may run at once. Default 32. */
+  /** How many calls of the handler may run at once. Default 4, or 32 for a `forward` without `otherwise`. */
   concurrency?: number | undefined;
-  /** How often an event may fail, or 0 for no limit. Default 10 for a handler. */
+  /** How often an event may fail, or 0 for no limit. By default, a handler's event is retried for about a day. */
   maxAttempts?: number | undefined;
   /** What follows the last attempt. Default `dead_letter` for a handler. */
   onFailure?: "dead_letter" | "block" | undefined;
@@ -70,6 +70,8 @@ export interface Relay {
 }
 
 const defaultTimeout = 30_000;
+const defaultConcurrency = 4; // It leaves the application a connection: most pools have 10, and Sequelize's has 5.
+const forwarderConcurrency = 32;
 const exitTime = 2000; // A relay records its last outcomes after it has drained.
 
 const warnOfUnknown = unknownNames("option", [
@@ -83,20 +85,13 @@ const warnOfUnknown = unknownNames("option", [
  */
 export async function startRelay(options: RelayOptions): Promise<Relay> {
   validate("startRelay", options);
-  const listener = listenerOf(options);
-  let supervisor: Supervisor;
-  try {
-    supervisor = await Supervisor.start(commandOf(options, ["--report-start"], await listener?.open()));
-  } catch (error) {
-    await listener?.close();
-    throw error;
-  }
+  const command = commandOf(options, ["--report-start"]);
+  const supervisor = await Supervisor.start(command);
   let stopped: Promise<void> | undefined;
   const stop = () => (stopped ??= supervisor.stop().then(() => {
     cluster.worker?.off("disconnect", leave);
-    return listener?.close();
   }));
-  // A primary that disconnects a worker expects the worker's servers to close.
+  // A primary that disconnects a worker expects it to exit.
   const leave = () => void stop();
   cluster.worker?.once("disconnect", leave);
   return {
@@ -105,7 +100,7 @@ export async function startRelay(options: RelayOptions): Promise<Relay> {
     },
     stop() {
       const exited = stop();
-      return listener?.isInHandler() ? Promise.resolve() : exited;
+      return command.calls?.isInHandler() ? Promise.resolve() : exited;
     },
   };
 }
@@ -117,26 +112,24 @@ export async function startRelay(options: RelayOptions): Promise<Relay> {
 export async function drainRelay({ timeLimit, ...options }: DrainOptions): Promise<DrainReport> {
   validate("drainRelay", options);
   requireInteger("drainRelay", "timeLimit", timeLimit, 1);
-  const listener = listenerOf(options);
-  try {
-    return await runPass(commandOf(options, ["--once", "--log-format=json"], await listener?.open()), timeLimit);
-  } finally {
-    await listener?.close();
-  }
+  return runPass(commandOf(options, ["--once", "--log-format=json"]), timeLimit);
 }
 
 const logToConsole = (line: string): void => console.error(line);
 
-function listenerOf({ handler, concurrency = 32, timeout = defaultTimeout, log = logToConsole }: RelayOptions): Listener | undefined {
-  return handler && new Listener(handler, { concurrency, timeout }, log);
+function callsOf({ handler, concurrency, timeout = defaultTimeout, maxAttempts, config, log = logToConsole }: RelayOptions): Calls | undefined {
+  if (!handler) return undefined;
+  concurrency ??= pureForwarders.has(handler) ? forwarderConcurrency : defaultConcurrency;
+  return new Calls(handler, { concurrency, timeout, defaultRetries: maxAttempts === undefined && !config, log });
 }
 
-function commandOf(options: RelayOptions, flags: string[], listenerUrl: string | undefined): Command {
+function commandOf(options: RelayOptions, flags: string[]): Command {
   const { timeout = defaultTimeout, log = logToConsole } = options;
   return {
     binary: options.command ?? options.binary ?? findCommand() ?? "postrider",
-    args: argumentsOf(options, flags),
-    env: environmentOf(options, listenerUrl ?? options.broker),
+    args: argumentsOf(options, options.handler ? [...flags, "--handler-stream"] : flags),
+    env: environmentOf(options),
+    calls: callsOf(options),
     cwd: process.cwd(),
     grace: timeout + exitTime,
     log,
@@ -178,8 +171,8 @@ function argumentsOf({ config, schema, table, prefix, handler, handlerName }: Re
 }
 
 // URLs contain secrets, and every user of the machine can read a process's arguments.
-function environmentOf(options: RelayOptions, broker: string | undefined): NodeJS.ProcessEnv {
-  const { database, handler, config, timeout } = options;
+function environmentOf(options: RelayOptions): NodeJS.ProcessEnv {
+  const { database, handler, broker, config, timeout } = options;
   const foreign = config ? /^POSTRIDER_(BROKER|DATABASE|CONFIG)$/i : /^POSTRIDER_/i;
   const milliseconds = timeout ?? (handler && defaultTimeout);
   const duration = milliseconds && `${milliseconds}ms`;
@@ -198,8 +191,8 @@ function environmentOf(options: RelayOptions, broker: string | undefined): NodeJ
 
 // A relay lets no destination delay another, so each queue of BullMQ is one. The fragment is not sent, so the
 // handler sees the plain topic. The route's header stands in for that of a job from an earlier release.
-function routesOf({ handler, maxAttempts, onFailure }: RelayOptions): Record<string, string | number | undefined> {
-  const [attempts, policy] = [maxAttempts ?? (handler && 10), onFailure ?? (handler && "dead_letter")];
+function routesOf({ handler, maxAttempts: attempts, onFailure }: RelayOptions): Record<string, string | number | undefined> {
+  const policy = onFailure ?? (handler && "dead_letter");
   if (!handler || !hasForwarder()) return { ROUTES__0__MAX_ATTEMPTS: attempts, ROUTES__0__ON_FAILURE: policy };
   return {
     ROUTES__0__TOPIC: jobTopic,

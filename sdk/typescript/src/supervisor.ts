@@ -2,19 +2,23 @@
 //
 // The relay stops when its standard input closes, which the system does however this process ends.
 // Node.js opens that pipe with close-on-exec and cannot fork, so no other child can hold it open.
+// With a handler, the pipe also carries the outcomes, so an orderly stop is a frame.
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { createInterface } from "node:readline";
-import type { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Calls } from "./calls.js";
 import { installHint } from "./command.js";
 import { RelayError } from "./errors.js";
+import { FrameWriter } from "./frames.js";
 
 /** How to run the relay. */
 export interface Command {
   binary: string;
   args: string[];
   env: NodeJS.ProcessEnv;
+  /** Undefined unless the relay has a handler. */
+  calls: Calls | undefined;
   /** Relative paths must mean the same after a restart. */
   cwd: string;
   /** How many milliseconds a stopping relay gets before it is killed. */
@@ -27,10 +31,10 @@ const startTimeout = 10_000;
 const firstPause = 250;
 const longestPause = 30_000;
 
-/** Reports the lines up to "ready". What follows are the events of the broker `stdout:`, which are passed on. */
-function readReport(stdout: Readable, report: (line: string) => void, ready: boolean): void {
+/** Returns a function that reports the lines up to "ready". It passes on what follows: the events of the broker `stdout:`. */
+function printer(report: (line: string) => void, ready: boolean): (chunk: Buffer) => void {
   let unread: Buffer = Buffer.alloc(0);
-  stdout.on("data", (chunk: Buffer) => {
+  return (chunk) => {
     unread = Buffer.concat([unread, chunk]);
     for (let end; !ready && (end = unread.indexOf("\n")) >= 0; unread = unread.subarray(end + 1)) {
       const line = unread.toString("utf8", 0, end);
@@ -40,7 +44,7 @@ function readReport(stdout: Readable, report: (line: string) => void, ready: boo
     if (!ready || unread.length === 0) return;
     process.stdout.write(unread);
     unread = Buffer.alloc(0);
-  });
+  };
 }
 
 /** Returns the error for a relay that could not do its work. */
@@ -55,7 +59,10 @@ export class Child {
   readonly started: Promise<string | undefined>;
   /** Resolves to the reason why the process ended. */
   readonly ended: Promise<string>;
+  /** Why the handler's stream has ended early, if it has. */
+  broken: string | undefined;
   #process: ChildProcessWithoutNullStreams | undefined;
+  #frames: FrameWriter | undefined;
 
   constructor(private readonly command: Command) {
     let report: (line: string) => void;
@@ -72,7 +79,8 @@ export class Child {
   }
 
   async stop(): Promise<void> {
-    this.#process?.stdin?.destroy();
+    if (this.#frames) this.#frames.send({ kind: "stop" });
+    else this.#process?.stdin?.destroy();
     const timer = setTimeout(() => this.#process?.kill("SIGKILL"), this.command.grace);
     await this.ended;
     clearTimeout(timer);
@@ -84,13 +92,26 @@ export class Child {
       const child = (this.#process = spawn(binary, args, { env, cwd: existsSync(cwd) ? cwd : undefined, windowsHide: true }).on("error", reject));
       if (child.pid === undefined) return; // The error follows, and the pipes may be missing.
       let complaint = "";
-      readReport(child.stdout, report, !args.includes("--report-start"));
+      const served = this.#serve(child, printer(report, !args.includes("--report-start")));
       createInterface({ input: child.stderr }).on("line", (line) => {
         if (complaint || line.startsWith("error: ")) complaint = `${complaint}\n${line}`.slice(0, 4096);
         log(line);
       });
-      child.on("close", (code, signal) => resolve(`exited with ${signal ?? `code ${code}`}${complaint}`));
+      child.on("close", (code, signal) => resolve(served.then(() => this.broken ?? `exited with ${signal ?? `code ${code}`}${complaint}`)));
     }).finally(() => (this.#process = undefined));
+  }
+
+  async #serve({ stdin, stdout }: ChildProcessWithoutNullStreams, print: (chunk: Buffer) => void): Promise<void> {
+    const { calls } = this.command;
+    if (!calls) return void stdout.on("data", print);
+    stdin.on("error", () => undefined); // The relay has ended, and the next one repeats its events.
+    this.#frames = new FrameWriter((frames) => stdin.write(frames));
+    try {
+      await calls.serve(this.#frames, stdout, print);
+    } catch (error) {
+      this.broken = (error as Error).message;
+    }
+    stdin.destroy(); // A relay that nobody reads must end.
   }
 }
 

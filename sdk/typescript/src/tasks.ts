@@ -31,6 +31,9 @@ let forwarder: { queues: readonly unknown[]; send?: Send } | undefined;
 const acknowledged: string[] = [];
 const mostAcknowledged = 1000;
 
+/** The handlers that only forward jobs, and so need no connection to the database. */
+export const pureForwarders = new WeakSet<object>();
+
 const tasksOf = (id: string): Task[] => [...inHandlers].filter((task) => task.id === id);
 
 /** Records that the application has built a forwarder. */

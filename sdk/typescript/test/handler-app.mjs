@@ -3,7 +3,7 @@ import { NeverRetryError, RetryLaterError } from "postrider";
 import { drainRelay, startRelay } from "postrider/relay";
 
 const [url, ...given] = process.argv.slice(2);
-const errors = { error: Error, retry_later: RetryLaterError, never_retry: NeverRetryError };
+const errors = { error: class OrderError extends Error {}, retry_later: RetryLaterError, never_retry: NeverRetryError };
 let running = 0;
 
 async function handler(event) {

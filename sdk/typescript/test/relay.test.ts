@@ -216,12 +216,11 @@ variation("a broker gets the events, the command comes from postrider-bin, and t
   expect(postrider("relay", "--once", "--database", database, "--broker", "stdout:")).not.toContain(id);
 });
 
-variation("each cluster worker has its own port, and its relay ends when it is killed, disconnected or orphaned", async () => {
+variation("a cluster worker's relay ends when the worker is killed, disconnected or orphaned", async () => {
   const { directory, write } = application(`
     import cluster from "node:cluster";
     if (cluster.isPrimary) {
       const workers = [cluster.fork(), cluster.fork(), cluster.fork()];
-      cluster.on("listening", () => console.log("shared"));
       cluster.on("exit", (worker) => console.log("exited", worker.id));
       process.stdin.on("data", () => { workers[0].process.kill("SIGKILL"); workers[1].disconnect(); });
     } else console.log("worker" + cluster.worker.id, (await run()).pid);`);
@@ -231,7 +230,6 @@ variation("each cluster worker has its own port, and its relay ends when it is k
   await Promise.all([ended(relays[0]!), ended(relays[1]!), app.numbers("exited", 2)]);
   write(...Array.from({ length: 50 }, (_, i) => ({ key: `${i}` })));
   await app.lines.until((lines) => new Set(lines.filter((line) => line.startsWith("handled"))).size === 50);
-  expect(app.lines.all).not.toContain("shared");
   await app.kill();
   await ended(relays[2]!);
 });
@@ -277,6 +275,23 @@ test("a pass forwards the jobs of any queue and of an earlier release, under the
   } });
   expect([report, added.sort(), [...topics]]).toEqual([{ delivered: 3, dropped: 0, dead: 0, left: [] }, ["new", "odd", "old"], ["bullmq"]]);
   await expect(drainRelay({ database, handler: send, timeLimit: 0 })).rejects.toThrow("drainRelay: timeLimit 0");
+});
+
+test("a pass delivers under fake timers", async () => {
+  const { database, write } = shop();
+  write({});
+  vi.useFakeTimers({ now: new Date("2024-03-01") });
+  onTestFinished(() => void vi.useRealTimers());
+  expect(await drainRelay({ database, binary: setting("BINARY"), log: () => {}, handler() {} })).toMatchObject({ delivered: 1 });
+});
+
+test("by default, only a pure forwarder makes more calls than a small pool has connections", async () => {
+  const command = join(scratch(), "postrider");
+  writeFileSync(command, `#!/bin/sh\necho "error: $(head -c 42 | tail -c 34)" >&2\n`, { mode: 0o700 }); // It quotes the start of the stream.
+  const queues = [queueOf("mail", () => {})];
+  for (const [handler, calls] of [[() => {}, 4], [forward(queues, { otherwise() {} }), 4], [forward(queues), 32]] as const) {
+    await expect(start({ command, database: "sqlite:shop.db", handler })).rejects.toThrow(`"concurrency":${calls},`);
+  }
 });
 
 for (const trouble of ["is slow", "is down"]) {

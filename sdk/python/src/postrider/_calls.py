@@ -1,96 +1,124 @@
-"""The running calls of a handler.
+"""Calls a handler for the events that its relay sends, and tells the relay how each call has ended.
 
-A relay repeats its request after the timeout, but a call cannot be cancelled. So the repeat waits
-for the call that still runs, and an answer that came too late is kept for the next repeat. A call
-keeps its place until it ends, whether or not a request waits for it.
-
-An answer can also cross the relay's timeout on its way. So the success of a slow call serves all
-repeats, while a failure serves one. A replay has another generation, and is no repeat.
+The relay limits the calls and watches their time. A call can outlive its relay, so the next relay
+learns which ones still run, and gets their outcomes.
 """
 
+import logging
+import queue
 import threading
-from collections.abc import Callable, Hashable
-from dataclasses import dataclass
-from time import monotonic
+from collections.abc import Callable, Iterable, Iterator
 
+from ._errors import NeverRetryError
+from ._failure import verdict
+from ._frames import FrameWriter, Head, event_of, read_frames
+from ._tasks import NotForwardedError, forwarders_cause, require_forwarding
 from ._wire import Received
 
-Answer = tuple[int, dict[str, str]]
-"""An HTTP status with its headers."""
+_LONGEST_DELAY = 3600  # seconds; a relay waits no longer
 
-_DELIVERED = 204
-_BUSY: Answer = 503, {}
-_HUNG: Answer = 503, {"Postrider-Retry": "hung"}
-_KEEP_SECONDS = 600  # by then, another relay or an operator has taken the event
-
-
-@dataclass
-class _Call:
-    deadline: float
-    answer: Answer | None = None
+_log = logging.getLogger("postrider")
 
 
 class Calls:
-    """Runs at most `concurrency` calls at once, and one for each event."""
+    """Has a thread for each call that has run at the same time, until `close`."""
 
-    def __init__(self, concurrency: int, timeout: float) -> None:
-        self._concurrency, self._timeout = concurrency, timeout
-        self._ended = threading.Condition()
-        self._running: dict[Hashable, _Call] = {}
-        self._late: dict[Hashable, tuple[float, Answer]] = {}  # in the order of their expiry
+    def __init__(
+        self, handler: Callable[[Received], object], concurrency: int, default_retries: bool
+    ) -> None:
+        self._handler = handler
+        self._start = {"kind": "start", "concurrency": concurrency, "default_retries": default_retries}
+        self._waiting: queue.SimpleQueue[tuple[str, Received] | None] = queue.SimpleQueue()
+        self._lock = threading.Lock()
+        self._relay: FrameWriter | None = None
+        self._running: set[str] = set()
+        self._threads = 0
 
-    def answer(self, event: Received, handle: Callable[[Received], Answer]) -> Answer:
-        """Return the answer to one request. A new call runs in this thread."""
-        # Two branches can send the same event, with other topics or headers.
-        name = event.source, event.id, event.generation, event.topic, event.key, *event.headers.items()
-        call = _Call(monotonic() + self._timeout)
-        with self._ended:
-            self._forget_expired()
-            # A refusal must come before the timeout, which the relay could hold against the event.
-            if not self._ended.wait_for(lambda: self._admits(name), self._timeout / 2):
-                return _HUNG if self._all_hung() else _BUSY
-            if name in self._late:
-                return self._take(name)
-            if name in self._running:
-                return self._join(name, call.deadline)
-            self._running[name] = call
-        answer = _BUSY
-        try:
-            answer = handle(event)
-        finally:
-            with self._ended:
-                call.answer = answer
-                del self._running[name]
-                margin = self._timeout / 2 if answer[0] == _DELIVERED else 0
-                if monotonic() >= call.deadline - margin:
-                    self._late[name] = monotonic() + _KEEP_SECONDS, answer
-                self._ended.notify_all()
-        return answer
+    def attach(self, relay: FrameWriter) -> None:
+        """Begin the stream of a new relay, which takes the place of the last."""
+        with self._lock:
+            relay.queue({**self._start, "running": list(self._running)})
+            self._relay = relay
+        relay.flush()
 
-    def _admits(self, name: Hashable) -> bool:
-        return name in self._late or name in self._running or len(self._running) < self._concurrency
+    def serve(self, relay: FrameWriter, chunks: Iterable[bytes]) -> Iterator[bytes]:
+        """Begin a call for each event in a relay's output, and yield what the relay prints."""
+        for head, body in read_frames(chunks):
+            if head["kind"] == "event":
+                self._begin(relay, head["call"], event_of(head, body))
+            elif head["kind"] == "output":
+                yield body
 
-    def _all_hung(self) -> bool:
-        return sum(monotonic() >= call.deadline for call in self._running.values()) >= self._concurrency
+    def close(self) -> None:
+        with self._lock:
+            self._relay = None
+            for _ in range(self._threads):
+                self._waiting.put(None)
 
-    def _join(self, name: Hashable, deadline: float) -> Answer:
-        call = self._running[name]
-        if not self._ended.wait_for(lambda: call.answer, self._timeout / 2) and self._all_hung():
-            return _HUNG
-        answer = self._ended.wait_for(lambda: call.answer, self._timeout)  # this outlasts the request
-        if monotonic() < deadline and name in self._late:
-            return self._take(name)
-        return answer or _BUSY
-
-    def _take(self, name: Hashable) -> Answer:
-        _, answer = self._late[name]
-        if answer[0] != _DELIVERED:
-            del self._late[name]
-        return answer
-
-    def _forget_expired(self) -> None:
-        while self._late:
-            oldest = next(iter(self._late))
-            if monotonic() < self._late[oldest][0]:
+    def _begin(self, relay: FrameWriter, call: str, event: Received) -> None:
+        with self._lock:
+            if relay is not self._relay:
                 return
-            del self._late[oldest]
+            self._running.add(call)
+            needs_thread = len(self._running) > self._threads
+            self._threads += needs_thread
+        try:
+            if needs_thread:
+                threading.Thread(target=self._work, name="postrider-handler", daemon=True).start()
+        except RuntimeError as error:  # no thread is left, or Python is exiting
+            with self._lock:
+                self._threads -= 1
+            self._end(call, {"kind": "retry_later", "class": type(error).__name__})
+            _log.error("the handler cannot be called: %s", error)
+        else:
+            self._waiting.put((call, event))
+
+    def _work(self) -> None:
+        while self._call_next():
+            pass
+
+    def _call_next(self) -> bool:
+        """A method of its own, so that an idle thread keeps no payload."""
+        waiting = self._waiting.get()
+        if waiting is not None:
+            call, event = waiting
+            self._end(call, outcome_of(self._handler, event))
+        return waiting is not None
+
+    def _end(self, call: str, outcome: Head) -> None:
+        with self._lock:
+            self._running.discard(call)
+            relay = self._relay
+        if relay:
+            relay.send({"call": call, **outcome})
+
+
+def outcome_of(handler: Callable[[Received], object], event: Received) -> Head:
+    """Call the handler. An exception's message could quote the event, so only the log gets it."""
+    try:
+        with require_forwarding(event):
+            handler(event)
+    except BaseException as error:  # also SystemExit, which would end only this thread
+        try:
+            return {"class": type(error).__name__, **_failure(error, event)}
+        except Exception:  # from an odd exception or a log filter; a call without an outcome would hang
+            return {"class": type(error).__name__, "kind": "failed"}
+    return {"kind": "delivered"}
+
+
+def _failure(error: BaseException, event: Received) -> Head:
+    found = verdict(error) if isinstance(error, Exception) else None
+    if found is None:
+        _log.error("the handler failed for event %s", event.id, exc_info=error)
+        return {"kind": "failed", "cause": forwarders_cause(error)}
+    if isinstance(found, NeverRetryError):
+        _log.error("the handler refused an event permanently", exc_info=error)
+        return {"kind": "never_retry"}
+    if isinstance(found, NotForwardedError):
+        _log.warning("%s", found, exc_info=found.__cause__)
+        return {"kind": "unforwarded"}
+    if cause := forwarders_cause(found):  # the forwarder logs its outages
+        return {"kind": "retry_later", "cause": cause}
+    _log.warning("an event cannot be applied now and will be retried", exc_info=error)
+    delay = min(found.delay or 0, _LONGEST_DELAY)
+    return {"kind": "retry_later", "delay": float(delay) if delay > 0 else 0}

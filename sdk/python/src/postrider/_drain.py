@@ -1,10 +1,9 @@
 """One pass of a relay, which delivers the events that are due and then exits."""
 
-from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from ._errors import RelayError
-from ._process import launch
+from ._process import Command, launch
 
 
 @dataclass(frozen=True)
@@ -29,8 +28,8 @@ class DrainReport:
 class Pass:
     """One run of "postrider relay --once". Unlike a Supervisor, it never starts another."""
 
-    def __init__(self, args: Sequence[str], env: Mapping[str, str], stop_timeout: float) -> None:
-        self.process = launch(args, env, None, reports_start=False)
+    def __init__(self, command: Command, stop_timeout: float) -> None:
+        self.process = launch(command, None, reports_start=False)
         self._stop_timeout = stop_timeout
 
     def stop(self) -> None:
@@ -39,7 +38,7 @@ class Pass:
     def report(self) -> DrainReport:
         """Return the report of a pass that has ended, or raise the reason why there is none."""
         line = self.process.report_line
-        if line is None:
+        if line is None or self.process.broken:
             raise RelayError(f"the relay has failed: {self.process.cause_of_exit()}")
         if "error" in line:
             raise RelayError(line["error"] + (f"\nhint: {line['hint']}" if line.get("hint") else ""))

@@ -2,6 +2,7 @@
 
 The child stops when its standard input closes. Only this process has the other end of that
 pipe, and the system closes it however this process ends. So a relay never outlives its parent.
+With a handler, that pipe also carries the outcomes, so an orderly stop is a frame.
 
 Under gevent, threads are greenlets, and one blocking call stops them all. So every wait uses a class
 that gevent replaces, and looks it up late: a server may patch only after it has imported this module.
@@ -19,13 +20,16 @@ import sysconfig
 import threading
 import time
 from collections import deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
+from dataclasses import dataclass
 from io import FileIO
 from typing import Any
 
+from ._calls import Calls
 from ._errors import RelayError
 from ._forks import close_in_forks, no_fork
+from ._frames import BrokenFrameError, FrameWriter
 
 _START_TIMEOUT = 120  # seconds; a relay gives up on opening a database much sooner
 _SERVER_START_TIMEOUT = 10  # seconds; gunicorn kills a worker that is silent for 30
@@ -52,35 +56,47 @@ def find_command() -> str:
     )
 
 
+@dataclass(frozen=True, repr=False)  # the environment has secrets
+class Command:
+    """How to run the relay. `calls` is None unless it has a handler."""
+
+    args: Sequence[str]
+    env: Mapping[str, str]
+    calls: Calls | None
+
+
 class _Process:
     """One run of the command. Its log goes to the logger "postrider.relay"."""
 
-    def __init__(
-        self, args: Sequence[str], env: Mapping[str, str], cwd: str | None, reports_start: bool = True
-    ) -> None:
+    def __init__(self, command: Command, cwd: str | None, reports_start: bool = True) -> None:
+        self._calls = command.calls
         self._reports: queue.SimpleQueue[str] = queue.SimpleQueue()
         self._last_words: deque[str] = deque(maxlen=20)
         self._ready = not reports_start
         self.report_line: dict[str, Any] | None = None  # the last line of a single pass
+        self.broken = ""  # why its stream has ended early
         with no_fork, ExitStack() as theirs, ExitStack() as ours:
-            stdin, self._stdin = _pipe(theirs, ours)
+            stdin, to_relay = _pipe(theirs, ours)
             output, stdout = _pipe(ours, theirs)
             log, stderr = _pipe(ours, theirs)
             # In a session of its own, the relay gets no Ctrl-C. The application decides when it stops.
             self._popen = subprocess.Popen(
-                args,
+                command.args,
                 stdin=stdin,
                 stdout=stdout,
                 stderr=stderr,
-                env=env,
+                env=command.env,
                 cwd=cwd,
                 start_new_session=True,
                 creationflags=getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0),
             )
             ours.pop_all()
-            for pipe in (self._stdin, output, log):
+            for pipe in (to_relay, output, log):
                 close_in_forks(pipe)
         self.pid = self._popen.pid
+        self._stdin = FrameWriter(to_relay)
+        if self._calls:
+            self._calls.attach(self._stdin)
         self._readers = [
             threading.Thread(target=read, args=[pipe], name="postrider-output", daemon=True)
             for read, pipe in ((self._read_output, output), (self._read_log, log))
@@ -104,14 +120,17 @@ class _Process:
 
     def cause_of_exit(self) -> str:
         code = self.wait()
-        cause = "\n".join(self._last_words).removeprefix("error: ") or f"exit code {code}"
+        cause = self.broken or "\n".join(self._last_words).removeprefix("error: ") or f"exit code {code}"
         if "unknown flag" in cause or "not valid with --once" in cause:
             cause += '\nhint: upgrade the command "postrider" to the release of this library'
         return cause
 
     def interrupt(self) -> None:
         """Tell the relay to finish the events in flight and exit."""
-        self._stdin.close()
+        if self._calls:
+            self._stdin.send({"kind": "stop"})
+        else:
+            self._stdin.close()
 
     def await_exit(self, timeout: float | None) -> None:
         """Return when the relay has exited, or the time is up."""
@@ -126,7 +145,7 @@ class _Process:
         return code
 
     def stop(self, timeout: float) -> None:
-        self._stdin.close()
+        self.interrupt()
         try:
             self._popen.wait(timeout)
         except subprocess.TimeoutExpired:
@@ -136,17 +155,29 @@ class _Process:
         self.wait()
 
     def _read_output(self, pipe: FileIO) -> None:
-        for line in _lines(pipe):
+        try:
+            self._pass_on(self._calls.serve(self._stdin, _chunks(pipe)) if self._calls else _chunks(pipe))
+        except BrokenFrameError as error:
+            hint = "a wrapper of the command must print nothing"
+            self.broken = f"the relay sent a broken frame: {error} (hint: {hint})"
+            _log.error("%s", self.broken)
+        finally:
+            pipe.close()
+            if self._calls:  # a relay that nobody reads must end
+                self._stdin.close()
+            self._reports.put("")
+
+    def _pass_on(self, printed: Iterable[bytes]) -> None:
+        for line in _lines(printed):
             if self._ready:  # from the broker "stdout:"
                 with suppress(OSError, ValueError):
                     print(line + "\n", end="", flush=True)
             elif line.strip():
                 self._ready = line.strip() == "ready"
                 self._reports.put(line.strip())
-        self._reports.put("")
 
     def _read_log(self, pipe: FileIO) -> None:
-        for line in _lines(pipe):
+        for line in _lines(_chunks(pipe)):
             self.report_line = _report_in(line) or self.report_line
             level, text = _log_entry(line.rstrip())
             if level >= logging.ERROR:
@@ -155,35 +186,36 @@ class _Process:
                 _log.log(level, "%s", text)
 
 
-def launch(
-    args: Sequence[str], env: Mapping[str, str], cwd: str | None, reports_start: bool = True
-) -> _Process:
+def launch(command: Command, cwd: str | None, reports_start: bool = True) -> _Process:
     try:
-        return _Process(args, env, cwd, reports_start)
+        return _Process(command, cwd, reports_start)
     except OSError as error:
         raise RelayError(f"the relay cannot start: {error}") from error
 
 
-def _lines(pipe: FileIO) -> Iterator[str]:
-    """Yield the lines of a pipe until it ends, and close it."""
+def _lines(chunks: Iterable[bytes]) -> Iterator[str]:
     unread = bytearray()
-    with pipe:
-        while chunk := _read(pipe):
-            unread += chunk
-            if b"\n" in chunk:
-                *lines, unread = unread.split(b"\n")
-                yield from (line.decode(errors="replace") for line in lines)
+    for chunk in chunks:
+        unread += chunk
+        if b"\n" in chunk:
+            *lines, unread = unread.split(b"\n")
+            yield from (line.decode(errors="replace") for line in lines)
     if unread:
         yield unread.decode(errors="replace")
 
 
-def _read(pipe: FileIO) -> bytes:
-    if os.name == "posix":  # Windows can select only sockets
-        # Unlike epoll, poll needs no file descriptor. Some patches remove it.
-        with getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
-            selector.register(pipe, selectors.EVENT_READ)
-            selector.select()
-    return pipe.read(1 << 16)
+def _chunks(pipe: FileIO) -> Iterator[bytes]:
+    """Yield what a pipe has until it ends, and close it."""
+    # Unlike epoll, poll needs no file descriptor. Some patches remove it.
+    with pipe, getattr(selectors, "PollSelector", selectors.SelectSelector)() as selector:
+        selector.register(pipe, selectors.EVENT_READ)
+        while True:
+            if os.name == "posix":  # Windows can select only sockets
+                selector.select()
+            chunk = pipe.read(1 << 16)
+            if not chunk:
+                return
+            yield chunk
 
 
 def _pipe(closes_reader: ExitStack, closes_writer: ExitStack) -> tuple[FileIO, FileIO]:
@@ -212,10 +244,8 @@ def _log_entry(line: str) -> tuple[int, str]:
 class Supervisor:
     """Keeps one relay running. Only the first start can fail: later ones are repeated without limit."""
 
-    def __init__(
-        self, args: Sequence[str], env: Mapping[str, str], stop_timeout: float, in_server: bool
-    ) -> None:
-        self._launch = args, env, os.getcwd()  # relative paths must mean the same after a restart
+    def __init__(self, command: Command, stop_timeout: float, in_server: bool) -> None:
+        self._launch = command, os.getcwd()  # relative paths must mean the same after a restart
         self._stop_timeout = stop_timeout
         self._lock, self._stopping = threading.Lock(), threading.Event()
         self.process = launch(*self._launch)

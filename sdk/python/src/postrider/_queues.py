@@ -1,7 +1,7 @@
 """Makes each queue of Celery a destination of its own, so that the relay keeps the queues apart.
 
 All tasks share a topic, because routes and pauses name it. A header tells a task's queue, and a
-route for that topic puts the header into the URL of the handler. The route also gives the header a
+route for that topic puts the header into its destination. The route also gives the header a
 default, for the events that lack it.
 """
 
@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 _HEADER = "celery_queue"
 _NO_QUEUE = "-"
-_MARK = ";queue="  # a relay escapes these characters in a topic
+_MARK = ";queue="  # the relay gives the handler only the topic before it
 _LONGEST = 200
 
 _topics: set[str] = set()
@@ -30,9 +30,8 @@ def routes() -> list[dict[str, str]]:
     return [*({"TOPIC": topic, **apart} for topic in sorted(_topics)), {"TOPIC": "*"}]
 
 
-def without_queue(destination: str, headers: dict[str, str]) -> str:
-    """Undo what the route has added to a request: return the topic, and remove a default header."""
-    topic, mark, queue = destination.partition(_MARK)
-    if mark and queue == _NO_QUEUE:
-        headers.pop(_HEADER, None)
-    return topic
+def without_default_queue(topic: str, headers: dict[str, str]) -> dict[str, str]:
+    """Remove the header that the route has added."""
+    if topic in _topics and headers.get(_HEADER) == _NO_QUEUE:
+        del headers[_HEADER]
+    return headers

@@ -21,15 +21,16 @@ from ._drain import DrainReport, Pass
 from ._errors import RelayError, RetryLaterError
 from ._handler_name import name_of
 from ._inbox import require_finished
-from ._listener import Listener
 from ._names import Names
-from ._process import Supervisor, find_command
+from ._process import Command, Supervisor, find_command
 from ._queues import routes
 from ._schema import writer_arguments
 from ._wire import Received
 
 Handler = Callable[[Received], object]
 _Child = TypeVar("_Child", Supervisor, Pass)
+
+DEFAULT_CONCURRENCY = 8  # the pools of SQLAlchemy and asyncpg have 15 and 10 connections
 
 _NAMES = "schema", "prefix", "table"
 _STOP_MARGIN = 5  # seconds in which a relay records its last results
@@ -49,9 +50,9 @@ class Relay:
     `concurrency` threads, or on the event loop if it is an `async def`. A call that exceeds
     `timeout` seconds (30 by default) keeps its thread, and its outcome still counts.
 
-    An exception uses one of `max_attempts` (10 by default, 0 for no limit), unless it is an outage
-    or a RetryLaterError. After the last attempt or a NeverRetryError, the event becomes a dead
-    letter, or with `on_failure="block"` holds its key.
+    An exception uses one of `max_attempts` (0 for no limit), unless it is an outage or a
+    RetryLaterError. By default, an event is retried for about a day. After the last attempt or a
+    NeverRetryError, it becomes a dead letter, or with `on_failure="block"` holds its key.
 
     The relay stands by while one with another target serves the outbox. Relays compare handlers by
     `handler_name`, which is the handler's dotted path by default.
@@ -70,7 +71,7 @@ class Relay:
         config: str | os.PathLike[str] | None = None,
         names: Names | None = None,
         timeout: float | timedelta | None = None,
-        concurrency: int = 8,
+        concurrency: int = DEFAULT_CONCURRENCY,
         max_attempts: int | None = None,
         on_failure: Literal["dead_letter", "block"] | None = None,
         handler_name: str | None = None,
@@ -201,7 +202,7 @@ class Relay:
         self,
         loop: asyncio.AbstractEventLoop | None,
         flags: list[str],
-        spawn: Callable[[list[str], dict[str, str], float], _Child],
+        spawn: Callable[[Command, float], _Child],
         on_stop: Callable[[], None] = lambda: None,
     ) -> "tuple[_Run, _Child]":
         if self._current():
@@ -210,15 +211,16 @@ class Relay:
         with run.lock, ExitStack() as undo:
             undo.callback(setattr, run, "closed", True)
             undo.callback(on_stop)
-            broker = self._broker
+            calls = None
             if self._handler is not None:
                 if loop is None and is_asynchronous(self._handler):
                     loop = undo.enter_context(_own_loop())
-                calls = Calls(self._concurrency, self._timeout)
-                listener = Listener(partial(run.call, _finishing(self._handler, loop)), calls)
-                undo.callback(listener.close)  # last, because a stopping relay waits for its answers
-                broker = listener.url(self._concurrency)
-            child = spawn(self._arguments(flags), self._environment(broker), self._timeout + _STOP_MARGIN)
+                handle = partial(run.call, _finishing(self._handler, loop))
+                default_retries = self._max_attempts is None and not self._config
+                calls = Calls(handle, self._concurrency, default_retries)
+                undo.callback(calls.close)  # last, because a stopping relay waits for the outcomes
+            command = Command(self._arguments(flags), self._environment(), calls)
+            child = spawn(command, self._timeout + _STOP_MARGIN)
             run.child = child
             undo.callback(child.stop)
             atexit.register(run.close)
@@ -231,20 +233,20 @@ class Relay:
         # An empty file keeps the command from finding one that is meant for another relay.
         args += ["--log-format=json", f"--config={os.fspath(self._config or os.devnull)}"]
         if self._handler is not None:
-            args.append(f"--handler-name={self._handler_name or name_of(self._handler)}")
+            args += ["--handler-stream", f"--handler-name={self._handler_name or name_of(self._handler)}"]
         if names := self._names:
             args += [f"--{field}={name}" for field in _NAMES if (name := getattr(names, field))]
         return args + writer_arguments()
 
-    def _environment(self, broker: str | None) -> dict[str, str]:
+    def _environment(self) -> dict[str, str]:
         """The URLs contain secrets, which other users could read in the arguments."""
-        settings: dict[str, object] = {"DATABASE": self._database, "BROKER": broker}
+        settings: dict[str, object] = {"DATABASE": self._database, "BROKER": self._broker}
         attempts, on_failure = self._max_attempts, self._on_failure
         if self._sets_timeout:
             duration = f"{math.ceil(self._timeout * 1000)}ms"
             settings |= {"RELAY__PUBLISH_TIMEOUT": duration, "RELAY__DRAIN_TIMEOUT": duration}
         if self._handler is not None:
-            attempts, on_failure = 10 if attempts is None else attempts, on_failure or "dead_letter"
+            on_failure = on_failure or "dead_letter"
         if self._config:  # the file can expand or override any other variable
             ours = "POSTRIDER_DATABASE", "POSTRIDER_BROKER", "POSTRIDER_CONFIG"
             env = {name: value for name, value in os.environ.items() if name not in ours}

@@ -23,15 +23,15 @@ class NotForwardedError(RetryLaterError):
 
 
 def explain(error: BaseException, cause: str) -> None:
-    """Give a forwarder's failure the text that the relay shows in place of an HTTP status."""
+    """Give a forwarder's failure the text that the relay shows in place of its class."""
     text = cause.encode("ascii", "replace").decode()[:1000]
     vars(error)["_postrider_cause"] = "".join(each if each.isprintable() else " " for each in text).strip()
 
 
-def explanation(error: BaseException) -> dict[str, str]:
-    """Return the header with that text, if a forwarder has failed."""
+def forwarders_cause(error: BaseException) -> str:
+    """Return that text, which is empty unless a forwarder has failed."""
     texts = (vars(cause).get("_postrider_cause") for cause in causes(error))
-    return {"Postrider-Cause": text} if (text := next(filter(None, texts), None)) else {}
+    return next(filter(None, texts), "")
 
 
 @dataclass(eq=False)

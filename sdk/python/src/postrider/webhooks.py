@@ -23,7 +23,7 @@ from ._failure import verdict
 from ._inbox import CommittingInbox, Inbox, require_finished
 from ._receive import Headers, from_webhook
 from ._signature import verifiers
-from ._tasks import NotForwardedError, explanation, require_forwarding
+from ._tasks import NotForwardedError, forwarders_cause, require_forwarding
 from ._wire import Received
 
 __all__ = ["django_view", "fastapi_view", "flask_view"]
@@ -218,8 +218,8 @@ def _failure_response(error: Exception) -> tuple[int, dict[str, str]]:
     if isinstance(found, NotForwardedError):
         log.warning("%s", found, exc_info=found.__cause__)
         return 503, {"Postrider-Retry": "unforwarded"}
-    if cause := explanation(found):  # the forwarder logs its outages
-        return 503, cause
+    if cause := forwarders_cause(found):  # the forwarder logs its outages
+        return 503, {"Postrider-Cause": cause}
     log.warning("an event cannot be applied now and will be retried", exc_info=error)
     delay = min(found.delay or 0, _LONGEST_DELAY)
     return 503, {"Retry-After": str(math.ceil(delay))} if delay > 0 else {}

@@ -34,19 +34,18 @@ public final class Relay implements AutoCloseable {
   private final List<String> options;
   private final Map<String, String> variables;
   private final Duration stopLimit;
-  private final @Nullable RelayListener listener;
+  private final @Nullable RelayCalls calls;
   private final CompletableFuture<Boolean> closed = new CompletableFuture<>();
   private @Nullable RelayProcess process;
 
-  private Relay(Builder settings, List<String> mode) throws IOException {
+  private Relay(Builder settings, List<String> mode) {
     command = settings.command;
     options = new ArrayList<>(mode);
     options.addAll(settings.options());
     options.addAll(SchemaChoice.OF_PROCESS.relayOptions());
     stopLimit = settings.timeout.plus(STOP_MARGIN);
-    var calls = new RelayCalls(settings.concurrency, settings.timeout);
-    listener = settings.handler == null ? null : new RelayListener(settings.handler, calls);
-    variables = settings.variables(listener);
+    calls = settings.calls();
+    variables = settings.variables();
   }
 
   /** Receives each event at least once. Calls for one key come in order, and those for different keys at once. */
@@ -75,7 +74,7 @@ public final class Relay implements AutoCloseable {
    */
   @Override
   public void close() {
-    if (listener != null && listener.isInHandler()) {
+    if (calls != null && calls.isInHandler()) {
       var closing = new Thread(this::stop, "postrider-close");
       closing.setDaemon(false);
       closing.start();
@@ -91,8 +90,8 @@ public final class Relay implements AutoCloseable {
     if (process != null) {
       process.stop(stopLimit);
     }
-    if (listener != null) {
-      listener.close();
+    if (calls != null) {
+      calls.close();
     }
   }
 
@@ -100,7 +99,11 @@ public final class Relay implements AutoCloseable {
     try {
       RelayProcess first = requireNonNull(launch());
       first.awaitReady();
-      daemon("postrider-relay", () -> supervise(first)).start();
+      var supervisor = new Thread(() -> supervise(first), "postrider-relay");
+      if (calls == null) { // Like a server, a handler keeps the JVM alive.
+        supervisor.setDaemon(true);
+      }
+      supervisor.start();
     } catch (Throwable failure) {
       close();
       throw failure;
@@ -124,11 +127,11 @@ public final class Relay implements AutoCloseable {
       return null;
     }
     if (command != null) {
-      process = new RelayProcess(command, options, variables);
+      process = new RelayProcess(command, options, variables, calls);
     } else {
       // The copy of a packed command is removed at once, so that a killed JVM leaves no file behind.
       try (Command found = Command.find()) {
-        process = new RelayProcess(found.path(), options, variables);
+        process = new RelayProcess(found.path(), options, variables, calls);
       }
     }
     return process;
@@ -162,8 +165,6 @@ public final class Relay implements AutoCloseable {
 
   /** The settings of a relay. It ignores the environment's variables that begin with POSTRIDER_. */
   public static final class Builder {
-    private static final int DEFAULT_ATTEMPTS = 10;
-
     private @Nullable String database;
     private @Nullable Handler handler;
     private @Nullable String handlerName;
@@ -257,7 +258,7 @@ public final class Relay implements AutoCloseable {
       return this;
     }
 
-    /** Sets how often an event may fail. The default for a handler is 10, and 0 is no limit. */
+    /** Sets how often an event may fail, or 0 for no limit. By default, a handler's is retried for about a day. */
     public Builder maxAttempts(int attempts) {
       if (attempts < 0) {
         throw new IllegalArgumentException("maxAttempts " + attempts + ": negative");
@@ -342,6 +343,7 @@ public final class Relay implements AutoCloseable {
         all.addAll(List.of("--schema=" + names.schema(), "--table=" + names.table(), "--prefix=" + names.prefix()));
       }
       if (handler != null) {
+        all.add("--handler-stream");
         // After the "$", the name of a lambda's class differs between two runs.
         all.add("--handler-name="
             + (handlerName == null ? handler.getClass().getName().replaceFirst("(?<=.)\\$.*", "") : handlerName));
@@ -349,7 +351,11 @@ public final class Relay implements AutoCloseable {
       return all;
     }
 
-    Map<String, String> variables(@Nullable RelayListener listener) {
+    @Nullable RelayCalls calls() {
+      return handler == null ? null : new RelayCalls(handler, concurrency, maxAttempts == null && config == null);
+    }
+
+    Map<String, String> variables() {
       Map<String, String> all = new HashMap<>();
       if (database != null) {
         all.put("POSTRIDER_DATABASE", database);
@@ -357,18 +363,14 @@ public final class Relay implements AutoCloseable {
       if (broker != null) {
         all.put("POSTRIDER_BROKER", broker);
       }
-      if (listener != null) {
-        all.put("POSTRIDER_BROKER", listener.url() + "&concurrency=" + concurrency);
-      }
-      if (listener != null || hasTimeout) {
+      if (handler != null || hasTimeout) {
         all.put("POSTRIDER_RELAY__PUBLISH_TIMEOUT", timeout.toMillis() + "ms");
         all.put("POSTRIDER_RELAY__DRAIN_TIMEOUT", timeout.toMillis() + "ms");
       }
       if (config == null) {
         all.put("POSTRIDER_ADMIN__LISTEN", "off");
       }
-      if (config == null && listener != null) {
-        all.put("POSTRIDER_ROUTES__0__MAX_ATTEMPTS", Integer.toString(DEFAULT_ATTEMPTS));
+      if (config == null && handler != null) {
         all.put("POSTRIDER_ROUTES__0__ON_FAILURE", "dead_letter");
       }
       if (maxAttempts != null) {

@@ -1,131 +1,131 @@
 package io.github.postrider;
 
-import java.time.Duration;
-import java.util.HashMap;
-import java.util.LinkedHashMap;
-import java.util.Map;
-import java.util.concurrent.TimeUnit;
-import java.util.function.BooleanSupplier;
-import java.util.function.Supplier;
+import static java.util.stream.Collectors.joining;
+
+import io.github.postrider.RelayFrames.Sender;
+import java.io.IOException;
+import java.io.InputStream;
+import java.lang.System.Logger.Level;
+import java.util.HashSet;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The running calls of a handler: at most {@code concurrency} at once, and one for each event.
+ * Calls a handler for the events that its relay sends, and tells the relay how each call has ended.
  *
- * <p>A relay repeats its request after the timeout, but a call cannot be cancelled. So the repeat waits for the
- * call that still runs, and an answer that came too late is kept for the next repeat. A call keeps its place
- * until it ends, whether or not a request waits for it.
- *
- * <p>An answer can also cross the relay's timeout on its way. So the success of a slow call serves all
- * repeats, while a failure serves one. A replay has another generation, and is no repeat.
+ * <p>The relay limits the calls and watches their time. A call can outlive its relay, so the next relay learns
+ * which ones still run, and gets their outcomes.
  */
-final class RelayCalls {
-  private static final int DELIVERED = 204;
-  private static final Answer BUSY = new Answer(503, Map.of());
-  private static final Answer HUNG = new Answer(503, Map.of("Postrider-Retry", "hung"));
-  // By then, another relay or an operator has taken the event.
-  private static final long KEEP_NANOS = TimeUnit.MINUTES.toNanos(10);
-
+final class RelayCalls implements AutoCloseable {
+  private final Relay.Handler handler;
   private final int concurrency;
-  private final long timeout;
-  private final Map<Name, Call> running = new HashMap<>();
-  private final Map<Name, Late> late = new LinkedHashMap<>(); // In the order of their expiry.
+  private final boolean defaultRetries;
+  private final ExecutorService threads = Executors.newCachedThreadPool(task -> Relay.daemon("postrider-handler", task));
+  private final Set<Thread> inHandler = ConcurrentHashMap.newKeySet();
+  private final Set<String> running = new HashSet<>();
+  private @Nullable Sender relay;
 
-  RelayCalls(int concurrency, Duration timeout) {
+  RelayCalls(Relay.Handler handler, int concurrency, boolean defaultRetries) {
+    this.handler = handler;
     this.concurrency = concurrency;
-    this.timeout = timeout.toNanos();
+    this.defaultRetries = defaultRetries;
   }
 
-  record Answer(int status, Map<String, String> headers) {}
+  /** How a call has ended. An exception's message could quote the event, so only the log gets it. */
+  private record Outcome(String kind, String exception, long delaySeconds) {
+    Outcome(String kind) {
+      this(kind, "", 0);
+    }
 
-  // Two branches can send the same event, with other topics or headers.
-  private record Name(String id, int generation, String topic, String key, Map<String, String> headers) {}
-
-  private record Late(Answer answer, long expires) {}
-
-  private static final class Call {
-    final long deadline;
-    @Nullable Answer answer;
-
-    Call(long deadline) {
-      this.deadline = deadline;
+    String head(String call) {
+      return "{\"kind\":" + Json.quote(kind) + ",\"call\":" + Json.quote(call)
+          + ",\"class\":" + Json.quote(exception) + ",\"delay\":" + delaySeconds + "}";
     }
   }
 
-  /** Returns the answer to one request. A new call runs in this thread. */
-  Answer answer(Received event, Supplier<Answer> handle) throws InterruptedException {
-    var name = new Name(event.qualifiedId(), event.generation(), event.topic(), event.key(), event.headers());
-    var call = new Call(System.nanoTime() + timeout);
-    Answer known = begin(name, call);
-    if (known != null) {
-      return known;
+  /** Begins the stream of a new relay, after the output of the last has ended. */
+  synchronized void attach(Sender next) {
+    next.send("{\"kind\":\"start\",\"concurrency\":" + concurrency + ",\"default_retries\":" + defaultRetries
+        + ",\"running\":" + running.stream().map(Json::quote).collect(joining(",", "[", "]")) + "}");
+    relay = next;
+  }
+
+  /** Begins a call for each event in a relay's output, and passes on the lines that the relay prints. */
+  void serve(InputStream output, Consumer<String> print) throws IOException {
+    for (var frame = RelayFrames.read(output); frame != null; frame = RelayFrames.read(output)) {
+      if (frame instanceof RelayFrames.Call call) {
+        begin(call);
+      } else if (frame instanceof RelayFrames.Output printed) {
+        printed.text().lines().forEach(print);
+      }
     }
-    Answer answer = BUSY;
+  }
+
+  /** Reports whether the current thread runs the handler. */
+  boolean isInHandler() {
+    return inHandler.contains(Thread.currentThread());
+  }
+
+  /** Interrupts the calls that no relay awaits any more. */
+  @Override
+  public synchronized void close() {
+    threads.shutdownNow();
+  }
+
+  private synchronized void begin(RelayFrames.Call call) {
+    if (!threads.isShutdown()) {
+      threads.execute(() -> run(call)); // First, because it throws if no thread is left.
+      running.add(call.name());
+    }
+  }
+
+  private void run(RelayFrames.Call call) {
+    var outcome = new Outcome("failed"); // If even the log throws, the call must not keep its place.
     try {
-      answer = handle.get();
-      return answer;
+      outcome = handle(call.event());
     } finally {
-      end(name, call, answer);
+      Sender current = end(call.name());
+      if (current != null) {
+        current.send(outcome.head(call.name()));
+      }
     }
   }
 
-  /** Gives the call a place and returns null, or returns the answer that replaces the call. */
-  private synchronized @Nullable Answer begin(Name name, Call call) throws InterruptedException {
-    var oldest = late.values().iterator();
-    while (oldest.hasNext() && reached(oldest.next().expires())) {
-      oldest.remove();
-    }
-    // A refusal must come before the timeout, which the relay could hold against the event.
-    if (!await(() -> late.containsKey(name) || running.containsKey(name) || running.size() < concurrency, timeout / 2)) {
-      return allHung() ? HUNG : BUSY;
-    }
-    Late kept = late.get(name);
-    if (kept != null) {
-      forgetFailure(name);
-      return kept.answer();
-    }
-    Call earlier = running.putIfAbsent(name, call);
-    return earlier == null ? null : join(name, earlier, call.deadline);
+  /** Returns the relay that awaits the call's outcome. */
+  private synchronized @Nullable Sender end(String call) {
+    running.remove(call);
+    return relay;
   }
 
-  private Answer join(Name name, Call call, long deadline) throws InterruptedException {
-    if (!await(() -> call.answer != null, timeout / 2) && allHung()) {
-      return HUNG;
+  private Outcome handle(Received event) {
+    if (event.isTask()) {
+      Relay.LOG.log(Level.WARNING, "event " + event.id() + " waits for a forwarder of Celery or BullMQ");
+      return new Outcome("unforwarded");
     }
-    await(() -> call.answer != null, timeout); // This outlasts the request.
-    if (!reached(deadline)) {
-      forgetFailure(name);
+    inHandler.add(Thread.currentThread());
+    try {
+      handler.handle(event);
+      return new Outcome("delivered");
+    } catch (Throwable failure) {
+      return failed(event.id(), failure);
+    } finally {
+      inHandler.remove(Thread.currentThread());
     }
-    return call.answer == null ? BUSY : call.answer;
   }
 
-  private synchronized void end(Name name, Call call, Answer answer) {
-    call.answer = answer;
-    running.remove(name);
-    long margin = answer.status() == DELIVERED ? timeout / 2 : 0;
-    if (reached(call.deadline - margin)) {
-      late.put(name, new Late(answer, System.nanoTime() + KEEP_NANOS));
+  // An exception means the same here as in a webhook.
+  private static Outcome failed(String id, Throwable failure) {
+    FailureResponse response = FailureResponse.of(failure);
+    String exception = failure.getClass().getName();
+    if (response.status() == 503) {
+      Relay.LOG.log(Level.WARNING, "event " + id + " will be retried: " + failure);
+      return new Outcome("retry_later", exception, Long.parseLong(response.headers().getOrDefault("Retry-After", "0")));
     }
-    notifyAll();
-  }
-
-  private void forgetFailure(Name name) {
-    late.computeIfPresent(name, (unused, kept) -> kept.answer().status() == DELIVERED ? kept : null);
-  }
-
-  private boolean allHung() {
-    return running.values().stream().filter(call -> reached(call.deadline)).count() >= concurrency;
-  }
-
-  private static boolean reached(long time) {
-    return System.nanoTime() - time >= 0;
-  }
-
-  private boolean await(BooleanSupplier condition, long nanos) throws InterruptedException {
-    long end = System.nanoTime() + nanos;
-    while (!condition.getAsBoolean() && !reached(end)) {
-      TimeUnit.NANOSECONDS.timedWait(this, end - System.nanoTime());
-    }
-    return condition.getAsBoolean();
+    Relay.LOG.log(Level.ERROR, "event " + id + " failed", failure);
+    return new Outcome(response.status() == 413 ? "never_retry" : "failed", exception, 0);
   }
 }

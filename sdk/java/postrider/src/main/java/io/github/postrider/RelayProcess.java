@@ -7,6 +7,7 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.io.InputStreamReader;
 import java.lang.System.Logger.Level;
+import java.net.ProtocolException;
 import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -23,7 +24,7 @@ import org.jspecify.annotations.Nullable;
  * One run of the relay in a child process, whose output goes to the application's log.
  *
  * <p>The relay runs until its standard input closes. The system closes that pipe however the JVM ends, and no
- * other child process inherits it.
+ * other child process inherits it. With a handler, the pipe also carries the outcomes, so an orderly stop is a frame.
  */
 final class RelayProcess {
   /** The options of a relay that runs until it is stopped. */
@@ -43,10 +44,13 @@ final class RelayProcess {
   private final CompletableFuture<String> report = new CompletableFuture<>();
   private final Deque<String> lastLines = new ArrayDeque<>();
   private final CompletableFuture<String> end;
+  private final RelayFrames.@Nullable Sender frames;
   private volatile @Nullable Json reportLine;
+  private volatile @Nullable String broken; // Why the handler's stream has ended early.
 
   /** Starts the relay. The variables can hold secrets, because the list of processes does not show them. */
-  RelayProcess(String command, List<String> options, Map<String, String> variables) throws IOException {
+  RelayProcess(String command, List<String> options, Map<String, String> variables, @Nullable RelayCalls calls)
+      throws IOException {
     var line = new ArrayList<>(List.of(command, "relay", "--until-stdin-closes"));
     line.addAll(options);
     var builder = new ProcessBuilder(line);
@@ -54,9 +58,17 @@ final class RelayProcess {
     builder.environment().keySet().removeIf(name -> name.startsWith("POSTRIDER_"));
     builder.environment().putAll(variables);
     process = builder.start();
-    end = CompletableFuture.allOf(
-            read(process.getInputStream(), this::output), read(process.getErrorStream(), this::log))
-        .thenApply(unused -> "the relay exited with status " + process.onExit().join().exitValue());
+    Runnable readOutput;
+    if (calls == null) {
+      frames = null;
+      readOutput = () -> read(process.getInputStream(), this::output);
+    } else {
+      frames = new RelayFrames.Sender(process.getOutputStream());
+      calls.attach(frames);
+      readOutput = () -> serve(calls);
+    }
+    end = CompletableFuture.allOf(inThread(readOutput), inThread(() -> read(process.getErrorStream(), this::log)))
+        .thenApply(unused -> describeExit());
   }
 
   /** Returns when the relay has opened a database or waits out its outage, and otherwise throws with the relay's reason. */
@@ -93,7 +105,7 @@ final class RelayProcess {
   DrainReport drainReport() {
     String exit = awaitEnd();
     Json line = reportLine;
-    if (line != null) {
+    if (line != null && broken == null) {
       return DrainReport.of(line);
     }
     String cause = exit + ": " + String.join("\n", lastLines);
@@ -103,14 +115,42 @@ final class RelayProcess {
 
   /** Lets the relay finish the events in flight, and kills it if that takes longer than the limit. */
   void stop(Duration limit) {
+    if (frames == null) {
+      closeInput();
+    } else {
+      frames.send("{\"kind\":\"stop\"}");
+    }
+    process.onExit().completeOnTimeout(process, limit.toMillis(), TimeUnit.MILLISECONDS).join();
+    process.toHandle().destroyForcibly(); // Process.destroyForcibly would discard the last lines of the log.
+    process.onExit().join();
+  }
+
+  private String describeExit() {
+    int status = process.onExit().join().exitValue();
+    String cause = broken;
+    return cause == null ? "the relay exited with status " + status : cause;
+  }
+
+  private void closeInput() {
     try {
       process.getOutputStream().close();
     } catch (IOException e) {
       Relay.LOG.log(Level.DEBUG, "cannot close the relay's input", e);
     }
-    process.onExit().completeOnTimeout(process, limit.toMillis(), TimeUnit.MILLISECONDS).join();
-    process.toHandle().destroyForcibly(); // Process.destroyForcibly would discard the last lines of the log.
-    process.onExit().join();
+  }
+
+  private void serve(RelayCalls calls) {
+    try (InputStream stream = process.getInputStream()) {
+      calls.serve(stream, this::output);
+    } catch (ProtocolException e) {
+      broken = "the relay sent a broken frame: " + e.getMessage() + " (hint: a wrapper of the command must print nothing)";
+    } catch (IOException e) {
+      Relay.LOG.log(Level.DEBUG, "cannot read the relay's output", e);
+    } catch (OutOfMemoryError e) { // The supervisor must outlive it.
+      broken = "the relay was stopped, because a call could not begin: " + e;
+    } finally {
+      closeInput(); // A relay that nobody reads must end.
+    }
   }
 
   private void output(String line) {
@@ -143,15 +183,17 @@ final class RelayProcess {
     }
   }
 
-  private static CompletableFuture<Void> read(InputStream stream, Consumer<String> each) {
-    return CompletableFuture.runAsync(() -> {
-      try (var reader = new BufferedReader(new InputStreamReader(stream, UTF_8))) {
-        for (String line = reader.readLine(); line != null; line = reader.readLine()) {
-          each.accept(line);
-        }
-      } catch (IOException e) {
-        Relay.LOG.log(Level.DEBUG, "cannot read the relay's output", e);
+  private static void read(InputStream stream, Consumer<String> each) {
+    try (var reader = new BufferedReader(new InputStreamReader(stream, UTF_8))) {
+      for (String line = reader.readLine(); line != null; line = reader.readLine()) {
+        each.accept(line);
       }
-    }, task -> Relay.daemon("postrider-relay-output", task).start());
+    } catch (IOException e) {
+      Relay.LOG.log(Level.DEBUG, "cannot read the relay's output", e);
+    }
+  }
+
+  private static CompletableFuture<Void> inThread(Runnable reading) {
+    return CompletableFuture.runAsync(reading, task -> Relay.daemon("postrider-relay-output", task).start());
   }
 }

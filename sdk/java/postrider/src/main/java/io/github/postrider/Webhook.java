@@ -106,7 +106,7 @@ public final class Webhook {
   }
 
   /** Checks the signature and its time. The names of the headers are in lower case. */
-  void verify(Map<String, String> headers, byte[] body, @Nullable String lengthProblem) {
+  private void verify(Map<String, String> headers, byte[] body, @Nullable String lengthProblem) {
     String given = headers.get(SIGNATURE);
     if (given == null) {
       throw new WebhookSignatureException(
@@ -144,11 +144,6 @@ public final class Webhook {
       throw new IllegalStateException("this JVM cannot compute " + ALGORITHM, e);
     }
     return signatures;
-  }
-
-  /** Returns the proof that the answer to a verified request comes from the holder of the first secret. */
-  String receipt(String id, String timestamp, int status) {
-    return sign("receipt." + id, timestamp, Integer.toString(status).getBytes(UTF_8)).get(0);
   }
 
   /** Says why the body cannot be the one that was sent, or returns null. */

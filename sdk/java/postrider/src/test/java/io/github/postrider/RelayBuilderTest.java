@@ -1,9 +1,11 @@
 package io.github.postrider;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.ByteArrayOutputStream;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -25,8 +27,8 @@ class RelayBuilderTest {
   @Test
   void aBrokerGetsOnlyTheLimitsThatAreSet() {
     Relay.Builder builder = Relay.builder().broker("stdout:");
-    assertEquals(2, builder.variables(null).size());
-    var variables = builder.timeout(Duration.ofSeconds(2)).maxAttempts(3).variables(null);
+    assertEquals(2, builder.variables().size());
+    var variables = builder.timeout(Duration.ofSeconds(2)).maxAttempts(3).variables();
     assertEquals("2000ms", variables.get("POSTRIDER_RELAY__PUBLISH_TIMEOUT"));
     assertEquals("3", variables.get("POSTRIDER_ROUTES__0__MAX_ATTEMPTS"));
   }
@@ -36,7 +38,7 @@ class RelayBuilderTest {
     Path older = directory.resolve("postrider");
     Files.writeString(older, "#!/bin/sh\necho 'error: unknown flag: --writer-schema' >&2\nexit 2\n");
     assertTrue(older.toFile().setExecutable(true));
-    var process = new RelayProcess(older.toString(), List.of(), Map.of());
+    var process = new RelayProcess(older.toString(), List.of(), Map.of(), null);
     assertTrue(assertThrows(PostriderException.class, process::awaitReady).getMessage().contains("upgrade the command"));
   }
 
@@ -48,12 +50,18 @@ class RelayBuilderTest {
   }
 
   @Test
-  void handlersLeaveConnectionsOfADefaultPoolToTheApplication() throws IOException {
-    try (var listener = new RelayListener(event -> {}, new RelayCalls(1, Duration.ofMinutes(5)))) {
-      Relay.Builder builder = Relay.builder();
-      assertEquals(listener.url() + "&concurrency=8", builder.variables(listener).get("POSTRIDER_BROKER"));
-      assertEquals(listener.url() + "&concurrency=2", builder.concurrency(2).variables(listener).get("POSTRIDER_BROKER"));
-      assertThrows(IllegalArgumentException.class, () -> builder.concurrency(0));
+  void handlersLeaveConnectionsOfADefaultPoolToTheApplication() {
+    Relay.Builder builder = Relay.builder().handler(event -> {});
+    assertTrue(startFrame(builder).contains("\"concurrency\":8,"));
+    assertTrue(startFrame(builder.concurrency(2)).contains("\"concurrency\":2,"));
+    assertThrows(IllegalArgumentException.class, () -> builder.concurrency(0));
+  }
+
+  private static String startFrame(Relay.Builder builder) {
+    var pipe = new ByteArrayOutputStream();
+    try (RelayCalls calls = builder.calls()) {
+      calls.attach(new RelayFrames.Sender(pipe));
     }
+    return pipe.toString(UTF_8);
   }
 }

@@ -20,6 +20,10 @@ import java.util.Locale;
 public final class HandlerApplication {
   private HandlerApplication() {}
 
+  private static final class OrderError extends RuntimeException {
+    private static final long serialVersionUID = 1;
+  }
+
   public static void main(String[] arguments) {
     Relay.Builder builder = Relay.builder().handler(event -> handle(URI.create(arguments[0]), event));
     Duration drain = null;
@@ -56,7 +60,7 @@ public final class HandlerApplication {
     connection.getOutputStream().write(fields(event).getBytes(UTF_8));
     try (var answer = connection.getInputStream()) {
       switch (new String(answer.readAllBytes(), UTF_8)) {
-        case "error" -> throw new IllegalStateException("a bug");
+        case "error" -> throw new OrderError();
         case "retry_later" -> throw new RetryLaterException("busy");
         case "never_retry" -> throw new NeverRetryException("no such order");
         default -> {}

@@ -100,7 +100,7 @@ class RelayTest {
   void callsTheHandlerBeanAndSurvivesTheRelaysDeath() throws Exception {
     try (var context = start(HANDLER)) {
       var events = context.getBean(Recorder.class).events;
-      String large = "\"" + "x".repeat((1 << 20) - 2) + "\""; // From this size, the relay expects "100 Continue".
+      String large = "\"" + "x".repeat((1 << 20) - 2) + "\""; // It exceeds the buffer of a pipe.
       for (String topic : List.of("orders", "a/b 100%41+\u00e9?", "..")) {
         UUID id = write(context, topic, large);
         Received event = events.take();

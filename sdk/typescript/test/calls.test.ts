@@ -1,0 +1,123 @@
+import { once } from "node:events";
+import { PassThrough } from "node:stream";
+import { NeverRetryError, RetryLaterError } from "postrider";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { Calls, type Handler } from "../src/calls.js";
+import { BrokenFrameError, FrameReader, FrameWriter, type Message } from "../src/frames.js";
+import { reportProgress } from "../src/progress.js";
+import { forgetForwarders, noteForwarded, noteForwarder, noteProcessed } from "../src/tasks.js";
+import { Feed } from "./processes.js";
+import { bytes, type Case, text, vectors } from "./world.js";
+
+const fromRelay = vectors("frames").filter(({ sender }) => sender === "relay");
+
+function read(stream: Buffer, size: number) {
+  const reader = new FrameReader();
+  const got = { events: [] as object[], output: "", broken: false };
+  try {
+    for (let at = 0; at < stream.length; at += size) {
+      for (const frame of reader.read(stream.subarray(at, at + size))) {
+        if (frame.kind === "event") got.events.push({ ...frame.event, payload: frame.event.payload?.toString("hex"), json: undefined });
+        if (frame.kind === "output") got.output += frame.text.toString();
+      }
+    }
+  } catch (error) {
+    if (!(error instanceof BrokenFrameError)) throw error;
+    got.broken = true;
+  }
+  return got;
+}
+
+test.each(fromRelay)("frames are read however they are split: $name", ({ bytes: stream, events, output = "", broken = false }) => {
+  const expected = events.map(({ content_type, schema_version, subject_version, ...e }: Case) => ({
+    ...e, key: text(e.key).replace("\ud800", "\udcff"), contentType: content_type, schemaVersion: schema_version, subjectVersion: BigInt(subject_version),
+    payload: e.payload === null ? undefined : bytes(e.payload).toString("hex"), created: e.created && new Date(e.created), replay: e.generation,
+  }));
+  for (const size of [1, 7, 1 << 20]) expect(read(bytes(stream), size)).toEqual({ events: expected, output, broken });
+});
+
+test("damaged frames are read alike or refused", () => {
+  let seed = 1;
+  const below = (limit: number) => (seed = (seed * 48_271) % (2 ** 31 - 1)) % limit;
+  for (let round = 0; round < 3000; round++) {
+    const stream = bytes(fromRelay[below(fromRelay.length)]!.bytes).subarray(0, 1000);
+    stream[below(stream.length)] = below(256);
+    expect(read(stream, 1 + below(99))).toEqual(read(stream, stream.length));
+  }
+});
+
+test.each(vectors("frames").filter(({ heads }) => heads?.length))("frames share one write: $name", async ({ heads, bytes: stream }) => {
+  const writes = new Feed<Buffer>();
+  const writer = new FrameWriter(writes.push);
+  for (const head of heads) writer.send(head);
+  expect(await writes.until((all) => all.length)).toEqual([bytes(stream)]);
+});
+
+/** Plays the relay of a handler. */
+function serve(handler: Handler, log = vi.fn()) {
+  const [pipe, sent] = [new PassThrough(), new Feed<Message>()];
+  const calls = new Calls(handler, { concurrency: 2, timeout: 600_000, defaultRetries: false, log });
+  void calls.serve({ send: sent.push } as unknown as FrameWriter, pipe, () => {});
+  const writer = new FrameWriter((frames) => pipe.write(frames));
+  const send = (head: object) => writer.send(head as Message);
+  async function call(fields: object = {}) {
+    const before = sent.all.length;
+    send({ ...JSON.parse(fromRelay[0]!.bytes[1]), call: "c", ...fields });
+    return (await sent.until((all) => all.length > before))[before]!;
+  }
+  return { call, send, sent, log };
+}
+
+test.each<[string, Handler, string, string, number?]>([
+  ["a bug", () => Promise.reject(new RangeError("private")), "failed", "RangeError"],
+  ["a thrown value", () => Promise.reject({ name: "privateError" }), "failed", "Object"],
+  ["a rejection without a reason", () => Promise.reject(), "failed", "undefined"],
+  ["a timeout of fetch", () => Promise.reject(new DOMException("private", "TimeoutError")), "failed", "TimeoutError"],
+  ["an ignored failure of the inbox", () => reportProgress("started"), "failed", "TypeError"],
+  ["a generator that nobody runs", function* () { yield; }, "failed", "TypeError"],
+  ["an asynchronous generator that nobody runs", async function* () { yield; }, "failed", "TypeError"],
+  ["an observable to which nobody subscribes", async () => ({ subscribe() {}, pipe() {} }), "failed", "TypeError"],
+  ["an outage", () => Promise.reject(Object.assign(new Error("private"), { code: "ECONNREFUSED" })), "retry_later", "Error", 0],
+  ["a delay", () => Promise.reject(new RetryLaterError("private", { delay: 2000 })), "retry_later", "RetryLaterError", 2],
+  ["an endless delay", () => Promise.reject(new RetryLaterError("private", { delay: Infinity })), "retry_later", "RetryLaterError", 3600],
+  ["a refusal", () => Promise.reject(new NeverRetryError("private")), "never_retry", "NeverRetryError"],
+])("%s is logged, and the relay learns only its class", async (_, handler, kind, name, delay) => {
+  const { call, log } = serve(handler);
+  expect(await call()).toEqual({ call: "c", kind, class: name, delay });
+  expect(log).toHaveBeenCalledOnce();
+});
+
+test("a call that fails after its signal has aborted uses no attempt", async () => {
+  const { call, send } = serve((_, { signal }) => once(signal, "abort").then(() => signal.throwIfAborted()));
+  const outcome = call();
+  send({ kind: "timeout", call: "c" });
+  expect(await outcome).toEqual({ call: "c", kind: "aborted" });
+});
+
+test("the outcome of a call that blocks the event loop does not wait for the next call", async () => {
+  const outcomesBefore = new Feed<number>();
+  const { call, sent } = serve(() => {
+    outcomesBefore.push(sent.all.filter(({ kind }) => kind === "delivered").length);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+  });
+  await Promise.all([call(), call({ call: "next" })]);
+  expect(await outcomesBefore.until((all) => all.length === 2)).toEqual([0, 1]);
+});
+
+test("a job is acknowledged only if it has reached a forwarder, now or behind an inbox", async () => {
+  const outcome = async (handler: Handler, id = "1") => (await serve(handler).call({ id, type: "bullmq.job" })).kind;
+  const commit = vi.fn();
+  forgetForwarders();
+  onTestFinished(forgetForwarders);
+  expect(await outcome((event) => (noteProcessed(event, true), commit()))).toBe("unforwarded");
+  expect(commit).not.toHaveBeenCalled();
+  const send = vi.fn(noteForwarded);
+  noteForwarder(["mail"], send);
+  const duplicate: Handler = (event) => noteProcessed(event, false);
+  expect([await outcome(duplicate, "from-before-a-restart"), send.mock.calls.length]).toEqual(["delivered", 1]);
+  expect([await outcome((event) => (noteProcessed(event, false), noteForwarded(event)), "2"), send.mock.calls.length]).toEqual(["delivered", 1]);
+  noteForwarder(["another queue"], send);
+  expect([await outcome(() => {}), await outcome(duplicate)]).toEqual(["unforwarded", "unforwarded"]);
+  expect([await outcome((event) => noteForwarded({ ...event })), await outcome(duplicate)]).toEqual(["delivered", "delivered"]);
+  expect(await outcome((event) => (noteForwarded(event), Promise.reject(new Error("an unknown queue"))))).toBe("failed");
+});
