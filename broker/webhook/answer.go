@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/excerpt"
 	"github.com/postrider/postrider/internal/protocol/retryafter"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
@@ -177,8 +178,10 @@ func classify(answer *http.Response, now time.Time, rejects []int) error {
 		err = relay.Hint(err, "check the credentials and the secret")
 	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed: // 405: a static page, as during maintenance
 		err = relay.Hint(err, "check the url, and the destination of the route")
+	case status == http.StatusTooManyRequests, status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
+		err = ability.ReceiverDown(err)
 	case status == http.StatusRequestTimeout, status == http.StatusConflict, status == http.StatusTooEarly,
-		status == http.StatusTooManyRequests, status < 200, status >= 500,
+		status < 200, status >= 500,
 		// Not one of these speaks of an event.
 		status == http.StatusPaymentRequired, status == http.StatusExpectationFailed,
 		status == http.StatusMisdirectedRequest, status == http.StatusUpgradeRequired:

@@ -70,6 +70,19 @@ func (s *Status) standbys() (all []Concern) {
 	return all
 }
 
+// unready returns a note for each live relay that is not ready, unless standbys says so.
+func (s *Status) unready() (all []Concern) {
+	for _, r := range s.Relays {
+		if !r.expired && r.NotReady != "" && !r.report.Fleet.Standby.Unfit() {
+			all = append(all, Concern{
+				Kind: "note", Text: "The relay on " + r.Host + " is not ready", Cause: r.NotReady,
+				Hint: "A rolling update waits for it. If that lasts, see docs/guides/relays.md#rollouts.",
+			})
+		}
+	}
+	return all
+}
+
 // yields reports whether the relay leaves all events to another.
 func (r Relay) yields() bool { return slices.Contains(r.unreachable, selfreport.Yields) }
 

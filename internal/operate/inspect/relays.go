@@ -36,6 +36,8 @@ type Relay struct {
 	Silent bool `json:"silent"`
 	// SilentSeconds is the time since its last renewal by the database's clock.
 	SilentSeconds float64 `json:"silent_seconds"`
+	// NotReady is why it is not ready, as of its last renewal.
+	NotReady string `json:"not_ready,omitempty"`
 	// SilenceKnown is false for an older relay, whose beat carries no time. The two fields
 	// above are then zero.
 	SilenceKnown bool `json:"-"`
@@ -66,6 +68,9 @@ func (o Outbox) Relays(ctx context.Context) ([]Relay, Lanes, error) {
 		r.Read, r.report = o.readRenewal(l.Unreachable)
 		r.unreachable, _ = relay.CutRead(l.Unreachable)
 		r.report, r.source = sourcereport.Cut(r.report)
+		if says := r.report.Fleet; says != nil {
+			r.NotReady = cmp.Or(says.Unready, says.Failed) // an earlier release says only the second
+		}
 		if lease := o.Lease; lease > 0 {
 			if r.report.Fleet != nil {
 				lease = max(lease, time.Duration(r.report.Fleet.LeaseMillis)*time.Millisecond)

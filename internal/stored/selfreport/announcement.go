@@ -44,6 +44,8 @@ type Announcement struct {
 	Refused   []string `json:"refused,omitempty"`
 	// Failed says how this relay has failed to send where another one succeeded.
 	Failed string `json:"failed,omitempty"`
+	// Unready says why this relay is not ready.
+	Unready string `json:"unready,omitempty"`
 	// Lacks lists the first stored topics that this relay is known to need a route for: those of a
 	// recorded branch's copies, and one for which another relay had events.
 	Lacks []string `json:"lacks,omitempty"`

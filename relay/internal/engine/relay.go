@@ -103,7 +103,7 @@ func (r *Relay) Ready() error {
 	var missing error
 	complete := false
 	for _, p := range r.topology.Load().pumps {
-		if err := p.doubts.Unready(r.checks, p.Health, p.plans.Latest().Routes, p.store.Leaser != nil); err != nil {
+		if err := p.doubt(); err != nil {
 			return p.named(err)
 		}
 		complete = complete || p.Health.Orphans() == nil

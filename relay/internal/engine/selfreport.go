@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
+	"github.com/postrider/postrider/relay/internal/engine/readiness"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/lanes"
@@ -57,6 +59,7 @@ func (s selfReporter) announcement(now time.Time) *selfreport.Announcement {
 		Routed:      s.routed(now), Serves: map[string]bool{}, Obeys: s.pauseAck.obeyed,
 	}
 	s.readiness.Announce(a, now)
+	a.Unready = errclass.SafeError(s.unready())
 	a.Names = s.router.Routes().AnnouncedNames(s.outbox)
 	a.Addresses = s.router.Routes().AnnouncedAddresses(s.outbox, s.cfg.PlainKeys)
 	for d := range s.router.Destinations() { // a hash must not bring lanes back to a relay that has failed with them
@@ -73,6 +76,21 @@ func (s selfReporter) announcement(now time.Time) *selfreport.Announcement {
 	}
 	events(s).Describe(a)
 	return a
+}
+
+// unready returns why some database keeps this relay from being ready, except while it starts.
+func (s selfReporter) unready() error {
+	for _, p := range s.topology.Load().pumps {
+		if err := p.doubt(); err != nil && !errors.Is(err, readiness.ErrNotAsked) {
+			return p.named(err)
+		}
+	}
+	return nil
+}
+
+// doubt returns why this database keeps the relay from being ready. Any goroutine may call it.
+func (p *pump) doubt() error {
+	return p.doubts.Unready(p.checks, p.Health, p.plans.Latest().Routes, p.store.Leaser != nil)
 }
 
 // routed returns [selfreport.Announcement].Routed. What others lack comes first, so that it is not cut.

@@ -48,6 +48,9 @@ func firstProven(list []doubt) error {
 	return nil
 }
 
+// ErrNotAsked is why a relay is not ready until its first renewal has returned.
+var ErrNotAsked = errors.New("the other relays have not been asked yet")
+
 // Unready returns why a database keeps the relay from being ready. One that cannot be opened tells
 // nothing about other relays, and so does not. shared says that its store has leases.
 func (d *Doubts) Unready(checks *BrokerChecks, health *env.Health, routes routing.Table, shared bool) error {
@@ -68,7 +71,7 @@ func (d *Doubts) Unready(checks *BrokerChecks, health *env.Health, routes routin
 	}
 	doubtful := health.Opened() || slices.ContainsFunc(routes.Brokers(), unreached)
 	if shared && doubtful && health.Unopened() == nil {
-		return errors.New("the other relays have not been asked yet")
+		return ErrNotAsked
 	}
 	return nil
 }

@@ -11,8 +11,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -27,6 +29,8 @@ import (
 // delivered to a broker is on trial while others do: it asks for a share of the lanes, and is not
 // ready. The trial ends with its first delivery, or after a lease in which its lanes had no event.
 // Once it has failed where another relay succeeded, only a delivery clears it. [Trial] weighs refusals.
+//
+// A receiver that says it is down may be back when the other relay tries. The trial then begins anew.
 type Readiness struct {
 	*env.Env
 	cfg      Settings
@@ -40,6 +44,7 @@ type Readiness struct {
 	onTrial   bool
 	refuted   map[string]error      // by broker, a failure where another relay succeeded
 	unreached map[string]refutation // by the name that this relay lists as unreachable
+	retrials  map[string]int        // by destination
 	failed    error                 // the first proven doubt about sending
 }
 
@@ -51,7 +56,7 @@ func New(cfg Settings, checks *BrokerChecks, doubts *Doubts, trial *Trial) *Read
 	e, balancer, router, breaker := trial.router.Env, trial.balancer, trial.router, trial.breaker
 	doubts.NoteLack(nil)
 	return &Readiness{
-		Env: e, cfg: cfg, balancer: balancer, doubts: doubts, trial: trial, refuted: map[string]error{},
+		Env: e, cfg: cfg, balancer: balancer, doubts: doubts, trial: trial, refuted: map[string]error{}, retrials: map[string]int{},
 		reach: &reach{Env: e, cfg: cfg, checks: checks, balancer: balancer, router: router, breaker: breaker, accepted: map[string]time.Time{}},
 	}
 }
@@ -158,14 +163,14 @@ func (r *Readiness) doubtsAboutList(self membership.Peer, others []membership.Pe
 			r.unreached[name], found = old, append(found, old.doubt)
 		}
 		handedOver := self.Lanes == 0 && !self.Says.Competes && !now.Before(r.trialEnds)
-		found = append(found, r.doubtsAbout(name, t, others, handedOver)...)
+		found = append(found, r.doubtsAbout(name, t, others, handedOver, now)...)
 	}
 	return found
 }
 
 // doubtsAbout weighs the answers to one name. No relay answers for a destination that only a wrong
 // route has, so it also counts that another one delivers once this one has handed its lanes over.
-func (r *Readiness) doubtsAbout(name string, t target, others []membership.Peer, handedOver bool) (found []doubt) {
+func (r *Readiness) doubtsAbout(name string, t target, others []membership.Peer, handedOver bool, now time.Time) (found []doubt) {
 	what, checked := fmt.Sprintf("broker %q", t.broker), t.broker
 	if t.destination != nil {
 		what, checked = fmt.Sprintf("destination %q of %s", t.destination.SafeName(r.Redact), what), ""
@@ -173,11 +178,17 @@ func (r *Readiness) doubtsAbout(name string, t target, others []membership.Peer,
 	for _, other := range others {
 		reaches, answered := other.Answer(name)
 		unknown := !answered && t.destination != nil
-		if handedOver && unknown && announcesDelivery(other, t.broker) {
+		deliversInstead := handedOver && unknown && announcesDelivery(other, t.broker)
+		succeeds := reaches || other.DeliversTo(t.broker)
+		if (succeeds || deliversInstead) && r.mayRetry(t) {
+			r.retry(t.destination, now)
+			return []doubt{{err: fmt.Errorf("%s was down at this relay's first try", what)}}
+		}
+		if deliversInstead {
 			r.refuted[t.broker] = fmt.Errorf("%s not reached yet, although the relay on %s delivers to that broker", what, other.Host)
 		}
 		switch {
-		case reaches || other.DeliversTo(t.broker):
+		case succeeds:
 			err := fmt.Errorf("%s not reached yet, although the relay on %s reaches it", what, other.Host)
 			found = append(found, doubt{checked, true, err})
 			r.unreached[name] = refutation{other.Instance, doubt{checked, true, err}}
@@ -189,6 +200,26 @@ func (r *Readiness) doubtsAbout(name string, t target, others []membership.Peer,
 		}
 	}
 	return found
+}
+
+// mostRetrials bounds the new trials at one destination. A receiver that keeps being down only for this
+// relay, between the successes of another, is behind a wrong address or proxy.
+const mostRetrials = 3
+
+func (r *Readiness) mayRetry(t target) bool {
+	d := t.destination
+	return d != nil && ability.IsReceiverDown(d.Judge.Cause()) && r.retrials[d.ID] < mostRetrials
+}
+
+// retry begins a new trial, once the events that have failed here are with the other relays.
+func (r *Readiness) retry(d *destinations.Destination, now time.Time) {
+	if r.balancer.Live()[0].Lanes > 0 {
+		return
+	}
+	r.retrials[d.ID]++
+	r.trialEnds, r.hadLanes = now.Add(r.cfg.Lease), false
+	d.Outage.BrokerRecovered(now)
+	r.reach.breaker.EndPause(d)
 }
 
 // deliversTo reports whether a broker has just accepted an event of another relay.
