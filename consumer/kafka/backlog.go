@@ -11,7 +11,10 @@ import (
 // Transaction markers and aborted records have offsets, but are never delivered, and a group
 // commits only up to its last message. So the distance to a partition's end overstates the backlog,
 // even of an idle group. Where that distance is short or the group stands still, the log reads from
-// the group's position to the first messages. The unread rest counts by its offsets.
+// the group's position to the first messages. The unread rest counts by its offsets, up to the high
+// watermark, because messages also wait behind a transaction that is still open.
+//
+// Offsets without a message count as acknowledged. A stored position thus passes them, and their expiry is no loss.
 
 const (
 	shortTail = 16
@@ -25,6 +28,7 @@ const (
 type tail struct{ epoch, acked, next, messages int64 }
 
 func (l *topicLog) countBacklogs(ctx context.Context, all []sourcelog.Partition) {
+	written, _ := l.offsets(ctx, readUncommitted, latest, all...) // without it, the last stable offset counts
 	ctx, cancel := context.WithTimeout(ctx, countingTime)
 	defer cancel()
 	tails := make(map[string]tail, len(all))
@@ -41,7 +45,10 @@ func (l *topicLog) countBacklogs(ctx context.Context, all []sourcelog.Partition)
 			}
 			t.next, t.messages = next, int64(len(records))
 		}
-		tails[p.Name], all[i].Backlog = t, t.messages+max(p.End-t.next, 0)
+		tails[p.Name], all[i].Backlog = t, t.messages+max(max(p.End, written[p.Name])-t.next, 0)
+		if t.messages == 0 && t.next > acked {
+			all[i].Acked = t.next
+		}
 	}
 	l.tails = tails
 }

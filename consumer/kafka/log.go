@@ -37,8 +37,8 @@ type address struct {
 
 // These values have a special meaning in requests.
 const (
-	latest, earliest = -1, -2
-	readCommitted    = 1
+	latest, earliest               = -1, -2
+	readUncommitted, readCommitted = 0, 1
 )
 
 func partitionName(group, topic string, id int32) string {
@@ -65,8 +65,8 @@ func (l *topicLog) Partitions(ctx context.Context) ([]sourcelog.Partition, error
 	if err != nil {
 		return nil, fmt.Errorf("offsets of group %q: %w", l.cfg.Group, err)
 	}
-	first, firstErr := l.offsets(ctx, earliest, all...)
-	end, endErr := l.offsets(ctx, latest, all...)
+	first, firstErr := l.offsets(ctx, readCommitted, earliest, all...)
+	end, endErr := l.offsets(ctx, readCommitted, latest, all...)
 	var available []sourcelog.Partition
 	for _, p := range all {
 		var hasFirst, hasEnd, hasOffset bool
@@ -188,9 +188,9 @@ func (l *topicLog) committed(ctx context.Context, all []sourcelog.Partition) (ma
 }
 
 // offsets returns what the leaders have answered, and the first error of the others.
-func (l *topicLog) offsets(ctx context.Context, timestamp int64, all ...sourcelog.Partition) (map[string]int64, error) {
+func (l *topicLog) offsets(ctx context.Context, isolation int8, timestamp int64, all ...sourcelog.Partition) (map[string]int64, error) {
 	req := kmsg.NewPtrListOffsetsRequest()
-	req.IsolationLevel = readCommitted
+	req.IsolationLevel = isolation
 	for name, ids := range l.byTopic(all) {
 		topic := kmsg.ListOffsetsRequestTopic{Topic: name}
 		for _, id := range ids {
@@ -219,7 +219,7 @@ func (l *topicLog) Locate(ctx context.Context, p sourcelog.Partition, t time.Tim
 	if t.UnixMilli() <= 0 || p.First == p.End {
 		return p.First, nil
 	}
-	found, err := l.offsets(ctx, t.UnixMilli(), p)
+	found, err := l.offsets(ctx, readCommitted, t.UnixMilli(), p)
 	if found[p.Name] < 0 {
 		return p.End, err
 	}

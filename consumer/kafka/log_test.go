@@ -125,8 +125,13 @@ func TestLog_CountsNoMarkersAndNoAbortedRecords(t *testing.T) {
 		testutil.Must(t, producer.EndTransaction(t.Context(), c.end))
 		testutil.Eventually(t, "the backlog is that of the committed records", func() bool {
 			all, err := log.Partitions(t.Context())
-			return err == nil && all[0].Backlog == c.backlog
+			return err == nil && all[0].Backlog == c.backlog && (all[0].Acked == all[0].End) == (c.backlog == 0)
 		})
+	}
+	testutil.Must(t, producer.BeginTransaction())
+	testutil.Must(t, producer.ProduceSync(t.Context(), &kgo.Record{}).FirstErr())
+	if all, err := log.Partitions(t.Context()); err != nil || all[0].Backlog != 3 {
+		t.Errorf("with an open transaction: %+v, %v", all, err)
 	}
 }
 
