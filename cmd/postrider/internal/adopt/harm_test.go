@@ -141,3 +141,17 @@ func TestPropose_AsksBeforeItLeavesOutTheKindOfEvent(t *testing.T) {
 		"other facts":        {table: with("created_by text", "last_error text"), has: has("!type:")},
 	})
 }
+
+func TestSummary_SaysWhichRowsHaveNoOrder(t *testing.T) {
+	t.Parallel()
+	random := table("outbox", "id uuid", "aggregate text!", "seq bigint!", "created_at timestamp!")
+	for _, c := range []struct {
+		createdAt, orderBy, want string
+	}{{"", "", "any order"}, {"created_at", "", "rows of one second"}, {"", "created_at", "rows of one second"}, {"created_at", "seq", ""}} {
+		p := Proposal{Mapping: adopted.Mapping{ID: "id", Key: "aggregate", CreatedAt: c.createdAt, OrderBy: c.orderBy}}
+		text := strings.Join(random.Summary(p, adopted.Preview{}), "\n")
+		if !strings.Contains(text, c.want) || strings.Contains(text, "  order ") != (c.want != "") {
+			t.Errorf("%+v:\n%s", c, text)
+		}
+	}
+}

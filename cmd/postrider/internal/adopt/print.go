@@ -137,6 +137,9 @@ func (t *Table) Summary(p Proposal, counts adopted.Preview) []string {
 	add("topic", m.Topic)
 	if m.Key != "" {
 		add("key", m.Key)
+		if gap := orderGap(t, m); gap != "" {
+			add("order", gap)
+		}
 	}
 	if m.AvailableAt != "" {
 		add("not before", m.AvailableAt)
@@ -215,3 +218,19 @@ func assignments(values map[string]string) (out []string) {
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+// orderGap says which rows of a key have no order, or is empty if a sequence orders them.
+func orderGap(t *Table, m adopted.Mapping) string {
+	w := newWeak(t, m)
+	by := t.column(m.OrderBy)
+	if w.time {
+		by = t.column(m.CreatedAt)
+	}
+	switch {
+	case by == nil && !w.integerID():
+		return "none: the rows of a key are sent in any order"
+	case by == nil, !w.time && by.kind != kindTime:
+		return ""
+	}
+	return "by " + by.Name + ": rows with the same time have no order, which with whole seconds means all rows of one second"
+}

@@ -45,14 +45,19 @@ func (t *Table) Weaknesses(m adopted.Mapping) []Weakness {
 	if slices.ContainsFunc(m.Columns(), func(name string) bool { return t.column(name) == nil }) {
 		return nil // the relay refuses the mapping and names the column
 	}
-	w := &weak{Table: t, m: m, id: t.column(cmp.Or(m.ID, first(m.IDOf)))}
-	w.time = m.Order == adopted.OrderCreated || m.Order == "" && m.OrderBy == "" && !w.integerID() && m.CreatedAt != ""
+	w := newWeak(t, m)
 	w.rows()
 	w.order()
 	w.index()
 	w.rights()
 	w.precision()
 	return w.list
+}
+
+func newWeak(t *Table, m adopted.Mapping) *weak {
+	w := &weak{Table: t, m: m, id: t.column(cmp.Or(m.ID, first(m.IDOf)))}
+	w.time = m.Order == adopted.OrderCreated || m.Order == "" && m.OrderBy == "" && !w.integerID() && m.CreatedAt != ""
+	return w
 }
 
 func (w *weak) integerID() bool { return w.m.IDOf == nil && w.id.kind == kindInt }
