@@ -77,12 +77,16 @@ type Search struct {
 	// Except lists the kinds of events that a page may leave out.
 	Except []Kind `json:",omitempty"`
 	// Headers asks for [Event.RawHeaders]. A backend may ignore that, at the price of a query for each event.
+	// It does so for the rest of a page once the headers exceed [PageHeaderBytes].
 	Headers bool `json:",omitempty"`
 
 	// located says that each event needs its destination, and shown that those with a URL should have it.
 	located, shown bool
 	blocked        bool // only blocked events are wanted
 }
+
+// PageHeaderBytes bounds the headers of one page in memory.
+const PageHeaderBytes = 16 << 20
 
 // Finder is an optional interface of an [EventReader] that speeds up "why". Without it, the
 // answers are computed from pages. Its arguments and TopicsOf have stored topics.

@@ -71,7 +71,19 @@ func (h home) read(ctx context.Context, now time.Time, whole bool, stages ...bso
 		stages = append(stages, bson.M{"$project": fields})
 	}
 	cursor, err := h.Aggregate(ctx, stages)
-	return all(ctx, cursor, err, func(doc bson.Raw) stored { return h.describe(doc, now) })
+	headerBytes := 0
+	return all(ctx, cursor, err, func(doc bson.Raw) stored {
+		found := h.describe(doc, now)
+		if !h.headers {
+			return found
+		}
+		if headerBytes <= operate.PageHeaderBytes {
+			text, _ := json.Marshal(found.row.Headers) // texts cannot fail
+			found.RawHeaders = string(text)
+			headerBytes += len(text)
+		}
+		return stored{Event: found.Event}
+	})
 }
 
 // maxField is above the size of every valid field but payload and headers.
@@ -129,10 +141,6 @@ func (r eventReader) Page(ctx context.Context, s operate.Search) ([]operate.Even
 		page := make([]operate.Event, len(found))
 		for i := range found {
 			page[i] = found[i].Event
-			if s.Headers {
-				text, _ := json.Marshal(found[i].row.Headers) // texts cannot fail
-				page[i].RawHeaders = string(text)
-			}
 		}
 		return page, err
 	})

@@ -358,18 +358,26 @@ func (o ownTables) read(ctx context.Context, q sqldialect.Conn, text string, arg
 }
 
 // headersText scans headers into [operate.Event.RawHeaders].
-type headersText struct{ into *string }
+type headersText struct {
+	into      *string
+	pageBytes *int
+}
 
 // Scan implements [sql.Scanner].
 func (h headersText) Scan(value any) error {
+	if *h.pageBytes > operate.PageHeaderBytes {
+		return nil
+	}
 	var text sql.NullString
 	err := text.Scan(value)
+	*h.pageBytes += len(text.String)
 	*h.into = cmp.Or(text.String, "{}")
 	return err
 }
 
 // readWith is read for a query that may have the headers as a further column.
 func (o ownTables) readWith(ctx context.Context, q sqldialect.Conn, headers bool, text string, args ...any) ([]operate.Event, error) {
+	headerBytes := 0
 	events, err := collect(ctx, o.Database, q, func(e *operate.Event) []any {
 		fields := []any{
 			&e.Place, &e.Identity, &e.Generation, &e.Topic, &e.Key, &e.Type, &e.Attempts, &e.Bytes,
@@ -381,7 +389,7 @@ func (o ownTables) readWith(ctx context.Context, q sqldialect.Conn, headers bool
 			&e.Cause, &e.CauseClass, &e.Ref.Spelled, &e.Row, &e.SchemaVersion,
 		}
 		if headers {
-			fields = append(fields, headersText{&e.RawHeaders})
+			fields = append(fields, headersText{&e.RawHeaders, &headerBytes})
 		}
 		return fields
 	}, text, args...)

@@ -5,6 +5,8 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"io"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -85,38 +87,109 @@ func (c *listCommand) run(cmd *cobra.Command, args []string) error {
 		}
 		session.plainKeys = session.plainKeys || c.plainKeys
 		session.hideKeys(events)
-		var refs []operate.Ref
-		if c.payload {
-			for _, e := range events {
-				refs = append(refs, e.Ref)
-			}
-		}
-		contents, err := session.Contents(ctx, refs)
-		if err != nil {
-			return err
-		}
-		listed := make([]listedEvent, len(events))
-		for i, e := range events {
-			listed[i].Event = e
-			if content, found := contents[e.Ref]; found {
-				listed[i].Content = &content
-			}
-		}
 		switch {
 		case c.asJSON:
-			return c.term.printJSON(map[string]any{"database": session.database.Name, "events": listed, "next": next})
+			return c.printJSON(ctx, session, events, next)
 		case len(events) == 0:
 			fmt.Fprintf(c.term.stdout, "no %s events\n", c.state)
 		case c.detail || c.payload:
-			c.printDetails(listed)
+			err = c.eachListed(ctx, session, events, c.printDetails)
 		default:
 			printEvents(c.term, events)
 		}
-		if next != "" {
+		if err == nil && next != "" {
 			fmt.Fprintln(c.term.stderr, "more: --after "+next)
 		}
-		return nil
+		return err
 	})
+}
+
+// These bound the contents that are in memory at once. The size of headers is not known beforehand.
+const (
+	listedBytes  = 4 << 20
+	listedAtOnce = 25
+)
+
+// eachListed calls show for each event in turn, with its content if that was asked for.
+func (c *listCommand) eachListed(ctx context.Context, session operatorSession, events []operate.Event, show func(i int, e listedEvent) error) (err error) {
+	var contents map[operate.Ref]operate.Content
+	loaded := 0
+	for i, e := range events {
+		if c.payload && i == loaded {
+			refs := firstRefs(events[i:])
+			loaded += len(refs)
+			if contents, err = session.Contents(ctx, refs); err != nil {
+				return err
+			}
+		}
+		listed := listedEvent{Event: e}
+		if content, found := contents[e.Ref]; found {
+			listed.Content = &content
+		}
+		if err := show(i, listed); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// firstRefs names at least one event, and as many as may be loaded together.
+func firstRefs(events []operate.Event) (refs []operate.Ref) {
+	var bytes int64
+	for _, e := range events[:min(len(events), listedAtOnce)] {
+		bytes += e.Bytes
+		if bytes > listedBytes && len(refs) > 0 {
+			break
+		}
+		refs = append(refs, e.Ref)
+	}
+	return refs
+}
+
+// printJSON prints a page event by event, into the document of an empty page.
+func (c *listCommand) printJSON(ctx context.Context, session operatorSession, events []operate.Event, next string) error {
+	empty, err := c.term.encodeJSON(map[string]any{"database": session.database.Name, "events": []any{}, "next": next}, "")
+	if err != nil {
+		return err
+	}
+	const list = "\n  \"events\": ["
+	head, tail, _ := strings.Cut(empty, list)
+	out := c.term.stdout
+	fmt.Fprint(out, head, list)
+	err = c.eachListed(ctx, session, events, func(i int, e listedEvent) error {
+		if i > 0 {
+			fmt.Fprint(out, ",")
+		}
+		return c.printElement(out, e)
+	})
+	if err != nil {
+		return err
+	}
+	if len(events) > 0 {
+		fmt.Fprint(out, "\n  ")
+	}
+	_, err = fmt.Fprint(out, tail)
+	return err
+}
+
+// printElement writes the payload apart from the other fields, whose text is copied several times.
+func (c *listCommand) printElement(out io.Writer, e listedEvent) error {
+	const indent = "    "
+	var payload []byte
+	if e.Content != nil && len(e.Payload) > 0 {
+		payload, e.Payload = e.Payload, []byte{}
+	}
+	text, err := c.term.encodeJSON(e, indent)
+	if err != nil {
+		return err
+	}
+	at := strings.LastIndex(text, `"`) // the payload is the last field
+	fmt.Fprint(out, "\n", indent, text[:at])
+	encoder := base64.NewEncoder(base64.StdEncoding, out)
+	_, err = encoder.Write(payload)
+	err = errors.Join(err, encoder.Close())
+	fmt.Fprint(out, strings.TrimSuffix(text[at:], "\n"))
+	return err
 }
 
 func printEvents(term *terminal, events []operate.Event) {
@@ -149,38 +222,42 @@ func standing(e operate.Event) string {
 	return strings.TrimSuffix(string(e.State)+":"+string(e.Held)+e.CauseClass, ":")
 }
 
-func (c *listCommand) printDetails(events []listedEvent) {
-	for i, e := range events {
-		if i > 0 {
-			fmt.Fprintln(c.term.stdout)
-		}
-		rows := [][]any{
-			{"event", e.Identity},
-			{"row", e.Row},
-			{"generation", e.Generation},
-			{"topic", e.Topic},
-		}
-		if e.Branch != "" {
-			rows = append(rows, []any{"branch", e.Branch})
-		}
-		if label := urlLabel(e.Destination); label != "" {
-			rows = append(rows, []any{"destination", label})
-		}
-		rows = append(rows, [][]any{
-			{"key", e.Key},
-			{"type", e.Type},
-			{"state", standing(e.Event)},
-			{"since", e.At},
-			{"created", e.Created},
-			{"due", e.Due},
-			{"attempts", e.Attempts},
-			{"cause", e.Cause},
-		}...)
-		if e.Content != nil {
-			rows = append(rows, []any{"content type", e.ContentType}, []any{"headers", string(e.Headers)})
-		}
-		c.term.printRows(append(rows, []any{"payload", e.payloadText()}))
+func (c *listCommand) printDetails(i int, e listedEvent) error {
+	if i > 0 {
+		fmt.Fprintln(c.term.stdout)
 	}
+	rows := [][]any{
+		{"event", e.Identity},
+		{"row", e.Row},
+		{"generation", e.Generation},
+		{"topic", e.Topic},
+	}
+	if e.Branch != "" {
+		rows = append(rows, []any{"branch", e.Branch})
+	}
+	if label := urlLabel(e.Destination); label != "" {
+		rows = append(rows, []any{"destination", label})
+	}
+	rows = append(rows, [][]any{
+		{"key", e.Key},
+		{"type", e.Type},
+		{"state", standing(e.Event)},
+		{"since", e.At},
+		{"created", e.Created},
+		{"due", e.Due},
+		{"attempts", e.Attempts},
+		{"cause", e.Cause},
+	}...)
+	if e.Content == nil {
+		c.term.printRows(append(rows, []any{"payload", e.payloadText()}))
+		return nil
+	}
+	const widest = "content type"
+	c.term.printRows(append(rows, []any{widest, e.ContentType}, []any{"headers", string(e.Headers)}))
+	fmt.Fprintf(c.term.stdout, "%-*s  ", len(widest), "payload") // the table would copy it several times
+	_, err := io.WriteString(c.term.stdout, c.term.secrets.Scrub(e.payloadText()))
+	fmt.Fprintln(c.term.stdout)
+	return err
 }
 
 func (e listedEvent) payloadText() string {
@@ -193,8 +270,10 @@ func (e listedEvent) payloadText() string {
 		return "(none: a tombstone)"
 	case !utf8.Valid(e.Payload):
 		return "(base64) " + base64.StdEncoding.EncodeToString(e.Payload)
-	case len(e.Payload) == 0 || oneLine(string(e.Payload)) != string(e.Payload):
-		return fmt.Sprintf("(quoted) %q", e.Payload)
 	}
-	return string(e.Payload)
+	text := string(e.Payload)
+	if text == "" || oneLine(text) != text {
+		return "(quoted) " + strconv.Quote(text)
+	}
+	return text
 }

@@ -47,15 +47,21 @@ func (t *terminal) printError(err error) {
 }
 
 func (t *terminal) printJSON(value any) error {
+	text, err := t.encodeJSON(value, "")
+	if err == nil {
+		_, err = io.WriteString(t.stdout, text)
+	}
+	return err
+}
+
+// encodeJSON returns a value without secrets. Each line but the first begins with prefix.
+func (t *terminal) encodeJSON(value any, prefix string) (string, error) {
 	var text strings.Builder
 	out := json.NewEncoder(&text)
-	out.SetIndent("", "  ")
+	out.SetIndent(prefix, "  ")
 	out.SetEscapeHTML(false)
-	if err := out.Encode(value); err != nil {
-		return err
-	}
-	_, err := io.WriteString(t.stdout, t.secrets.ScrubValues(text.String()))
-	return err
+	err := out.Encode(value)
+	return t.secrets.ScrubValues(text.String()), err
 }
 
 func (t *terminal) printJSONIf(asked bool, value any) error {

@@ -78,6 +78,7 @@ type previewer struct {
 	// stopped are the keys whose later events would wait behind a listed one.
 	stopped    map[driver.Key]bool
 	events     int      // listed so far
+	shown      int      // the bytes of their payloads
 	sources    []string // the stored topic of each message's row
 	records    map[string]string
 	conditions map[string]string // of the topics whose route lacks a branch
@@ -87,7 +88,15 @@ type previewer struct {
 // a preview passes over.
 const previewPages = 20
 
-func (v *previewer) room() int { return v.Limit - v.events }
+// shownBytes ends a list with payloads early, because its caller holds all of it several times over.
+const shownBytes = 4 << 20
+
+func (v *previewer) room() int {
+	if v.shown > shownBytes {
+		return 0
+	}
+	return v.Limit - v.events
+}
 
 func (v *previewer) read(ctx context.Context) error {
 	server, err := v.store.Open(ctx)
@@ -101,6 +110,9 @@ func (v *previewer) read(ctx context.Context) error {
 	}
 	if err := v.readRetries(ctx); err != nil {
 		return err
+	}
+	if v.room() == 0 && v.events < v.Limit {
+		v.out.Findings = append(v.out.Findings, driver.Finding{Problem: "the list ends after 4 MiB of payloads", Hint: "leave the payloads out to see further events"})
 	}
 	if v.store.Reporter != nil {
 		report, err := v.store.Reporter.Report(ctx)
@@ -116,11 +128,14 @@ func (v *previewer) read(ctx context.Context) error {
 // readPending lists the rows that are not held. The first fetch asks for no more than is
 // listed, so that the store shares the list between the topics.
 func (v *previewer) readPending(ctx context.Context) error {
-	rows := v.Limit
+	rows, bytes := v.Limit, v.cfg.Plan.Share.Budget
+	if v.Content {
+		bytes = min(bytes, 2*shownBytes)
+	}
 	for range previewPages {
 		slices.SortFunc(v.seen, adapter.CompareIDs)
 		// A full fetch of a MultiSchema also maintains its change markers, and a peek does not.
-		f, err := v.store.Fetch(ctx, driver.FetchQuery{Skip: v.seen, Without: v.without, Rows: rows, Bytes: v.cfg.Plan.Share.Budget, Peek: v.cfg.Outbox.HasSchemas})
+		f, err := v.store.Fetch(ctx, driver.FetchQuery{Skip: v.seen, Without: v.without, Rows: rows, Bytes: bytes, Peek: v.cfg.Outbox.HasSchemas})
 		if err != nil {
 			return err
 		}
@@ -182,6 +197,7 @@ func (v *previewer) list(ctx context.Context, rows []driver.Row) {
 		v.events++
 		for _, m := range v.messages(ctx, t, row) {
 			v.out.Messages, v.sources = append(v.out.Messages, m), append(v.sources, row.Topic)
+			v.shown += len(m.Payload)
 		}
 	}
 }
