@@ -115,9 +115,12 @@ func TestOpen_RefusesWhatCannotWork(t *testing.T) {
 	refused("rights", plain, "SELECT", nil, "permission denied", "SELECT, UPDATE")
 	refused("secured", plain+`; ALTER TABLE %s ENABLE ROW LEVEL SECURITY`, "SELECT, UPDATE", nil, "row-level security")
 	refused("filtered", plain, "SELECT, UPDATE", func(c *Config) { c.Where = "colour = 'red'" }, "colour")
-	refused("emptied", `CREATE TABLE %s (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), aggregatetype text, aggregateid text, type text, payload jsonb);
-		INSERT INTO %s (payload) VALUES ('{}'), ('{}'); DELETE FROM %s; SELECT pg_stat_force_next_flush()`, "SELECT, DELETE",
-		func(c *Config) { c.Mapping = Debezium() }, "always empty", "remove-after-insert")
+
+	d.create(t, "emptied", `CREATE TABLE %s (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), aggregatetype text, aggregateid text, type text, payload jsonb);
+		INSERT INTO %s (payload) VALUES ('{}'), ('{}'); DELETE FROM %s; SELECT pg_stat_force_next_flush()`, "SELECT, DELETE")
+	if server, err := d.store(t, Config{Table: "emptied", Mapping: Debezium()}).Open(t.Context()); err != nil || !strings.Contains(fmt.Sprint(server.Findings), "always empty") {
+		t.Errorf("a table that somebody else may have emptied: %v, %v", server.Findings, err)
+	}
 
 	_, err := d.store(t, Config{Table: "nowhere", Mapping: plainMapping}).Open(t.Context())
 	if !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), "nowhere: not found") {
