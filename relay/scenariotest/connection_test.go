@@ -15,7 +15,7 @@ func TestDrain_SurvivesALoginThatIsRotatedAtItsStart(t *testing.T) {
 	for _, refusal := range []error{
 		relay.Misconfigured(errors.New("the user lacks UPDATE")),
 		relay.Trouble(errors.New("permission denied"), "database: missing right"),
-		relay.Trouble(errors.New("wrong password"), "database unreachable: login refused"),
+		relay.Trouble(errors.New("wrong password"), "database: login refused"),
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, memory.ServerConfig{})

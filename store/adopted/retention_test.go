@@ -334,3 +334,15 @@ func TestKeep_S34_APartitionThatCannotBeDroppedHoldsUpNoLaterOne(t *testing.T) {
 		t.Errorf("left: %s; %s", left, said)
 	}
 }
+
+func TestKeep_SlowDeletionsMakeProgress(t *testing.T) {
+	t.Parallel()
+	d := migratedPostgres(t)
+	d.create(t, "events", `CREATE TABLE %s (id int PRIMARY KEY, payload text, sent_at bigint);
+		INSERT INTO %s SELECT generate_series(1, 3000), 'expired', 1000000000;
+		CREATE FUNCTION `+d.table("slow")+`() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.05); RETURN OLD; END';
+		CREATE TRIGGER slow BEFORE DELETE ON %s FOR EACH ROW EXECUTE FUNCTION `+d.table("slow")+`()`, "SELECT, UPDATE, DELETE")
+	if kept := keep(t, d.open(t, pruned("events", PruneRows))); !kept.More || kept.Removed == 0 || kept.Removed > 100 {
+		t.Errorf("%+v", kept)
+	}
+}

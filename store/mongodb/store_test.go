@@ -297,7 +297,7 @@ func TestOpen_WithALogin(t *testing.T) {
 
 	url := strings.Replace(server.URL("relay", s.Name()), testenv.Password, "rotated", 1)
 	store := s.store(t, func(c *Config) { c.URLFunc = func(context.Context) (string, error) { return url, nil } })
-	if _, err := store.Open(t.Context()); relay.TroubleOf(err) != "database unreachable: login refused" || relay.IsMisconfigured(err) {
+	if _, err := store.Open(t.Context()); relay.TroubleOf(err) != "database: login refused" || relay.IsMisconfigured(err) {
 		t.Errorf("with a wrong password: %v", err)
 	}
 	url = server.URL("relay", s.Name())

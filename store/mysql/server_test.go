@@ -43,8 +43,8 @@ func TestFacts_ReportsWhatACrashCanLose(t *testing.T) {
 func TestS44_S69_ErrorsAreClassed(t *testing.T) {
 	for number, want := range map[uint16]string{
 		1213: "database: deadlock", 1205: "database: locked", 1290: "database: read-only", 1836: "database: read-only",
-		1045: "database unreachable: login refused", 1146: "database: missing table", 1142: "database: missing right",
-		1040: "database unreachable: no connection left", 1114: "database: no space left", 1292: "database: statement refused",
+		1045: "database: login refused", 1146: "database: missing table", 1142: "database: missing right",
+		1040: "database: no connection left", 1114: "database: no space left", 1292: "database: statement refused",
 	} {
 		err := wrap("settle", &mysql.MySQLError{Number: number, Message: "near 'secret'"})
 		if relay.TroubleOf(err) != want || relay.IsMisconfigured(err) {

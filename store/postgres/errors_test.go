@@ -32,8 +32,8 @@ func TestErrors_SayWhatIsWrongAndWhatToDo(t *testing.T) {
 			what: "database: missing table", hint: "migrate up", try: fetch,
 			before: "ALTER TABLE " + outbox + " RENAME TO away", after: "ALTER TABLE " + strings.Replace(outbox, "outbox", "away", 1) + " RENAME TO outbox",
 		},
-		{what: "database unreachable: login refused", hint: "password", try: open, change: func(c *Config) { c.URL = strings.Replace(c.URL, "@", "x@", 1) }},
-		{what: "database unreachable: no such database", hint: "name", try: open, change: func(c *Config) { c.URL = strings.Replace(c.URL, host+"/", host+"/none_", 1) }},
+		{what: "database: login refused", hint: "password", try: open, change: func(c *Config) { c.URL = strings.Replace(c.URL, "@", "x@", 1) }},
+		{what: "database: no such database", hint: "name", try: open, change: func(c *Config) { c.URL = strings.Replace(c.URL, host+"/", host+"/none_", 1) }},
 		{what: "database unreachable", hint: "address", try: open, change: func(c *Config) { c.URL = strings.Replace(c.URL, host, "127.0.0.1:1", 1) }},
 	} {
 		var store *Store

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/retention"
 	"github.com/postrider/postrider/store/internal/rowlock"
 )
 
@@ -23,7 +24,8 @@ type pruner struct {
 	db *client
 
 	// standbys says that the server has had a standby, see hasStandbys.
-	standbys atomic.Bool
+	standbys      atomic.Bool
+	history, dead retention.Batch
 }
 
 // Promote implements relay.Store.
@@ -166,11 +168,14 @@ func (pr *pruner) pruneDead(ctx context.Context) (relay.Kept, error) {
 	if pr.db.cfg.DeadRetention <= 0 {
 		return relay.Kept{}, nil
 	}
-	var removed int
-	err := pr.db.run(ctx, nil, statement{
-		sql: pr.db.sql.pruneDead, params: []param{int8Param(pr.db.cfg.DeadRetention.Microseconds()), int4Param(keepBatch)}, affected: &removed,
+	var removed, limit int
+	err := pr.dead.Run(keepBatch, keepBatch, func(rows int) error {
+		limit = rows
+		return pr.db.run(ctx, nil, statement{
+			sql: pr.db.sql.pruneDead, params: []param{int8Param(pr.db.cfg.DeadRetention.Microseconds()), int4Param(int32(rows))}, affected: &removed,
+		})
 	})
-	return relay.Kept{Removed: int64(removed), More: removed == keepBatch}, err
+	return relay.Kept{Removed: int64(removed), More: removed == limit}, err
 }
 
 // TRUNCATE takes an ACCESS EXCLUSIVE lock, and a hot standby replays that lock. The primary
@@ -222,13 +227,21 @@ var (
 )
 
 // deleteHistory removes a batch of expired rows from each part.
-func (pr *pruner) deleteHistory(ctx context.Context, retention time.Duration) (relay.Kept, error) {
+func (pr *pruner) deleteHistory(ctx context.Context, retention time.Duration) (out relay.Kept, err error) {
+	err = pr.history.Run(keepBatch, keepBatch, func(rows int) error {
+		out, err = pr.deleteFromParts(ctx, retention, rows)
+		return err
+	})
+	return out, err
+}
+
+func (pr *pruner) deleteFromParts(ctx context.Context, retention time.Duration, rows int) (relay.Kept, error) {
 	age := int8Param(retention.Microseconds())
 	var removed [8]int
 	list := make([]statement, len(removed))
 	for slot := range list {
 		list[slot] = statement{
-			sql: pr.db.cfg.expand(fmt.Sprintf(queryRingDelete, slot)), params: []param{age, int4Param(keepBatch)}, affected: &removed[slot],
+			sql: pr.db.cfg.expand(fmt.Sprintf(queryRingDelete, slot)), params: []param{age, int4Param(int32(rows))}, affected: &removed[slot],
 		}
 	}
 	err := pr.db.run(ctx, ringSettings, list...)
@@ -238,7 +251,7 @@ func (pr *pruner) deleteHistory(ctx context.Context, retention time.Duration) (r
 	if err != nil {
 		return relay.Kept{}, err
 	}
-	out := relay.Kept{More: slices.Max(removed[:]) >= keepBatch}
+	out := relay.Kept{More: slices.Max(removed[:]) >= rows}
 	for _, n := range removed {
 		out.Removed += int64(n)
 	}

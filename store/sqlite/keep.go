@@ -5,6 +5,7 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/seeds"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/retention"
 )
 
 // keepRows is how many rows one call removes of a kind: a few milliseconds of
@@ -30,13 +31,13 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	if err == nil && work {
 		err = s.db.write(ctx, false, func(tx transaction) error {
 			kept = relay.Kept{}
-			if err := remove(ctx, tx, &kept, s.db.sql(deleteDelivered), retention); err != nil {
+			if err := s.pruner.remove(ctx, tx, &kept, s.db.sql(deleteDelivered), retention); err != nil {
 				return err
 			}
 			if deadRetention == 0 {
 				return nil
 			}
-			return remove(ctx, tx, &kept, s.db.sql(deleteDead), deadRetention)
+			return s.pruner.remove(ctx, tx, &kept, s.db.sql(deleteDead), deadRetention)
 		})
 	}
 	if err == nil {
@@ -55,15 +56,20 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	return kept, nil
 }
 
-func remove(ctx context.Context, tx transaction, kept *relay.Kept, query string, retention int64) error {
-	result, err := tx.ExecContext(ctx, query, retention, keepRows)
-	if err != nil {
+// pruner removes what is past its retention.
+type pruner struct{ batch retention.Batch }
+
+func (pr *pruner) remove(ctx context.Context, tx transaction, kept *relay.Kept, query string, retention int64) error {
+	return pr.batch.Run(keepRows, keepRows, func(rows int) error {
+		result, err := tx.ExecContext(ctx, query, retention, rows)
+		if err != nil {
+			return err
+		}
+		n, err := result.RowsAffected()
+		kept.Removed += n
+		kept.More = kept.More || n == int64(rows)
 		return err
-	}
-	n, err := result.RowsAffected()
-	kept.Removed += n
-	kept.More = kept.More || n == keepRows
-	return err
+	})
 }
 
 // forgetStatistics removes what an application's ANALYZE or PRAGMA optimize has noted of the

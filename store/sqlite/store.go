@@ -23,6 +23,7 @@ type Store struct {
 	claimer  *claimer
 	splitter *splitter
 	reporter *reporter
+	pruner   pruner
 	bell     bell
 }
 

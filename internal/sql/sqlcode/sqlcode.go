@@ -91,11 +91,11 @@ func (k Kind) Stale() bool { return ReadOnly <= k && k <= LostStatement }
 func (k Kind) Trouble() (category, hint string) { return troubles[k][0], troubles[k][1] }
 
 var troubles = map[Kind][2]string{
-	LoginRefused:      {"database unreachable: login refused"},
-	DatabaseDenied:    {"database unreachable: login refused", "grant the user rights in the database"},
-	NoDatabase:        {"database unreachable: no such database", "check the name of the database in the URL"},
-	NoConnectionLeft:  {"database unreachable: no connection left"},
-	Stopping:          {"database unreachable: starting, stopping or failing over"},
+	LoginRefused:      {"database: login refused"},
+	DatabaseDenied:    {"database: login refused", "grant the user rights in the database"},
+	NoDatabase:        {"database: no such database", "check the name of the database in the URL"},
+	NoConnectionLeft:  {"database: no connection left"},
+	Stopping:          {"database: starting, stopping or failing over"},
 	Disconnected:      {"database unreachable"},
 	ProtocolViolation: {"database unreachable"},
 	IdleTimeout:       {"database unreachable: connection silent", "the server ended a transaction in which the relay was silent: check the network, and whether the relay was paused"},

@@ -3,12 +3,14 @@
 package errclass
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay/internal/judge"
 )
 
@@ -112,14 +114,44 @@ func TroubleOf(err error) string {
 	if IsMisconfigured(err) {
 		return "database: misconfigured"
 	}
+	if kind := sqlcode.Of(err); kind != sqlcode.None {
+		category, _ := kind.Trouble()
+		return cmp.Or(category, statementRefused)
+	}
+	if _, answered := errors.AsType[codedError](err); answered {
+		return statementRefused
+	}
 	return Unreachable
+}
+
+const statementRefused = "database: statement refused"
+
+// codedError is an error of SQLite.
+type codedError interface {
+	error
+	Code() int
+}
+
+// refusedConnections are the categories of a server that answers, but gives no session.
+var refusedConnections = []string{
+	"database: login refused", "database: no such database", "database: no connection left", "database: starting, stopping or failing over",
+}
+
+// ConcernsConnection reports whether any success ends the errors of a category.
+func ConcernsConnection(category string) bool {
+	return strings.HasPrefix(category, Unreachable) || slices.Contains(refusedConnections, category)
+}
+
+// IsDelay reports whether a statement was only too slow, or had to wait for another session.
+func IsDelay(err error) bool {
+	return err != nil && slices.Contains([]string{"database: no answer in time", "database: locked", "database: deadlock"}, TroubleOf(err))
 }
 
 // ConcernsCatalog reports whether a store's error may come from a changed privilege, type or object.
 func ConcernsCatalog(err error) bool {
 	what := TroubleOf(err)
 	return IsMisconfigured(err) || strings.HasPrefix(what, "database: missing ") ||
-		what == "database: statement refused" || what == "database: unexpected answer"
+		what == statementRefused || what == "database: unexpected answer"
 }
 
 // Unreachable is the error category of a database that gives no answer.

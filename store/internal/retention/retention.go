@@ -1,4 +1,4 @@
-// Package retention validates the history settings that all SQL stores have.
+// Package retention validates the history settings that all SQL stores have, and sizes their clean-ups.
 package retention
 
 import (

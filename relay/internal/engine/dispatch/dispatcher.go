@@ -175,7 +175,7 @@ func (p *Dispatcher) send(b *batch) {
 	p.Loop.Spawn(func() func() {
 		began := time.Now()
 		errs := p.publish(parent, b)
-		membership.ExcuseExpired(parent, errs)
+		membership.ExcuseExpired(parent, errs, p.Log)
 		took := time.Since(began)
 		if p.slowStart.brokeOff(b, errs[0]) {
 			backoff.Sleep(active, min(exitTime, p.cfg.PublishTimeout)) // any longer, and the batch could be overdue

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -107,13 +106,13 @@ func (h *Health) NoteFirstOpen(err error) {
 	h.unopened.Store(new(errclass.SafeError(err)))
 }
 
-// Succeeded ends the error of one kind of work, and every error that says the database is unreachable.
+// Succeeded ends the error of one kind of work, and every error about a connection.
 func (h *Health) Succeeded(work string) {
 	if len(h.failing) == 0 {
 		return
 	}
 	maps.DeleteFunc(h.failing, func(other, category string) bool {
-		return other == work || strings.HasPrefix(category, errclass.Unreachable) // the database answered
+		return other == work || errclass.ConcernsConnection(category) // the database answered
 	})
 	if len(h.failing) == 0 {
 		h.err = nil

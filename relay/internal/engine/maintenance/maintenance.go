@@ -9,6 +9,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/cadence"
@@ -17,6 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
 	"github.com/postrider/postrider/relay/internal/engine/poll"
+	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // Maintenance is the background work of one run.
@@ -128,6 +130,10 @@ func (m *Maintenance) StepHousekeeping(now time.Time) {
 	m.run(housekeeping, func(ctx context.Context) (func(), error) {
 		m.disk.measure(ctx) // also if housekeeping fails, because the tables grow then
 		kept, err := m.store.Keep(ctx)
+		if errclass.IsDelay(err) { // if that is an outage, fetches and renewals report it
+			kept.Findings = append(kept.Findings, driver.Finding{Problem: "the clean-up is delayed: " + errclass.SafeError(err), Hint: errclass.HintOf(err)})
+			err = nil
+		}
 		return func() {
 			m.Health.Succeeded(otherTask) // it may never run again
 			m.Metrics.Kept.Add(kept.Removed)

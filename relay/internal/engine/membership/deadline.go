@@ -3,6 +3,8 @@ package membership
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -16,7 +18,10 @@ type leaseDeadline struct {
 	timer *time.Timer
 }
 
-var errLeaseExpired = errors.New("the lease has expired")
+// leaseExpiry is the cause of that cancellation.
+type leaseExpiry struct{ logged sync.Once }
+
+func (*leaseExpiry) Error() string { return "the lease has expired" }
 
 // extend moves the expiry. If that has passed already, later publishes get a new context.
 func (t *leaseDeadline) extend(parent context.Context, until time.Time) {
@@ -25,18 +30,23 @@ func (t *leaseDeadline) extend(parent context.Context, until time.Time) {
 		return
 	}
 	ctx, cancel := context.WithCancelCause(parent)
-	t.ctx, t.timer = ctx, time.AfterFunc(time.Until(until), func() { cancel(errLeaseExpired) })
+	t.ctx, t.timer = ctx, time.AfterFunc(time.Until(until), func() { cancel(&leaseExpiry{}) })
 }
 
 // ExcuseExpired postpones the events that the lease's expiry has cut off. Their failure says
-// nothing about them or their destination.
-func ExcuseExpired(ctx context.Context, errs []error) {
-	if !errors.Is(context.Cause(ctx), errLeaseExpired) {
+// nothing about them or their destination. It logs that once for each expiry, and any goroutine may call it.
+func ExcuseExpired(ctx context.Context, errs []error, log *slog.Logger) {
+	expiry, expired := errors.AsType[*leaseExpiry](context.Cause(ctx))
+	if !expired {
 		return
 	}
 	for i, err := range errs {
 		if err != nil && !errclass.Refused(err) {
 			errs[i] = errclass.ErrNotSent
+			expiry.logged.Do(func() {
+				log.Warn("lease expired: requests in flight were cancelled, and their events are sent again",
+					errclass.HintAttr("the database has confirmed no renewal in time: check it and the relay's CPU, or raise relay.lease"))
+			})
 		}
 	}
 }

@@ -5,6 +5,7 @@ package storeconn
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay/driver"
@@ -80,7 +81,7 @@ func (c *Connection) Open(ctx context.Context, tried func(error)) error {
 
 // refusesLogin reports whether the server has answered, and refused the login or one of its statements.
 func refusesLogin(err error) bool {
-	return errclass.ConcernsCatalog(err) || errclass.TroubleOf(err) == errclass.Unreachable+": login refused"
+	return errclass.ConcernsCatalog(err) || strings.HasSuffix(errclass.TroubleOf(err), ": login refused")
 }
 
 // Reopen opens the store again in the background, after a failover.

@@ -129,6 +129,8 @@ func (p *Pool) Wrap(what string, err error) error {
 		_, code, _ := strings.Cut(p.d.Reason(err).Error(), " with ")
 		err = relay.Trouble(relay.Hint(errors.New("a row makes the statement fail with "+code),
 			"see what where and the types of the columns make of each row"), "database: statement refused")
+	case p.d.Classify(err) == sqldialect.Busy:
+		err = relay.Trouble(relay.Hint(err, "look for a transaction that stays open on the table"), "database: locked")
 	case p.d.IsDenied(err):
 		err = relay.Trouble(relay.Hint(err, p.GrantHint), "database: missing right")
 	case p.d.Refused(err):

@@ -26,11 +26,14 @@ import (
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
 	"github.com/postrider/postrider/store/adopted/internal/query"
+	"github.com/postrider/postrider/store/internal/retention"
 )
 
 const (
-	// PruneRows is how many rows one Keep deletes.
+	// PruneRows is the most rows that one Keep deletes.
 	PruneRows = 2000
+	// firstBatch is small, because the table's triggers and foreign keys can make each row slow.
+	firstBatch = 16
 	// pruneRest is how many times longer than a fruitless look the rest after it is.
 	pruneRest = 20
 	// plausible is the second, in 1973, before which a time is a placeholder.
@@ -56,6 +59,7 @@ type Schedule struct {
 	Next     time.Time
 	findings []relay.Finding
 	err      error
+	batch    retention.Batch
 }
 
 // Prune does a bounded piece of pruning.
@@ -78,7 +82,7 @@ func (pr *Pruner) Prune(ctx context.Context) (kept relay.Kept, err error) {
 	default:
 		kept, err = pr.deleteExpired(ctx, now.Add(-pr.retention))
 	}
-	if errors.Is(err, context.DeadlineExceeded) {
+	if errors.Is(err, context.DeadlineExceeded) && relay.HintOf(err) == "" {
 		err = relay.Trouble(relay.Hint(err, fmt.Sprintf("an index on %q finds old rows faster", pr.table.AgeColumn().Name)), "database: no answer in time")
 	}
 	p.findings, p.err = kept.Findings, pr.pool.Wrap("prune", err)
@@ -106,18 +110,41 @@ func (pr *Pruner) Check(ctx context.Context) error {
 	return err
 }
 
-// deleteExpired deletes a batch of rows whose time is before the cut.
+// deleteExpired deletes rows whose time is before the cut, in batches and for a bounded time.
 func (pr *Pruner) deleteExpired(ctx context.Context, cut time.Time) (kept relay.Kept, err error) {
-	d := pr.table.Dialect
 	old, err := pr.readRefs(ctx, pr.pool.DB, pr.selectExpired(cut).Add(fmt.Sprint(" LIMIT ", PruneRows)))
-	if err != nil || len(old) == 0 {
+	if err != nil {
 		return kept, err
 	}
-	var removed int64
+	cutShort, began := len(old) == PruneRows, time.Now()
+	for err == nil && len(old) > 0 && time.Since(began) < retention.SlowBatch {
+		err = pr.schedule.batch.Run(firstBatch, PruneRows, func(rows int) error {
+			some := old[:min(rows, len(old))]
+			removed, err := pr.deleteUnlocked(ctx, some, cut)
+			if err == nil {
+				kept.Removed, old = kept.Removed+removed, old[len(some):]
+			}
+			return err
+		})
+	}
+	const hint = "see the table's triggers, and foreign keys that refer to it"
+	switch d := pr.table.Dialect; {
+	case d.RowFault(err):
+		kept.Findings = []relay.Finding{{Problem: fmt.Sprintf("table %s is not pruned: %v", pr.table.Source, d.Reason(err)), Hint: hint}}
+		return kept, nil
+	case err != nil:
+		return kept, relay.Hint(err, hint)
+	}
+	kept.More = kept.Removed > 0 && (cutShort || len(old) > 0)
+	return kept, nil
+}
+
+// deleteUnlocked deletes those of the rows that are still expired, and that nobody has locked.
+func (pr *Pruner) deleteUnlocked(ctx context.Context, rows []relay.Ref, cut time.Time) (removed int64, err error) {
 	err = pr.pool.Write(ctx, func(tx *sql.Tx) error {
 		st := pr.selectExpired(cut)
-		st.Add(" AND ", pr.table.ID.Among(st, old))
-		locked, err := pr.readRefs(ctx, tx, st.Add(d.SkipLocked))
+		st.Add(" AND ", pr.table.ID.Among(st, rows))
+		locked, err := pr.readRefs(ctx, tx, st.Add(pr.table.Dialect.SkipLocked))
 		if err != nil || len(locked) == 0 {
 			return err
 		}
@@ -127,17 +154,7 @@ func (pr *Pruner) deleteExpired(ctx context.Context, cut time.Time) (kept relay.
 		}
 		return err
 	})
-	switch {
-	case d.RowFault(err):
-		kept.Findings = []relay.Finding{{
-			Problem: fmt.Sprintf("table %s is not pruned: %v", pr.table.Source, d.Reason(err)),
-			Hint:    "see the table's triggers, and foreign keys that refer to it",
-		}}
-		return kept, nil
-	case err != nil:
-		return kept, err
-	}
-	return relay.Kept{Removed: removed, More: removed > 0 && len(old) == PruneRows}, nil
+	return removed, err
 }
 
 // deleteLocked repeats the condition: an id's other spellings may name another row.
