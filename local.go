@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/local"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -46,7 +47,7 @@ func (s *Service[T]) useLocal() (relay.Config, error) {
 	if s.cfg.LocalOptions != nil {
 		s.cfg.LocalOptions(&cfg)
 	}
-	broker := local.NewBroker(mux, cmp.Or(cfg.Concurrency, localConcurrency))
+	broker := local.NewBroker(mux, cmp.Or(cfg.Concurrency, localConcurrency), sqldialect.For(s.db.Dialect()).SingleWriter)
 
 	rc := s.cfg.relayConfig(s.store, broker)
 	if err := local.CompleteRoutes(&rc, cfg.MaxAttempts); err != nil {

@@ -30,11 +30,16 @@ type Broker[T any] struct {
 	concurrency int
 	direct      inboxdb.Direct[consumer.Delivery, consumer.Event]
 	calls       *calls
+	turns       *turns // nil unless the database has a single writer
 }
 
 // NewBroker returns a broker that runs up to concurrency handlers of mux at once.
-func NewBroker[T any](mux *consumer.Mux[T], concurrency int) *Broker[T] {
-	return &Broker[T]{handlers: typetable.Of(mux), concurrency: concurrency}
+func NewBroker[T any](mux *consumer.Mux[T], concurrency int, singleWriter bool) *Broker[T] {
+	b := &Broker[T]{handlers: typetable.Of(mux), concurrency: concurrency}
+	if singleWriter {
+		b.turns = new(turns)
+	}
+	return b
 }
 
 // Attach implements [inboxdb.Caller].
@@ -101,9 +106,16 @@ func (b *Broker[T]) deliver(ctx context.Context, sent *relay.Event) error {
 	id := callID{sent.Database, sent.DedupID, sent.Topic, sent.Key}
 	return b.calls.run(ctx, id, !entry.WithoutTx, func(ctx context.Context) error {
 		if !entry.WithoutTx {
-			return b.direct.Try(ctx, e)
+			return b.transact(ctx, e)
 		}
 		var noTx T
 		return b.direct.TryWithoutTx(ctx, e, func(ctx context.Context) error { return entry.Handler(ctx, noTx, e) })
 	})
+}
+
+func (b *Broker[T]) transact(ctx context.Context, e consumer.Event) error {
+	if b.turns == nil {
+		return b.direct.Try(ctx, e)
+	}
+	return b.turns.run(func() error { return b.direct.Try(ctx, e) })
 }

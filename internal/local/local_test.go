@@ -100,6 +100,27 @@ func TestCalls_HungCallsKeepTheirPlaces(t *testing.T) {
 	})
 }
 
+func TestTurns_OnlyABacklogPausesForOtherWriters(t *testing.T) {
+	for idle, want := range map[time.Duration]time.Duration{0: 9 * othersTurn, othersTurn: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			var lock turns
+			var paused time.Duration
+			for range 100 {
+				time.Sleep(idle)
+				asked := time.Now()
+				_ = lock.run(func() error {
+					paused += time.Since(asked)
+					time.Sleep(longestTurn / 10)
+					return nil
+				})
+			}
+			if paused != want {
+				t.Errorf("with %v between transactions, they paused for %v, want %v", idle, paused, want)
+			}
+		})
+	}
+}
+
 func TestCompleteRoutes(t *testing.T) {
 	own, long := relay.Retry{First: time.Minute}, relay.Retry{Longest: handlerretry.LongestWait}
 	for name, c := range map[string]struct {
