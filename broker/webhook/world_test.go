@@ -28,7 +28,7 @@ import (
 // in a moment. What the connection itself does is tested by the suite.
 type receivers struct {
 	// answer decides about a request. Status 0 is no answer until the call ends, -1 a
-	// connection that cannot be made, and -2 one that breaks after the request.
+	// connection that cannot be made, -2 one that breaks after the request, and -3 one that hangs.
 	answer func(*request) int
 
 	mu  sync.Mutex
@@ -71,14 +71,15 @@ func (rs *receivers) RoundTrip(r *http.Request) (*http.Response, error) {
 		defer rs.mu.Unlock()
 		rs.open--
 	}()
-	if trace := httptrace.ContextClientTrace(r.Context()); got.status != -1 && trace != nil && trace.WroteHeaders != nil {
+	if trace := httptrace.ContextClientTrace(r.Context()); got.status != -1 && got.status != -3 && trace != nil {
+		trace.GotConn(httptrace.GotConnInfo{})
 		trace.WroteHeaders()
 	}
 	if !waitFor(r.Context(), got.at.Add(got.takes)) {
 		return nil, r.Context().Err()
 	}
 	switch got.status {
-	case 0:
+	case 0, -3:
 		<-r.Context().Done()
 		return nil, r.Context().Err()
 	case -1:

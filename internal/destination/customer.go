@@ -46,3 +46,6 @@ func ReachedCustomer(err error) bool {
 	failure, ok := errors.AsType[*CustomerError](err)
 	return ok && failure.Sent
 }
+
+// MissedCustomer reports whether err says that a customer could not be connected to.
+func MissedCustomer(err error) bool { return IsCustomerError(err) && !ReachedCustomer(err) }

@@ -56,13 +56,12 @@ func deadURL(b *testing.B, url string, n int) string {
 		return strings.Replace(url, "#", "/hangs#", 1)
 	case 1:
 		return strings.Replace(url, "#", "/busy#", 1)
+	case 2:
+		return fmt.Sprintf("https://%s/#sub_%d", testenv.UnusedAddr(b), n)
 	}
 	listener, err := new(net.ListenConfig).Listen(b.Context(), "tcp", "127.0.0.1:0")
 	testutil.Must(b, err)
 	context.AfterFunc(b.Context(), func() { _ = listener.Close() })
-	if n%4 == 2 {
-		testutil.Must(b, listener.Close())
-	}
 	return fmt.Sprintf("https://%s/#sub_%d", listener.Addr(), n)
 }
 

@@ -67,7 +67,12 @@ func (p events) CircuitOpened(d *destinations.Destination) {
 func (p events) CircuitHalfOpened(d *destinations.Destination) {
 	d.Sizer.Restart()
 	p.dispatcher.Resumes(d)
-	p.poller.ReadAgain(cadence.Unblocked)
+	if d.Dynamic() && d.IsCustomer() { // no read has left it out, and dead customers would keep all held keys being scanned
+		p.poller.ReadAgain(cadence.ScopeChanged)
+		p.poller.ReadAgain(cadence.KeyReopened)
+	} else {
+		p.poller.ReadAgain(cadence.Unblocked)
+	}
 	p.buffer.Offer(d)
 }
 

@@ -44,9 +44,16 @@ func (f *Freshness) Step(now time.Time) {
 		return
 	}
 	f.nextSweep = now.Add(staleSweepEvery)
-	f.buffer.DropWhere(func(q *Queue) bool { return f.stale(q, now) })
+	cause := cadence.RowsReturned // slow customers are usual, and must not keep all held keys being scanned
+	f.buffer.DropWhere(func(q *Queue) bool {
+		stale := f.stale(q, now)
+		if stale && !q.dest.IsCustomer() {
+			cause = cadence.Unblocked
+		}
+		return stale
+	})
 	if f.buffer.queued < before {
-		f.buffer.Changes.poller.ReadAgain(cadence.Unblocked)
+		f.buffer.Changes.poller.ReadAgain(cause)
 	}
 }
 

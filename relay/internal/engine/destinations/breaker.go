@@ -156,6 +156,9 @@ func (b *Breaker) warn(text string, d *Destination, err error) {
 
 // paused follows the opening of a circuit, or a longer pause.
 func (b *Breaker) paused(d *Destination, now time.Time) {
+	if d.FailedAgain() && destination.MissedCustomer(d.Judge.Cause()) {
+		d.Judge.Reschedule(instant.Later(d.Judge.Until(), now.Add(leastCustomerPause)))
+	}
 	_, known := b.open[d]
 	if until := d.Judge.Until(); !known && len(b.open) >= manyOpen && until.Sub(now) > probeGrid {
 		d.Judge.Reschedule(until.Add(until.Truncate(probeGrid).Add(probeGrid).Sub(until)))

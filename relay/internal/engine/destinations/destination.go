@@ -68,9 +68,10 @@ const (
 	// SearchRounds ends a search after about a minute if the errors themselves say that the receiver
 	// is unavailable. A search costs writes, and that is then almost certainly so.
 	SearchRounds = 10
-	// From manyRequests in flight to one broker on, a destination gets one at a time until it answers.
-	// Requests that hang would otherwise fill the buffer.
+	// Beside manyRequests of its broker, a destination gets one at a time until it answers, and beside
+	// mostRequests in any case. Requests that hang would otherwise fill the buffer.
 	manyRequests = 256
+	mostRequests = 2048
 )
 
 // SafeName returns the name as a log may show it. A name that varies within a topic may contain a key.
@@ -165,8 +166,8 @@ func (d *Destination) WorthSearching() bool {
 // NextRequest returns from when a [driver.Queuer] may get another request. It reports false if one must
 // return first. single says that requests should go one at a time, unless they are slow.
 func (d *Destination) NextRequest(single bool) (at time.Time, ok bool) {
-	limit := d.Outlet.Concurrency
-	if d.Unproven() && d.Outlet.brokerLoad.Batches >= manyRequests {
+	limit, others := d.Outlet.Concurrency, d.Outlet.brokerLoad.Batches-d.Load.Batches
+	if others >= mostRequests || others >= manyRequests && d.Unproven() {
 		limit = 1
 	}
 	return d.Window.NextStart(d.Load.Batches, single), d.Load.Batches < limit

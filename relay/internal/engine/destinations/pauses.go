@@ -111,6 +111,9 @@ func (p *Pauses) Deferral(d *Destination, now time.Time) time.Duration {
 	if errclass.WantsPause(d.Judge.Cause()) || p.Destination(d) {
 		return pausedDeferral
 	}
+	if d.CustomerFails() {
+		return d.customerDeferral(now)
+	}
 	// Another relay may soon take the event over, so a short outage must not hold it for long.
 	return max(d.Judge.Until().Sub(now), min(routing.RetryDelay(d.Judge.Pauses()+1), max(now.Sub(d.Judge.Since()), backoff.FirstRetry)))
 }

@@ -160,7 +160,7 @@ func (p *Policy) Fail(b *Batch, it *buffer.Item, err error, moreProbes bool) (bu
 func (p *Policy) decide(b *Batch, it *buffer.Item, err error, moreProbes bool) (buffer.Verdict, judge.Fault) {
 	if !errclass.Refused(err) {
 		r := resultOf(it, err)
-		moreProbes = moreProbes && !cannotConnect(err) // one probe shows that
+		moreProbes = moreProbes && !destination.MissedCustomer(err) // one probe shows that
 		switch v := p.breaker.Decide(it.Dest, &r, p.call(b), moreProbes); {
 		case followsSchedule(it, err):
 			return p.schedule(it, err), judge.Proven
@@ -180,10 +180,6 @@ func (p *Policy) decide(b *Batch, it *buffer.Item, err error, moreProbes bool) (
 		it.Dest.Judge.Forget(it.EventRef())
 	}
 	return v, judge.Proven
-}
-
-func cannotConnect(err error) bool {
-	return destination.IsCustomerError(err) && !destination.ReachedCustomer(err)
 }
 
 // followsSchedule reports whether a failure that is no refusal counts all the same. A customer that asks
