@@ -292,6 +292,8 @@ SELECT json_build_object(
 	'primary', NOT pg_is_in_recovery() AND current_setting('transaction_read_only') = 'off',
 	'wal_level', current_setting('wal_level'),
 	'standbys', current_setting('synchronous_standby_names'),
+	'open', CASE WHEN current_setting('synchronous_standby_names') <> '' THEN
+		ARRAY(SELECT transactionid::text FROM pg_locks WHERE locktype = 'transactionid' AND granted) END,
 	'publication', (%s),
 	'slot', EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1::text AND database = current_database())
 )::text`

@@ -52,7 +52,7 @@ func (s *Store) tail(ctx context.Context, t relay.Tail, p outbox.Publication, in
 	if err != nil {
 		return err
 	}
-	check := tailCheck{db: s.db, publication: p, application: cc.RuntimeParams["application_name"]}
+	check := tailCheck{db: s.db, publication: p, application: cc.RuntimeParams["application_name"], progress: new(logProgress)}
 	if err := check.run(ctx); err != nil { // first: a slot that is older than its publication never works
 		return err
 	}
@@ -83,7 +83,7 @@ func (s *Store) tail(ctx context.Context, t relay.Tail, p outbox.Publication, in
 	var checking sync.WaitGroup
 	defer checking.Wait()
 	checking.Go(func() { cancel(check.repeat(ctx, t.Timeout/checksPerTimeout)) })
-	reader := logReader{pg: pg, tail: t, of: p, into: into}
+	reader := logReader{pg: pg, tail: t, of: p, into: into, progress: check.progress}
 	if open := s.db.opened.Load(); open != nil {
 		reader.relation, reader.decoder = open.table, open.decoder()
 	}
@@ -168,12 +168,13 @@ func wrapTail(what string, err error) error {
 	return relay.Trouble(wrap(what, err), "connection")
 }
 
-// tailCheck looks for what is in the way of tailing.
+// tailCheck looks for what is in the way of tailing, and finds how far the log may be confirmed.
 type tailCheck struct {
 	db          *client
 	publication outbox.Publication
 	application string // the name of the replication connection
 	slot        string // "" until there is one
+	progress    *logProgress
 }
 
 func (c tailCheck) repeat(ctx context.Context, every time.Duration) error {
@@ -197,7 +198,9 @@ func (c tailCheck) run(ctx context.Context) error {
 		Primary, Slot         bool
 		Standbys, Publication string
 		Level                 string `json:"wal_level"`
+		Open                  []string
 	}
+	received := c.progress.received.Load()
 	err := c.db.run(ctx, nil, statement{
 		sql: fmt.Sprintf(queryTailFacts, c.publication.ProblemSQL()), params: []param{textParam(c.slot)},
 		row: func(v [][]byte) error { return json.Unmarshal(v[0], &facts) },
@@ -217,11 +220,12 @@ func (c tailCheck) run(ctx context.Context) error {
 	case c.slot != "" && !facts.Slot:
 		return errNoSlot
 	}
+	c.progress.advance(received, facts.Open)
 	return nil
 }
 
-// countsAsStandby reports whether synchronous_standby_names matches a connection. The server
-// would then take its word that a commit is safe, and make writers wait for it.
+// countsAsStandby reports whether synchronous_standby_names matches a connection. Each advance of
+// the slot could then displace a real standby for a moment, and so delay commits.
 func countsAsStandby(standbys, application string) bool {
 	names := strings.FieldsFunc(standbys, func(r rune) bool { return strings.ContainsRune(`,()"`, r) })
 	return slices.ContainsFunc(names, func(name string) bool {

@@ -22,7 +22,7 @@ import (
 )
 
 // logReader reads a replication connection. It waits for the socket and nothing else, and
-// confirms whatever it has received, published or not: the position is never resumed from.
+// confirms the log whether or not its events are published: the position is never resumed from.
 // So the server can recycle its log, and shut down, while a broker is away.
 type logReader struct {
 	pg   *pgconn.PgConn
@@ -30,7 +30,8 @@ type logReader struct {
 	of   outbox.Publication
 	into *stream // nil: it only rings
 
-	received  pglogrepl.LSN
+	progress  *logProgress
+	flushed   uint64 // the last position that was reported as flushed
 	confirmAt time.Time
 
 	relation uint32 // the outbox
@@ -55,7 +56,7 @@ func (r *logReader) run(ctx context.Context) error {
 	r.pg.Frontend().SetMaxBodyLen(largestMessage)
 	for heard := time.Now(); ; {
 		if now := time.Now(); !now.Before(r.confirmAt) {
-			if err := r.confirm(ctx, true); err != nil {
+			if err := r.confirm(true); err != nil {
 				return err
 			}
 			r.confirmAt = now.Add(min(time.Second, r.tail.Timeout/4))
@@ -68,7 +69,7 @@ func (r *logReader) run(ctx context.Context) error {
 		switch {
 		case err == nil:
 			heard = time.Now()
-			if err := r.receive(ctx, message); err != nil {
+			if err := r.receive(message); err != nil {
 				return err
 			}
 		case !errors.Is(err, os.ErrDeadlineExceeded):
@@ -79,36 +80,28 @@ func (r *logReader) run(ctx context.Context) error {
 	}
 }
 
-// confirm tells the server how far its log was received.
-func (r *logReader) confirm(ctx context.Context, wantReply bool) error {
-	if err := r.pg.Conn().SetWriteDeadline(time.Now().Add(r.tail.Timeout)); err != nil {
-		return err
-	}
-	return pglogrepl.SendStandbyStatusUpdate(ctx, r.pg, pglogrepl.StandbyStatusUpdate{WALWritePosition: r.received, ReplyRequested: wantReply})
-}
-
-func (r *logReader) receive(ctx context.Context, message pgproto3.BackendMessage) error {
+func (r *logReader) receive(message pgproto3.BackendMessage) error {
 	switch m := message.(type) {
 	case *pgproto3.ErrorResponse:
 		return pgconn.ErrorResponseToPgError(m)
 	case *pgproto3.CopyDone, *pgproto3.CommandComplete:
 		return errors.New("ended by the server")
 	case *pgproto3.CopyData:
-		return r.copied(ctx, m.Data)
+		return r.copied(m.Data)
 	}
 	return nil
 }
 
-func (r *logReader) copied(ctx context.Context, data []byte) error {
+func (r *logReader) copied(data []byte) error {
 	if len(data) == 0 {
 		return errResult
 	}
 	switch data[0] {
 	case pglogrepl.PrimaryKeepaliveMessageByteID:
 		alive, err := pglogrepl.ParsePrimaryKeepaliveMessage(data[1:])
-		r.received = max(r.received, alive.ServerWALEnd) // the log of other tables and databases too
+		r.progress.receive(alive.ServerWALEnd) // the log of other tables and databases too
 		if err == nil && alive.ReplyRequested {
-			return r.confirm(ctx, false)
+			return r.confirm(false)
 		}
 		return err
 	case pglogrepl.XLogDataByteID:
@@ -145,7 +138,7 @@ func (r *logReader) change(data []byte) error {
 			return r.insert(m.Tuple.Columns)
 		}
 	case *pglogrepl.CommitMessage:
-		r.received = max(r.received, m.TransactionEndLSN)
+		r.progress.receive(m.TransactionEndLSN)
 		if r.inserted {
 			r.tail.Ring()
 		}

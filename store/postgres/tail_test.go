@@ -252,7 +252,7 @@ func tailOverflows(t *testing.T, s *setup) {
 }
 
 func tailConfirms(t *testing.T, s *setup) {
-	whole(t, s.open(t))
+	startTail(t, s.open(t), 20*time.Second).next(t) // the slot advances with each check
 	s.put(t, "never taken")
 	s.Exec(t, `CREATE TABLE {{schema}}.neighbour AS SELECT generate_series(1, 1000)`)
 	end := s.pg.Query(t, s.admin, `SELECT pg_current_wal_flush_lsn()`)[0]
@@ -280,7 +280,7 @@ func tailNamesObstacles(t *testing.T, s *setup) {
 	s.Exec(t, "ALTER PUBLICATION "+p.Name+" DROP TABLE {{outbox}}")
 	ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
 	defer cancel()
-	if err := (tailCheck{db: s.open(t).db, publication: p}).repeat(ctx, time.Millisecond); relay.TroubleOf(err) != "publication" {
+	if err := (tailCheck{db: s.open(t).db, publication: p, progress: new(logProgress)}).repeat(ctx, time.Millisecond); relay.TroubleOf(err) != "publication" {
 		t.Errorf("the repeated check: %v", err)
 	}
 	s.Exec(t, p.DropSQL())
