@@ -3,10 +3,12 @@ package amqp10
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/percent"
 	"github.com/postrider/postrider/broker/internal/shutdown"
+	"github.com/postrider/postrider/internal/conn/failover"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -16,6 +18,7 @@ type Broker struct {
 	cfg    Config
 	closed shutdown.Signal
 	dialer dialer
+	outage failover.Outage
 }
 
 var (
@@ -52,7 +55,11 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	if err != nil {
 		return keychain.FailAll(errs, err)
 	}
+	began := time.Now()
 	newCall(conn, events, errs, b.cfg.MaxPending).run(ctx)
+	if conn.HasOtherHosts() && b.outage.Record(ctx, b.Destination(events[0]), began, errs...) {
+		b.dialer.replace(conn)
+	}
 	return keychain.Postpone(errs)
 }
 

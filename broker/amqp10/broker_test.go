@@ -92,6 +92,11 @@ func harness(find func(testing.TB) server) brokertest.Harness {
 	return brokertest.Harness{
 		New:    func(t testing.TB) *brokertest.Target { return newTarget(t, find(t), find(t).url) },
 		Faulty: func(t testing.TB) *brokertest.Faulty { return behindProxy(t, find(t), nil) },
+		Clustered: func(t testing.TB) (*brokertest.Target, func(...string)) {
+			server := find(t)
+			url, isolate := testenv.MockCluster(t, server.url, server.addr)
+			return newTarget(t, server, url), isolate
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, amqp10.Config{URL: "amqp10://" + testenv.UnusedAddr(t)})
 		},

@@ -76,10 +76,23 @@ func (d *dialer) leave() {
 	}
 }
 
+// replace lets the next call dial another node. The calls that still use conn get time to end.
+func (d *dialer) replace(conn *connection) {
+	conn.Leave()
+	conn.replaced.Store(true)
+	go func() {
+		select {
+		case <-time.After(conn.Timeout()):
+		case <-d.closed.Done():
+		}
+		conn.Close()
+	}()
+}
+
 func (a *attempt) spent() bool {
 	select {
 	case <-a.done:
-		return a.err != nil || a.conn.Ended()
+		return a.err != nil || a.conn.Ended() || a.conn.replaced.Load()
 	default:
 		return false
 	}
@@ -120,6 +133,7 @@ type connection struct {
 	*amqp10conn.Conn
 	// brokenLinks counts the links that broke since an event was accepted.
 	brokenLinks atomic.Int32
+	replaced    atomic.Bool
 
 	mu   sync.Mutex
 	idle []idleLink // oldest first

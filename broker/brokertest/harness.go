@@ -18,6 +18,9 @@ type Harness struct {
 	// others may share a server, each behind a proxy of its own, where a start
 	// takes long. Default: Faulty.
 	Restartable func(t testing.TB) *Faulty
+	// Clustered returns a broker whose URL lists several nodes. After isolate, the node in use
+	// still accepts connections, but drops what contains one of the words. Nil leaves the case out.
+	Clustered func(t testing.TB) (d *Target, isolate func(words ...string))
 	// Unreachable returns a broker whose server is not there. Nil leaves the
 	// case out.
 	Unreachable func(t testing.TB) relay.Broker
@@ -104,7 +107,7 @@ type Caps struct {
 
 // Run runs the suite. Cases are parallel.
 func Run(t *testing.T, h Harness) {
-	for _, cases := range [][]testCase{acceptCases, orderCases, contentCases, contextCases, faultCases, closeCases} {
+	for _, cases := range [][]testCase{acceptCases, orderCases, contentCases, contextCases, faultCases, clusterCases, closeCases} {
 		for _, c := range cases {
 			t.Run(c.name, func(t *testing.T) {
 				t.Parallel()

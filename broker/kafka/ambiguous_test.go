@@ -97,6 +97,28 @@ func TestLeaderMoves(t *testing.T) {
 	}
 }
 
+// A leader that is cut off from the cluster waits for its replicas, and never names its successor.
+func TestLeaderIsCutOff(t *testing.T) {
+	t.Parallel()
+	cluster, b := fakeCluster(t, 2)
+	e := []relay.Event{event("e", "k", "orders", nil)}
+	testutil.Must(t, cluster.MoveTopicPartition("orders", 0, 0))
+	testutil.Must(t, b.Publish(t.Context(), e)[0])
+	cluster.ControlKey(int16(kmsg.Produce), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.KeepControl()
+		response := request.ResponseKind().(*kmsg.ProduceResponse)
+		response.Topics = []kmsg.ProduceResponseTopic{{
+			Topic: "orders", Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: kerr.RequestTimedOut.Code}},
+		}}
+		return response, nil, cluster.CurrentNode() == 0
+	})
+	testutil.Must(t, cluster.MoveTopicPartition("orders", 0, 1))
+	if b.Publish(t.Context(), e)[0] == nil {
+		t.Fatal("the old leader has accepted an event")
+	}
+	testutil.Must(t, b.Publish(t.Context(), e)[0])
+}
+
 // TestAbandoned_StaysBehind: a connection is reset when it is closed. The system
 // would send what is left of a call that was given up otherwise, once the network is
 // back, and behind later events of its key.

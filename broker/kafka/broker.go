@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
+	"github.com/postrider/postrider/internal/conn/failover"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -71,6 +73,12 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	}
 	if err := c.run(ctx); err != nil {
 		return keychain.FailAll(errs, err)
+	}
+	// A leader that is silent or cut off does not say that it has been replaced.
+	if slices.ContainsFunc(errs, failover.MayBeTheNode) {
+		for place := range c.parts {
+			b.topics.expire(place.topic)
+		}
 	}
 	return keychain.Postpone(errs)
 }

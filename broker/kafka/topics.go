@@ -58,6 +58,15 @@ func (t *topics) put(found *topic) {
 	t.known[found.name] = found
 }
 
+// expire makes the next call ask for a topic's leaders, and keeps what is known of its limit.
+func (t *topics) expire(name string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if known := t.known[name]; known != nil {
+		t.known[name] = &topic{name: name, room: known.room}
+	}
+}
+
 func (t *topics) forget(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

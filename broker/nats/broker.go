@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
+	"github.com/postrider/postrider/internal/conn/failover"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -22,6 +24,7 @@ type Broker struct {
 	// dialing is held by the one call that makes the connection.
 	dialing chan struct{}
 	link    atomic.Pointer[link]
+	outage  failover.Outage
 	closed  shutdown.Signal
 
 	// slots bounds the events that wait for their ack, over all calls: newer
@@ -68,6 +71,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	}
 	defer l.cutAfter(ctx)()
 
+	began, socket := time.Now(), l.wire.Load()
 	c := newCall(events, errs)
 	if b.cfg.CreateStream {
 		b.streams.ensure(ctx, b, l, c)
@@ -80,6 +84,9 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	case <-b.closed.Done():
 	}
 	l.acks.end(c, b, context.Cause(ctx))
+	if b.outage.Record(ctx, b.Destination(events[0]), began, errs...) {
+		go l.leave(socket)
+	}
 	return keychain.Postpone(errs)
 }
 

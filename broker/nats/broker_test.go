@@ -29,6 +29,11 @@ func harness() brokertest.Harness {
 			return newTarget(t, testenv.NATS(t).URL(), nats.Config{URL: testenv.NATS(t).URL()})
 		},
 		Faulty: newFaulty,
+		Clustered: func(t testing.TB) (*brokertest.Target, func(...string)) {
+			server := testenv.NATS(t)
+			url, isolate := testenv.MockCluster(t, server.URL(), server.Addr())
+			return newTarget(t, server.URL(), nats.Config{URL: url}), isolate
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, nats.Config{URL: "nats://" + testenv.UnusedAddr(t)})
 		},

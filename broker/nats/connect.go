@@ -254,6 +254,14 @@ func (l *link) gone(b *Broker) {
 	l.cancel()
 }
 
+// leave makes nats.go go on to the next of the servers that the URL or the cluster has named, unless
+// it has replaced the socket already. It may wait for the client's lock.
+func (l *link) leave(socket *dial.Conn) {
+	if len(l.nc.Servers()) > 1 {
+		_ = socket.Close()
+	}
+}
+
 // close cuts the socket first: nats.go closes under a lock that a blocked write
 // may hold.
 func (l *link) close() {

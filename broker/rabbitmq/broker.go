@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
+	"github.com/postrider/postrider/internal/conn/failover"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -22,9 +24,9 @@ type Broker struct {
 
 	// dialing is held by the one call that makes the connection.
 	dialing chan struct{}
-	rounds  int // of dials that failed; belongs to who holds dialing
 	link    atomic.Pointer[link]
 	failed  atomic.Pointer[failedDial]
+	outage  failover.Outage
 	closed  shutdown.Signal
 
 	queues queues
@@ -63,12 +65,16 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	}
 	defer l.wire.cutAfter(ctx)()
 
+	began := time.Now()
 	c := newCall(b, l, events, errs)
 	if b.cfg.CreateQueue {
 		c.missing = b.queues.ensure(ctx, b, l, events)
 	}
 	for len(c.ready) > 0 {
 		c.turn(ctx)
+	}
+	if b.outage.Record(ctx, b.Destination(events[0]), began, errs...) {
+		l.replace()
 	}
 	return keychain.Postpone(errs)
 }

@@ -43,6 +43,11 @@ func harness() brokertest.Harness {
 			server.Sync(t)
 			return f
 		},
+		Clustered: func(t testing.TB) (*brokertest.Target, func(...string)) {
+			server := testenv.RabbitMQ(t)
+			url, isolate := testenv.MockCluster(t, server.URL(), server.Addr())
+			return newTarget(t, server.URL(), rabbitmq.Config{URL: url}), isolate
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, rabbitmq.Config{URL: "amqp://" + testenv.UnusedAddr(t)})
 		},

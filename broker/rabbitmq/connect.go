@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/dial"
 	"github.com/postrider/postrider/internal/conn/endpoint"
+	"github.com/postrider/postrider/internal/conn/failover"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -23,6 +23,7 @@ import (
 // the next call makes another.
 type link struct {
 	broker *Broker
+	host   string
 	conn   *amqp.Connection
 	wire   *socket
 	// maxBody is the largest payload that the server takes, as far as is known.
@@ -132,27 +133,25 @@ func connectError(ctx context.Context, err error) error {
 }
 
 // dial tries the hosts in turn. An answer that another node of the cluster would
-// give as well ends the round. After a failure the next round begins with another
-// host: one that is silent may use up the time of the whole call.
+// give as well ends the round.
 func (b *Broker) dial(ctx context.Context) (*link, error) {
 	addr, err := b.cfg.address()
 	if err != nil {
 		return nil, err
 	}
 	var errs []error
-	first := b.rounds % len(addr.hosts)
-	for _, host := range slices.Concat(addr.hosts[first:], addr.hosts[:first]) {
+	for ctx, host := range failover.Each(ctx, addr.hosts) {
 		l, err := b.dialHost(ctx, addr, host)
 		if err == nil {
 			return l, nil
 		}
 		errs = append(errs, err)
 		var refused *amqp.Error
-		if errors.As(err, &refused) && (refused.Code == amqp.AccessRefused || refused.Code == amqp.NotAllowed) || ctx.Err() != nil {
+		if errors.As(err, &refused) && (refused.Code == amqp.AccessRefused || refused.Code == amqp.NotAllowed) {
+			failover.Leave(host) // its users or its virtual host may be out of date
 			break
 		}
 	}
-	b.rounds++
 	return nil, errors.Join(errs...)
 }
 
@@ -165,14 +164,15 @@ func (b *Broker) dialHost(ctx context.Context, addr address, host string) (*link
 	s := &socket{Conn: &dial.Conn{Conn: raw}}
 	stop := context.AfterFunc(ctx, func() { _ = s.Close() })
 	conn, err := b.greet(ctx, s, addr, host)
-	if !stop() && err == nil { // ctx ended at the last moment, and the socket with it
-		err = context.Cause(ctx)
+	if !stop() { // ctx has ended, and the socket with it
+		err = fmt.Errorf("%s: %w", host, context.Cause(ctx))
 	}
 	if err != nil {
 		_ = s.Close()
 		return nil, err
 	}
-	l := &link{broker: b, conn: conn, wire: s}
+	failover.Resolved(host, raw.RemoteAddr().String())
+	l := &link{broker: b, host: host, conn: conn, wire: s}
 	l.maxBody.Store(largestBody)
 	if b.cfg.MaxMessageSize > 0 {
 		l.maxBody.Store(int64(b.cfg.MaxMessageSize))
@@ -234,17 +234,22 @@ func (l *link) trip(question func() error) error {
 	return question()
 }
 
-// replace lets the next call dial anew. Those that run on this connection, which may
+// replace lets the next call dial another node. Those that run on this connection, which may
 // serve other queues well, have as long again to end.
 func (l *link) replace() {
-	if l.blocked.err() != nil || !l.broker.link.CompareAndSwap(l, nil) { // blocked, a server answers nothing
+	// An alarm blocks all nodes, and each new connection would leave more duplicates behind.
+	if l.blocked.err() != nil || l.broker.link.Load() != l {
 		return
 	}
-	select {
-	case <-time.After(l.broker.cfg.Heartbeat * 3 / 2):
-	case <-l.broker.closed.Done():
-	}
-	l.close()
+	failover.Leave(l.host)
+	l.broker.link.CompareAndSwap(l, nil)
+	go func() {
+		select {
+		case <-time.After(l.broker.cfg.Heartbeat * 3 / 2):
+		case <-l.broker.closed.Done():
+		}
+		l.close()
+	}()
 }
 
 // blocked knows whether the server blocks publishers, as it does while its disk or

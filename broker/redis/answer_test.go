@@ -154,7 +154,8 @@ func TestAnswers_OfARealServer(t *testing.T) {
 	if err := publishOne(t, only, event("4", "stream", nil)); !relay.IsUnavailable(err) {
 		t.Errorf("replica: %v", err)
 	}
-	both := newBroker(t, redis.Config{URL: "redis://" + replica.Addr() + "," + server.Addr()})
+	untried := testenv.Proxy(t, replica.Addr()) // the process has left the replica's own address
+	both := newBroker(t, redis.Config{URL: "redis://" + untried.Addr() + "," + server.Addr()})
 	if err := publishOne(t, both, event("5", "stream", nil)); !relay.IsUnavailable(err) {
 		t.Errorf("replica named first: %v", err)
 	}

@@ -24,6 +24,10 @@ type Broker struct {
 	sentinels sentinels
 	// short has a key for each shard on which fewer replicas confirm than Config.WaitReplicas.
 	short sync.Map
+	// outages has a *failover.Outage for each address.
+	outages sync.Map
+	// membersLearned is when a cluster last named its nodes.
+	membersLearned atomic.Pointer[time.Time]
 	// scriptsRefused is when a server last refused a script, and scriptsRan says that one has run.
 	scriptsRefused atomic.Pointer[time.Time]
 	scriptsRan     atomic.Bool

@@ -49,6 +49,11 @@ func harness() brokertest.Harness {
 			return newTarget(t, testenv.Redis(t), redis.Config{URL: testenv.Redis(t).URL(), MaxEventBytes: maxBytes})
 		},
 		Faulty: newFaulty,
+		Clustered: func(t testing.TB) (*brokertest.Target, func(...string)) {
+			server := testenv.Redis(t)
+			url, isolate := testenv.MockCluster(t, server.URL(), server.Addr())
+			return newTarget(t, server, redis.Config{URL: url}), isolate
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, redis.Config{URL: "redis://" + testenv.UnusedAddr(t)})
 		},

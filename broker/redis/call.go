@@ -12,6 +12,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
+	"github.com/postrider/postrider/internal/conn/failover"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -101,6 +102,7 @@ const maxPipeline = 1 << 20
 // exchange sends a batch and fills in its answers.
 func (b *Broker) exchange(ctx context.Context, c *call, to *batch) {
 	to.errs = make([]error, len(to.events))
+	defer b.leaveIfFailing(ctx, c, to, time.Now())
 	l, err := b.take(ctx, to.addr)
 	if err == nil {
 		defer b.links.give(l)
@@ -128,6 +130,18 @@ func (b *Broker) exchange(ctx context.Context, c *call, to *batch) {
 			b.pipeline(ctx, l, c, &w, to.events[from:end], to.errs[from:end])
 		}
 		from = end
+	}
+}
+
+// leaveIfFailing forgets a node after a few seconds of outage, and also the node that has named it.
+func (b *Broker) leaveIfFailing(ctx context.Context, c *call, to *batch, began time.Time) {
+	if _, redirected := errors.AsType[redirect](to.errs[0]); redirected && c.sentOn[to.events[0]].hops < maxHops {
+		return
+	}
+	outage, _ := b.outages.LoadOrStore(to.addr, new(failover.Outage))
+	if outage.(*failover.Outage).Record(ctx, b.Destination(c.events[0]), began, to.errs...) {
+		b.lost(ctx, c.home)
+		b.lost(ctx, to.addr)
 	}
 }
 
@@ -206,7 +220,11 @@ func (b *Broker) enoughReplicas(ctx context.Context, l *link) error {
 		return nil
 	}
 	cmd := b.wait(ctx)
-	if err := l.client.Process(ctx, cmd); err != nil {
+	err := l.client.Process(ctx, cmd)
+	if isAnswer(err) { // a replica refuses WAIT, and only a write is redirected to its master
+		return nil
+	}
+	if err != nil {
 		return b.connectError(ctx, l, err)
 	}
 	if n := int(cmd.Val()); n < b.cfg.WaitReplicas {
@@ -219,7 +237,7 @@ func (b *Broker) enoughReplicas(ctx context.Context, l *link) error {
 // shard names the set of replicas behind a link. Without a cluster there is only one, whichever
 // server is its master.
 func (b *Broker) shard(l *link) string {
-	if b.router.clustered() {
+	if b.router.clustered() || b.membersLearned.Load() != nil {
 		return l.addr
 	}
 	return ""

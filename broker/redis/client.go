@@ -7,6 +7,8 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/postrider/postrider/internal/conn/failover"
 )
 
 // Connect returns a client of the master that holds a stream, for package consumer/redis.
@@ -23,12 +25,22 @@ func (c Config) Connect(ctx context.Context, stream string) (*goredis.Client, er
 	if err != nil {
 		return nil, err
 	}
-	for _, addr := range hosts {
-		if addr, err = streamOwner(ctx, b, addr, stream); err == nil {
-			return b.cfg.pooledClient(addr), nil
+	var asked, owner string
+	for ctx, addr := range failover.Each(ctx, hosts) {
+		asked = addr
+		owner, err = streamOwner(ctx, b, addr, stream)
+		if err == nil {
+			break
 		}
 	}
-	return nil, err
+	if err == nil && owner != asked { // a cluster names a dead node until it has replaced it
+		owner, err = streamOwner(ctx, b, owner, stream)
+	}
+	if err != nil {
+		failover.Leave(asked)
+		return nil, err
+	}
+	return b.cfg.pooledClient(owner), nil
 }
 
 // streamOwner returns addr if that server takes writes to the stream, or the address of
@@ -36,7 +48,7 @@ func (c Config) Connect(ctx context.Context, stream string) (*goredis.Client, er
 func streamOwner(ctx context.Context, b *Broker, addr, stream string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*b.cfg.ConnectTimeout) // to connect and to ask
 	defer cancel()
-	l, err := b.take(ctx, addr)
+	l, err := b.takeMember(ctx, addr)
 	if err != nil {
 		return "", err
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/dial"
 	"github.com/postrider/postrider/internal/conn/endpoint"
+	"github.com/postrider/postrider/internal/conn/failover"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -46,33 +47,29 @@ func (b *Broker) connect(ctx context.Context) (*link, error) {
 	home := b.router.home()
 	var failed error
 	if home != "" {
-		l, err := b.take(ctx, home)
+		take := b.take
+		if b.membersAreOld() {
+			take = b.takeMember
+		}
+		l, err := take(ctx, home)
 		if err == nil || ctx.Err() != nil {
 			return l, err
 		}
 		failed = err
 	}
-	round := b.router.round()
 	hosts, err := b.masters(ctx)
 	if err != nil {
-		b.router.pass(round)
 		return nil, err
 	}
-	for _, addr := range hosts {
-		if addr == home { // one dial in a call is enough
-			continue
-		}
-		l, err := b.take(ctx, addr)
+	hosts = slices.DeleteFunc(hosts, func(addr string) bool { return addr == home }) // one dial in a call is enough
+	for ctx, addr := range failover.Each(ctx, hosts) {
+		l, err := b.takeMember(ctx, addr)
 		if err == nil {
 			b.router.settle(addr)
 			return l, nil
 		}
 		failed = err
-		if ctx.Err() != nil {
-			break
-		}
 	}
-	b.router.pass(round)
 	return nil, failed
 }
 
@@ -89,7 +86,7 @@ func (b *Broker) masters(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, b.connectError(ctx, nil, err)
 	}
-	return b.router.candidates(a.hosts), nil
+	return b.router.candidates(slices.Concat(a.hosts, membersOf(a.hosts).others)), nil
 }
 
 // take returns a link to an address for the use of one call.

@@ -8,6 +8,7 @@ import (
 	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -129,4 +130,26 @@ func failures(errs []error) (n int) {
 		}
 	}
 	return n
+}
+
+func TestSeveralHosts_ANodeThatRefusesIsLeftWhateverItSays(t *testing.T) {
+	t.Parallel()
+	healthy := answering(t, func() string { return "+1-1" })
+	b := newBroker(t, redis.Config{URL: "redis://" + refusing(t, "ERR something new") + "," + healthy})
+	adaptertest.WaitFor(t, "the other node accepts", func() bool { return publishOne(t, b, event("e", "s", nil)) == nil })
+}
+
+func TestCluster_OutlivesTheOnlyNodeOfTheURL(t *testing.T) {
+	t.Parallel()
+	nodes := testenv.StartRedisCluster(t)
+	master, _ := owner(t, nodes, "s") // so no redirect names another node
+	seed := testenv.Proxy(t, master.Addr())
+	cfg := redis.Config{URL: "redis://" + seed.Addr()}
+	b := newBroker(t, cfg)
+	testutil.Must(t, publishOne(t, b, event("before", "s", nil)))
+	seed.Refuse()
+	adaptertest.WaitFor(t, "a member accepts", func() bool { return publishOne(t, b, event("after", "s", nil)) == nil })
+	client, err := cfg.Connect(t.Context(), "s")
+	testutil.Must(t, err)
+	testutil.Must(t, client.Close())
 }

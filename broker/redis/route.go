@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/postrider/postrider/internal/conn/failover"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -17,7 +18,6 @@ import (
 type router struct {
 	mu     sync.Mutex
 	master string
-	skip   int               // hosts of the URL to try last
 	slots  map[uint16]string // nil until a redirect shows a cluster
 	nodes  map[string]bool   // every node that a redirect has named
 }
@@ -91,39 +91,20 @@ func (r *router) owner(stream string) string {
 
 // lost forgets a server: whoever took its place is asked for.
 func (r *router) lost(addr string) {
+	failover.Leave(addr)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.slots, func(_ uint16, owner string) bool { return owner == addr })
 	if r.master == addr {
 		r.master = ""
-		r.skip++
 	}
 }
 
-// round is the number of the search for a master, see pass.
-func (r *router) round() int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.skip
-}
-
-// pass notes that a search has found nobody, perhaps because its first host was
-// silent for as long as it lasted: the next one begins with another.
-func (r *router) pass(round int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.skip == round { // else another call has noted it
-		r.skip++
-	}
-}
-
-// candidates are the hosts of the URL, another one first after each loss, and
-// the known nodes of a cluster.
+// candidates adds the nodes that redirects have named to hosts.
 func (r *router) candidates(hosts []string) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	first := r.skip % len(hosts)
-	all := slices.Concat(hosts[first:], hosts[:first])
+	all := slices.Clone(hosts)
 	for _, node := range slices.Sorted(maps.Keys(r.nodes)) {
 		if !slices.Contains(all, node) {
 			all = append(all, node)

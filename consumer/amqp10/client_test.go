@@ -83,6 +83,15 @@ func run(t *testing.T, ordered bool, newPlace func(testing.TB) place) {
 					proxies[c] = proxy
 					return c
 				},
+				OpenClustered: func(t testing.TB) (consumer.Client, func(...string)) {
+					if !strings.HasPrefix(p.cfg.URL, "amqp10://") {
+						t.Skip("Service Bus has one host")
+					}
+					nodes, isolate := testenv.MockCluster(t, p.cfg.URL, p.addr)
+					c := open(t, amqp10.Config{URL: nodes, Queue: p.cfg.Queue, ConnectTimeout: 4 * time.Second})
+					const beginSession = "\x00\x53\x11" // all that Artemis is asked
+					return c, func(words ...string) { isolate(append(words, beginSession)...) }
+				},
 				Kill: func(c consumer.Client) { proxies[c].Refuse() },
 				Cut: func() {
 					for _, proxy := range proxies {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/Azure/go-amqp"
 
@@ -34,8 +36,9 @@ type subscription struct {
 	conn    *amqp10conn.Conn
 	address amqp10conn.Address
 
-	running  sync.WaitGroup
-	attached sync.RWMutex // read-locked for each link, so that the connection is closed last
+	delivered atomic.Bool // since watch has last looked
+	running   sync.WaitGroup
+	attached  sync.RWMutex // read-locked for each link, so that the connection is closed last
 
 	mu      sync.Mutex
 	waiting []consumer.Delivery // bounded by the links' credit
@@ -75,6 +78,9 @@ func (s *subscription) run(ctx context.Context, cfg Config) {
 		}
 	})
 	<-ctx.Done()
+	if !errors.Is(context.Cause(ctx), errClosed) {
+		conn.Leave()
+	}
 	s.attached.Lock()
 	conn.Close() // which ends the requests that are still waiting
 	s.attached.Unlock()
@@ -134,6 +140,9 @@ func (s *subscription) receiveQueue(ctx context.Context) error {
 		return err
 	}
 	signal(s.accepted)
+	if s.conn.Server != amqp10conn.ServiceBus {
+		s.running.Go(func() { s.watch(ctx) })
+	}
 	s.attached.RLock()
 	defer s.attached.RUnlock()
 	l := newLink(s, receiver, s.cfg.Prefetch)
@@ -148,7 +157,38 @@ func (s *subscription) receiveQueue(ctx context.Context) error {
 	return nil
 }
 
+// watch probes a node that sends no messages, because heartbeats also come from one that cannot
+// deliver. A probe without an answer aborts the connection.
+func (s *subscription) watch(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(s.conn.Timeout() / 2):
+		}
+		if !s.delivered.Swap(false) {
+			s.probe()
+		}
+	}
+}
+
+// probe begins a session. On RabbitMQ it also attaches a link without credit, for which a quorum queue
+// needs its majority. Other servers might assign message groups to such a link.
+func (s *subscription) probe() {
+	session, err := s.conn.Session()
+	if err != nil {
+		return
+	}
+	if s.conn.Server == amqp10conn.RabbitMQ {
+		if receiver, err := s.conn.NewReceiver(session, s.address, 0, amqp.ReceiverOptions{}); err == nil {
+			_ = s.conn.Do(receiver.Close)
+		}
+	}
+	_ = s.conn.Do(session.Close)
+}
+
 func (s *subscription) offer(d consumer.Delivery) {
+	s.delivered.Store(true)
 	s.mu.Lock()
 	s.waiting = append(s.waiting, d)
 	s.mu.Unlock()

@@ -31,6 +31,9 @@ type Source struct {
 	// Open returns a client, as one more process of the same consumer has it. The suite
 	// closes it.
 	Open func(t testing.TB) consumer.Client
+	// OpenClustered is Open for a client whose URL lists several nodes. After isolate, the node in use
+	// still accepts connections, but drops what contains one of the words. Nil leaves the case out.
+	OpenClustered func(t testing.TB) (c consumer.Client, isolate func(words ...string))
 	// Kill ends a client as the end of its process does: nothing is handed back.
 	Kill func(c consumer.Client)
 	// Cut breaks every open connection of the clients, which may connect again. Nil
@@ -52,7 +55,7 @@ type Caps struct {
 
 // Run runs the suite. Cases are parallel.
 func Run(t *testing.T, h Harness) {
-	for _, cases := range [][]testCase{receiveCases, returnCases, applyCases, killCases} {
+	for _, cases := range [][]testCase{clusterCases, receiveCases, returnCases, applyCases, killCases} {
 		for _, c := range cases {
 			t.Run(c.name, func(t *testing.T) {
 				t.Parallel()

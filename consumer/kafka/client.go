@@ -96,6 +96,7 @@ func (c *Client) connect() (err error) {
 		end()
 		return err
 	}
+	go followLeaders(life, client)
 	c.kafka, c.group, c.end, c.quiet, c.answered = client, g, end, shortest, time.Now()
 	return nil
 }

@@ -20,7 +20,9 @@ func (c *Client) bind(ctx context.Context) error {
 		return nil
 	}
 	js := c.cfg.JetStream
-	source, err := js.Consumer(ctx, c.cfg.Stream, c.cfg.Consumer)
+	asking, cancel := c.bound(ctx)
+	defer cancel()
+	source, err := js.Consumer(asking, c.cfg.Stream, c.cfg.Consumer)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		source, err = c.create(ctx)
 	}
@@ -47,8 +49,15 @@ func (c *Client) bind(ctx context.Context) error {
 // still there: a request to one that is gone may stay without an answer.
 const silence = 5 * time.Second
 
+// bound applies the library's time limit for a request, which it skips if ctx has a deadline of its own.
+func (c *Client) bound(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, c.cfg.JetStream.Options().DefaultTimeout)
+}
+
 // ask asks the server for the consumer, which is looked for again if it is gone.
 func (c *Client) ask(ctx context.Context) (*jetstream.ConsumerInfo, error) {
+	ctx, cancel := c.bound(ctx)
+	defer cancel()
 	info, err := c.source.Info(ctx)
 	if errors.Is(err, jetstream.ErrConsumerNotFound) || errors.Is(err, jetstream.ErrStreamNotFound) {
 		c.source = nil

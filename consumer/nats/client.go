@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/conn/failover"
 )
 
 // Client receives from JetStream. It implements [consumer.Client] and
@@ -23,6 +24,7 @@ type Client struct {
 	given    Config // without the defaults and the client's own connection
 	conn     connection
 	patience atomic.Int64
+	outage   failover.Outage
 
 	// What follows belongs to whoever receives.
 	receiving chan struct{} // held by Receive and Close
@@ -78,15 +80,27 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 	if c.closed {
 		return nil, errClosed
 	}
-	if err := c.connect(); err != nil {
+	began := time.Now()
+	deliveries, err := c.receive(ctx, limit)
+	if ctx.Err() == nil && c.outage.Record(ctx, c.cfg.Stream, began, err) {
+		c.conn.leave()
+	}
+	if err != nil {
 		return nil, fmt.Errorf("consumer %q of stream %q: %w", c.cfg.Consumer, c.cfg.Stream, err)
 	}
+	return deliveries, nil
+}
+
+func (c *Client) receive(ctx context.Context, limit int) ([]consumer.Delivery, error) {
+	if err := c.connect(); err != nil {
+		return nil, err
+	}
 	if err := c.bind(ctx); err != nil {
-		return nil, fmt.Errorf("consumer %q of stream %q: %w", c.cfg.Consumer, c.cfg.Stream, err)
+		return nil, err
 	}
 	for len(c.ready) == 0 || c.gathering {
 		if !c.cfg.JetStream.Conn().IsConnected() { // requests would run into nothing
-			return nil, fmt.Errorf("consumer %q of stream %q: %w", c.cfg.Consumer, c.cfg.Stream, natsgo.ErrDisconnected)
+			return nil, natsgo.ErrDisconnected
 		}
 		step := c.next
 		if c.handingOver {
@@ -95,7 +109,7 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 			step = c.gather
 		}
 		if err := step(ctx, limit); err != nil {
-			return nil, fmt.Errorf("consumer %q of stream %q: %w", c.cfg.Consumer, c.cfg.Stream, err)
+			return nil, err
 		}
 	}
 	n := min(limit, len(c.ready))

@@ -57,6 +57,12 @@ func harness(url func(t testing.TB) string, replicas int) consumertest.Harness {
 					connections[c] = own.Conn()
 					return c
 				},
+				OpenClustered: func(t testing.TB) (consumer.Client, func(...string)) {
+					nodes, isolate := testenv.MockCluster(t, address, strings.TrimPrefix(address, "nats://"))
+					c, err := nats.New(nats.Config{URL: nodes, Stream: stream, Consumer: "billing", AckWait: 2 * time.Second})
+					testutil.Must(t, err)
+					return c, isolate
+				},
 				Kill: func(c consumer.Client) { connections[c].Close() },
 			}
 		},

@@ -33,6 +33,19 @@ func (c *connection) open(cfg Config) (jetstream.JetStream, error) {
 	return c.own, nil
 }
 
+// leave goes on to the next of the servers that the URL or the cluster has named. A connection that
+// the application has lent stays where it is.
+func (c *connection) leave() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.own == nil {
+		return
+	}
+	if conn := c.own.Conn(); conn.IsConnected() && len(conn.Servers()) > 1 {
+		_ = conn.ForceReconnect() // it fails only on a closed connection
+	}
+}
+
 func (c *connection) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/outage"
@@ -51,10 +52,13 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 		return nil, fmt.Errorf("rabbitmq queue %q: %w", c.cfg.Queue, err)
 	}
 	outage.Answered(ctx) // the server has accepted the subscription
+	c.source.waitingSince.Store(new(time.Now()))
+	defer c.source.waitingSince.Store(nil)
 	var deliveries []consumer.Delivery
 	select {
 	case m, ok := <-c.source.messages:
 		if !ok {
+			c.source.leave()
 			err := c.source.end()
 			c.source = nil
 			return nil, fmt.Errorf("rabbitmq queue %q: %w", c.cfg.Queue, err)

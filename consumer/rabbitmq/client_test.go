@@ -43,6 +43,11 @@ func harness(kind string) consumertest.Harness {
 					proxies[c] = proxy
 					return c
 				},
+				OpenClustered: func(t testing.TB) (consumer.Client, func(...string)) {
+					url, isolate := testenv.MockCluster(t, server.URL(), server.Addr())
+					nodes := broker.Config{URL: url, Heartbeat: 3 * time.Second}
+					return open(t, rabbitmq.Config{Queue: queue, Dial: func() (*amqp.Connection, error) { return nodes.Connect(t.Context()) }}), isolate
+				},
 				Kill: func(c consumer.Client) { proxies[c].Refuse() },
 				Cut: func() {
 					for _, p := range proxies {

@@ -12,7 +12,8 @@ import (
 type Config struct {
 	// Dial opens a connection, which is then the client's: amqp.Dial(url), or
 	// amqp.DialConfig without Recovery. It is called again for each new one, so it may
-	// read a rotated password or choose another host.
+	// read a rotated password or choose another host. For a cluster, call the method Connect of
+	// broker/rabbitmq.Config, which avoids a node on which the client has failed.
 	Dial func() (*amqp.Connection, error)
 	// Queue is the queue's name. If it is missing at the start, it is created as a quorum queue
 	// without RabbitMQ 4's delivery limit. If it disappears later, Receive fails until it is back.

@@ -58,9 +58,9 @@ const vanishedHint = `declare it again with its bindings, and send the lost even
 //
 // Classic and quorum queues accept a consumer priority, and 0 is their default. A stream
 // rejects the argument. Unlike a declaration, this test needs no configure permission.
-func consume(ch *amqp.Channel, queue string) (<-chan amqp.Delivery, error) {
+func consume(ch *amqp.Channel, queue string, priority int32) (<-chan amqp.Delivery, error) {
 	const priorityArg = "x-priority"
-	messages, err := ch.Consume(queue, "", false, false, false, false, amqp.Table{priorityArg: int32(0)})
+	messages, err := ch.Consume(queue, "", false, false, false, false, amqp.Table{priorityArg: priority})
 	// The server names the queue's type last, where a long queue name cuts it off.
 	if refused, ok := errors.AsType[*amqp.Error](err); ok && strings.HasPrefix(refused.Reason, "PRECONDITION_FAILED - invalid arg '"+priorityArg+"'") {
 		return nil, relay.Hint(errors.New("it is a stream (x-queue-type: stream), so events published while the consumer is down would be skipped, and every process would get every event"),

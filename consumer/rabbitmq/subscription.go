@@ -3,13 +3,16 @@ package rabbitmq
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/conn/failover"
 	"github.com/postrider/postrider/internal/property"
 	"github.com/postrider/postrider/wire"
 )
@@ -26,6 +29,10 @@ type subscription struct {
 	// its messages; cause is why, and may be read then.
 	over  chan struct{}
 	cause error
+
+	// waitingSince is set while Receive waits for a message.
+	waitingSince atomic.Pointer[time.Time]
+	unacked      atomic.Int64
 }
 
 // subscribe opens a connection and begins to receive.
@@ -41,10 +48,11 @@ func subscribe(cfg Config, queue *presence) (*subscription, error) {
 		return nil, errors.New("dial: with Recovery an acknowledgement may go to another message (hint: leave it out, the client makes new connections itself)")
 	}
 	if err := s.ask(func() error { return s.begin(cfg, queue) }); err != nil {
+		s.leave()
 		s.hangUp()
 		return nil, err
 	}
-	go s.watch(s.channel.NotifyClose(make(chan *amqp.Error, 1)), cfg.Prefetch)
+	go s.watch(s.channel.NotifyClose(make(chan *amqp.Error, 1)), cfg)
 	return s, nil
 }
 
@@ -74,39 +82,77 @@ func (s *subscription) begin(cfg Config, queue *presence) (err error) {
 	if err := s.channel.Qos(cfg.Prefetch, 0, false); err != nil {
 		return err
 	}
-	s.messages, err = consume(s.channel, cfg.Queue)
+	s.messages, err = consume(s.channel, cfg.Queue, 0)
 	return err
 }
 
 // ask asks the server something. The library waits for the answer for ever, so the
 // connection of one that owes it for too long is cut.
 func (s *subscription) ask(question func() error) error {
-	late := time.AfterFunc(s.silence, s.cut)
-	defer late.Stop()
-	return question()
+	return s.askWithin(s.silence, question)
+}
+
+func (s *subscription) askWithin(limit time.Duration, question func() error) error {
+	late := time.AfterFunc(limit, s.cut)
+	err := question()
+	if !late.Stop() {
+		return fmt.Errorf("no answer from %s within %s: the node may be cut off from the queue's majority", s.conn.RemoteAddr(), limit)
+	}
+	return err
 }
 
 func (s *subscription) cut() { _ = s.conn.CloseDeadline(time.Now()) }
 
-// watch waits for the channel's end, and asks it something now and then. Heartbeats show
-// no more than that the connection is there: a channel that hangs in a queue without a
-// leader delivers nothing and answers nothing.
-func (s *subscription) watch(closed <-chan *amqp.Error, prefetch int) {
+// leave makes the method Connect of broker/rabbitmq.Config begin with another node.
+func (s *subscription) leave() { failover.Leave(s.conn.RemoteAddr().String()) }
+
+// watch waits for the channel's end, and asks the server something now and then. Heartbeats show
+// no more than that the connection is there.
+func (s *subscription) watch(closed <-chan *amqp.Error, cfg Config) {
 	defer close(s.over)
+	interval := s.silence / 5
 	for {
-		next := time.NewTimer(s.silence)
 		select {
 		case err, ok := <-closed:
-			next.Stop()
-			if ok && err != nil {
+			if ok && err != nil && s.cause == nil {
 				s.cause = err
 			}
 			return
-		case <-next.C:
-			// The same again: it changes nothing. An error comes by the other way too.
-			_ = s.ask(func() error { return s.channel.Qos(prefetch, 0, false) })
+		case <-time.After(interval):
+		}
+		// An error that matters also closes the channel.
+		var err error
+		if s.mayProbe(cfg, interval) {
+			err = s.askWithin(s.silence*2/3, func() error { return s.probe(cfg.Queue) })
+		} else { // this changes nothing, but a channel that hangs does not answer it
+			err = s.ask(func() error { return s.channel.Qos(cfg.Prefetch, 0, false) })
+		}
+		if s.conn.IsClosed() && !errors.Is(err, amqp.ErrClosed) {
+			s.cause = err
 		}
 	}
+}
+
+// mayProbe reports whether no message has come for a while, and none would go to a probe. A shared
+// queue would give it those for which the subscription has no room, and count their deliveries.
+func (s *subscription) mayProbe(cfg Config, quiet time.Duration) bool {
+	if s.unacked.Load() >= int64(cfg.Prefetch) {
+		return false
+	}
+	since := s.waitingSince.Load()
+	return since != nil && time.Since(*since) >= quiet
+}
+
+// probe subscribes once more, with a lower priority, and unsubscribes. A quorum queue needs its
+// majority for that, whereas a node that is cut off still answers a declaration.
+func (s *subscription) probe(queue string) error {
+	return s.aside(func(ch *amqp.Channel) error {
+		if err := ch.Qos(1, 0, false); err != nil {
+			return err
+		}
+		_, err := consume(ch, queue, -1)
+		return err
+	})
 }
 
 // end ends the subscription and says why it had ended before, if it had. The server puts
@@ -127,10 +173,16 @@ func (s *subscription) end() error {
 func (s *subscription) hangUp() { _ = s.conn.CloseDeadline(time.Now().Add(s.silence)) }
 
 // receipt is a message in hand.
-type receipt struct{ message amqp.Delivery }
+type receipt struct {
+	of      *subscription
+	message amqp.Delivery
+}
 
 // Ack implements [consumer.Receipt].
-func (r receipt) Ack(context.Context) error { return r.message.Ack(false) }
+func (r receipt) Ack(context.Context) error {
+	defer r.of.unacked.Add(-1)
+	return r.message.Ack(false)
+}
 
 // Return implements [consumer.Receipt]. The message goes back with the others that the
 // channel has, when that ends: by itself it would come again behind them.
@@ -138,6 +190,7 @@ func (receipt) Return(context.Context) error { return nil }
 
 // delivery undoes what broker/rabbitmq does to an event.
 func (s *subscription) delivery(m amqp.Delivery, queue string) consumer.Delivery {
+	s.unacked.Add(1)
 	headers := make(map[string]string, len(m.Headers))
 	properties := fields(&m)
 	for name, value := range m.Headers {
@@ -155,7 +208,7 @@ func (s *subscription) delivery(m amqp.Delivery, queue string) consumer.Delivery
 	}
 	return consumer.Delivery{
 		Message: wire.Message{Headers: headers, ContentType: m.ContentType, Payload: m.Body},
-		Topic:   queue, ID: m.MessageId, Properties: properties, Lost: s.over, Receipt: receipt{m},
+		Topic:   queue, ID: m.MessageId, Properties: properties, Lost: s.over, Receipt: receipt{s, m},
 	}
 }
 

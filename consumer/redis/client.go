@@ -25,6 +25,8 @@ type Client struct {
 	held sync.Map
 	// sawGroup is set once the group is known to have existed. Only Receive uses it.
 	sawGroup bool
+	// slow is set if the last poll took longer than pollTimeout. Only Receive uses it.
+	slow bool
 }
 
 var (
@@ -37,6 +39,8 @@ const (
 	maxRead = 256
 	// maxWait bounds one wait for an entry or for the lease.
 	maxWait = 250 * time.Millisecond
+	// pollTimeout is the time after which a silent node is left.
+	pollTimeout = 5 * time.Second
 )
 
 // New returns a client. It does not connect: the first Receive does.
@@ -51,15 +55,9 @@ func New(cfg Config) (*Client, error) {
 // Receive implements [consumer.Client].
 func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, error) {
 	for ctx.Err() == nil {
-		r, err := c.read(ctx, min(limit, maxRead))
+		r, err := c.poll(ctx, min(limit, maxRead))
 		if len(r.entries) > 0 {
 			return c.hold(r), nil
-		}
-		if r.outcome == "created" {
-			c.logCreation(ctx, r.detail)
-		}
-		if err == nil {
-			err = c.wait(ctx, r)
 		}
 		if err != nil {
 			c.conn.drop()
@@ -74,6 +72,36 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 	return nil, context.Cause(ctx)
 }
 
+// poll reads, and waits a moment if there are no entries. After a poll that ran out of time, the next
+// gets the whole requestTimeout, because its entries may be large.
+func (c *Client) poll(ctx context.Context, limit int) (reply, error) {
+	if err := c.conn.open(ctx, c.cfg); err != nil {
+		return reply{}, err
+	}
+	began, timeout := time.Now(), pollTimeout
+	if c.slow {
+		timeout = requestTimeout
+	}
+	polling, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	r, err := c.read(polling, limit)
+	if r.outcome == "created" {
+		c.logCreation(ctx, r.detail)
+	}
+	if err == nil && len(r.entries) == 0 {
+		err = c.wait(polling, r)
+	}
+	c.slow = time.Since(began) >= pollTimeout
+	if err == nil || ctx.Err() != nil {
+		return r, err
+	}
+	c.conn.leave()
+	if polling.Err() != nil {
+		err = fmt.Errorf("no answer within %s", timeout)
+	}
+	return r, err
+}
+
 func (c *Client) logCreation(ctx context.Context, what string) {
 	log := outage.Logger(ctx).With("stream", c.cfg.Stream, "group", c.cfg.Group)
 	if what == "stream" {
@@ -85,9 +113,6 @@ func (c *Client) logCreation(ctx context.Context, what string) {
 
 // read runs read.lua.
 func (c *Client) read(ctx context.Context, limit int) (r reply, err error) {
-	if err := c.conn.open(ctx, c.cfg); err != nil {
-		return r, err
-	}
 	args := []any{c.cfg.Group, c.lease, c.cfg.Lease.Milliseconds(), limit, !c.sawGroup, c.cfg.startID()}
 	for id := range c.held.Range {
 		args = append(args, id)

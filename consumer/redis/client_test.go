@@ -36,6 +36,10 @@ func newSource(t testing.TB) *consumertest.Source {
 			proxies[c] = proxy
 			return c
 		},
+		OpenClustered: func(t testing.TB) (consumer.Client, func(...string)) {
+			url, isolate := testenv.MockCluster(t, server.URL(), server.Addr())
+			return open(t, broker.Config{URL: url}, stream), isolate
+		},
 		Kill: func(c consumer.Client) { proxies[c].Refuse() },
 		Cut: func() {
 			for _, p := range proxies {

@@ -10,6 +10,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/postrider/postrider/internal/conn/failover"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -83,6 +84,13 @@ func (c *connection) do(ctx context.Context, request func(context.Context, *gore
 		}
 	})()
 	return explain(request(running, client))
+}
+
+// leave makes the method Connect of broker/redis.Config begin with another node.
+func (c *connection) leave() {
+	if client, err := c.current(); err == nil {
+		failover.Leave(client.Options().Addr)
+	}
 }
 
 // drop closes the client, so that open looks for the master again.

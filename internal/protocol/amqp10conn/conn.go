@@ -23,6 +23,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/postrider/postrider/internal/conn/failover"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -47,6 +48,7 @@ type Conn struct {
 	Server Server
 
 	amqp     *amqp.Conn
+	host     string
 	socket   net.Conn
 	settings Settings
 	target   target
@@ -62,8 +64,8 @@ func Dial(ctx context.Context, s Settings) (*Conn, error) {
 		return nil, err
 	}
 	var errs []error
-	for _, host := range t.hosts {
-		c := &Conn{settings: s, target: t}
+	for ctx, host := range failover.Each(ctx, t.hosts) {
+		c := &Conn{host: host, settings: s, target: t}
 		err := c.open(ctx, host)
 		if err == nil {
 			return c, nil
@@ -160,6 +162,15 @@ func (c *Conn) Ended() bool {
 		return false
 	}
 }
+
+// Leave makes the next Dial begin with another host.
+func (c *Conn) Leave() { failover.Leave(c.host) }
+
+// HasOtherHosts reports whether the URL lists several hosts.
+func (c *Conn) HasOtherHosts() bool { return len(c.target.hosts) > 1 }
+
+// Timeout returns the time limit of a request.
+func (c *Conn) Timeout() time.Duration { return c.settings.Timeout }
 
 // Abort closes the socket, which ends every call on the connection. It does not wait.
 func (c *Conn) Abort() { _ = c.socket.Close() }

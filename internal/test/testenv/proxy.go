@@ -31,6 +31,7 @@ type faults struct {
 	cutIn       int           // chunks from clients until one resets its connection; 0 for never
 
 	pauseBefore func(request []byte) bool // nil for never
+	dropWords   []string                  // chunks with one of them are thrown away
 }
 
 // proxied is one connection through the proxy.

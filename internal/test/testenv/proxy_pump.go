@@ -58,6 +58,9 @@ func (p *FaultProxy) pump(c *proxied, to, from net.Conn, replies bool) {
 	buf := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buf)
+		if p.drops(buf[:n]) {
+			n = 0
+		}
 		if n > 0 && !replies && p.cuts(c) {
 			return
 		}

@@ -1,0 +1,24 @@
+package kafka
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// leadersAge is how long the client believes who leads its partitions.
+const leadersAge = 5 * time.Second
+
+// followLeaders keeps asking for the leaders until ctx ends. One that is cut off from the cluster does
+// not know that it was replaced, and answers each fetch without records and without an error.
+func followLeaders(ctx context.Context, client *kgo.Client) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(leadersAge):
+			client.ForceMetadataRefresh()
+		}
+	}
+}
