@@ -23,6 +23,7 @@ func (t *Tracker) Await(ctx context.Context) (_ context.Context, stop func()) {
 	return OnAnswer(context.WithValue(ctx, trackerKey{}, t), func() {
 		if !answered {
 			answered = true
+			t.answered.Store(true)
 			quiet.Reset(calm)
 		}
 	}), func() { quiet.Stop() }

@@ -58,3 +58,15 @@ func TestPartial_OutlastsMessagesAndIsLoggedOnce(t *testing.T) {
 		t.Errorf("the cause is still %q", tracker.Cause())
 	}
 }
+
+func TestReached_NeedsAnAnswer(t *testing.T) {
+	t.Parallel()
+	var tracker Tracker
+	ctx, stop := tracker.Await(t.Context())
+	defer stop()
+	before := tracker.Reached()
+	Answered(ctx)
+	if before || !tracker.Reached() {
+		t.Errorf("reached before the answer: %t, and after it: %t", before, tracker.Reached())
+	}
+}

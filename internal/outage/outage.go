@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -24,6 +25,8 @@ type Tracker struct {
 	cause string
 	// partial is the cause that [Partial] has reported.
 	partial string
+	// answered says that a client has called [Answered].
+	answered atomic.Bool
 }
 
 // Fail records the failure of an attempt that started at began. It returns how long to wait,
@@ -62,6 +65,13 @@ func (t *Tracker) Cause() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return cmp.Or(t.cause, t.partial)
+}
+
+// Reached reports whether the dependency has ever worked.
+func (t *Tracker) Reached() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.answered.Load() || !t.good.IsZero()
 }
 
 // Jitter adds up to a tenth, so that attempts that failed together are not repeated together.

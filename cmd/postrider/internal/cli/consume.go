@@ -142,7 +142,13 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	}
 	collectors := []prometheus.Collector{intake}
 	otlp.Measure(ctx, a.relay, admin.Config{Aliases: aliases(cfg.Metrics.Aliases), MaxLabelValues: cfg.Metrics.MaxLabelValues, Collectors: collectors})
-	ready := func() error { return c.intakeError(intake.current.Load().Status()) }
+	failure := func() error { return c.intakeError(intake.current.Load().Status()) }
+	ready := func() error {
+		if err := failure(); err != nil || !intake.current.Load().AwaitsSource() {
+			return err
+		}
+		return errors.New("read the source: it has not answered yet")
+	}
 	listener := adminListener{term: c.term, conn: c.conn, ready: ready, collectors: collectors}
 	page, stopAdmin, err := listener.listen(ctx, cfg, a, log)
 	if err != nil {
@@ -157,7 +163,7 @@ func (c *consumeCommand) serve(ctx context.Context, cfg *config.Config, log *slo
 	report := func() sourcereport.State {
 		reader := intake.current.Load()
 		backlog, removed := reader.AtSource()
-		return sourcereport.State{Err: ready(), Backlog: backlog, Removed: removed, Full: reader.Full()}
+		return sourcereport.State{Err: failure(), Backlog: backlog, Removed: removed, Full: reader.Full()}
 	}
 	c.reloads.running, c.reloads.page, c.reloads.log, c.reloads.reading = a, page, log, intake
 	err = runTogether(sourcereport.With(ctx, report), a.relay.Run, func(ctx context.Context) error {

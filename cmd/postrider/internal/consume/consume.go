@@ -159,6 +159,9 @@ func (r *Reader) AtSource() (backlog, removed int64) {
 	return r.follower.atBroker.Load(), r.follower.removed.Load()
 }
 
+// AwaitsSource reports whether the reader wants messages, and has not yet had an answer from its source.
+func (r *Reader) AwaitsSource() bool { return !r.source.outage.Reached() && !r.Full() }
+
 // Full reports whether the reading has stopped at [Config].MaxBacklog or [Config].MaxStored.
 func (r *Reader) Full() bool { return r.backlog.full.Load() }
 
