@@ -91,6 +91,7 @@ func (c Config) postgresSettings(ctx context.Context) (*pgconn.Config, error) {
 	if err != nil {
 		return nil, &notConnected{err}
 	}
+	pgserver.ShareAmongHosts(ctx, &fresh.Config, time.Minute) // the deadline is the caller's
 	return &fresh.Config, nil
 }
 

@@ -42,7 +42,7 @@ type client struct {
 }
 
 // prepare sets what every connection of the store has.
-func (c Config) prepare(cc *pgconn.Config) {
+func (c Config) prepare(ctx context.Context, cc *pgconn.Config) {
 	if cc.RuntimeParams == nil {
 		cc.RuntimeParams = map[string]string{}
 	}
@@ -53,6 +53,7 @@ func (c Config) prepare(cc *pgconn.Config) {
 	if cc.ConnectTimeout == 0 || cc.ConnectTimeout > c.ConnectTimeout {
 		cc.ConnectTimeout = c.ConnectTimeout
 	}
+	pgserver.ShareAmongHosts(ctx, cc, c.ConnectTimeout)
 }
 
 func (c Config) url(ctx context.Context) (string, error) {
@@ -75,7 +76,7 @@ func (c Config) connConfig(ctx context.Context) (*pgconn.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connection string: %w", redact(err))
 	}
-	c.prepare(&pc.ConnConfig.Config)
+	c.prepare(ctx, &pc.ConnConfig.Config)
 	return &pc.ConnConfig.Config, nil
 }
 

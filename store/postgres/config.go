@@ -172,7 +172,7 @@ func (c Config) givenConfig(ctx context.Context) (*pgconn.Config, error) {
 	}
 	cc := given.Copy()
 	cc.AfterConnect, cc.OnNotification = nil, nil
-	c.prepare(cc)
+	c.prepare(ctx, cc)
 	ours := cc.AfterConnect
 	cc.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
 		for _, hook := range []pgconn.AfterConnectFunc{given.AfterConnect, ours} {

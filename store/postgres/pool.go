@@ -55,7 +55,7 @@ func newPool(c Config) *pool {
 	return p
 }
 
-// connectLimit bounds a login with its hooks. Config.ConnectTimeout applies to each host of the URL.
+// connectLimit bounds a login with its hooks. Each host of the URL has at most Config.ConnectTimeout.
 const connectLimit = time.Minute
 
 // driverConfig returns the settings of a connection that reads or writes the tables. t may be nil.

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/auth/awsauth"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/relay"
 )
@@ -73,6 +74,7 @@ func postgresLogin(read func() (string, error)) func(context.Context) (*pgconn.C
 		if err != nil {
 			return nil, err
 		}
+		pgserver.ShareAmongHosts(ctx, &fresh.Config, ConnectTimeout)
 		return &fresh.Config, nil
 	}
 }

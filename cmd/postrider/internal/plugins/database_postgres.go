@@ -158,6 +158,7 @@ func tryReplication(ctx context.Context, d config.Database, s StoreOptions) erro
 		return err
 	}
 	cfg.RuntimeParams["replication"] = "database"
+	pgserver.ShareAmongHosts(ctx, &cfg.Config, ConnectTimeout)
 	conn, err := pgconn.ConnectConfig(ctx, &cfg.Config)
 	if err != nil {
 		return err
