@@ -191,7 +191,8 @@ func isReadOnly(value string) bool { return value != "" && value != "OFF" && val
 // findings are what an operator should know.
 func (f facts) findings() (out []relay.Finding) {
 	add := func(problem, hint string) { out = append(out, relay.Finding{Problem: problem, Hint: hint}) }
-	if step := f.variables["auto_increment_increment"]; step != "" && step != "1" {
+	// A cluster raises the step by itself, wherever the writes go. Doctor has a note for that.
+	if step := f.variables["auto_increment_increment"]; step != "" && step != "1" && !f.severalPrimaries() {
 		add("auto_increment_increment is "+step+": if several servers take writes, events of one key may be sent out of order",
 			"write events on one server only")
 	}

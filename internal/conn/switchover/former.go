@@ -15,11 +15,15 @@ import (
 // copy of the live one. The evidence is a heartbeat that relays wrote on the new server after the
 // move. From then on only the events count that it has beyond the new server's. The lag makes that
 // number vary, so the least one counts, and the watch ends when it is 0.
+//
+// A member of the same cluster that has handed over all its commits leaves nothing behind. It is
+// still watched until it follows, because a clone of a cluster can pass for a member.
 type formerServer struct {
 	witness
 	told           relay.Switchover
 	moved, changed time.Time
 	held           int64 // the last count, if it was not reported
+	handedOver     bool
 
 	// lookAtNew reads the outbox on the new server.
 	lookAtNew func(context.Context, Outbox) (sight, bool)
@@ -55,6 +59,9 @@ func (f *formerServer) announce(ctx context.Context, o Outbox) relay.Switchover 
 	} else {
 		f.told.Left = f.count(ctx, o)
 	}
+	if f.handedOver {
+		f.told.Left = max(f.told.Left, 0)
+	}
 	news := f.told
 	news.Moved = true
 	return news
@@ -81,19 +88,22 @@ func (f *formerServer) count(ctx context.Context, o Outbox) int64 {
 	if old.pending < 0 && held > 0 {
 		return held
 	}
-	if old.beat == "" || old.pending == 0 && f.firstBeat != "" {
+	nothingToProve := old.pending == 0 && f.firstBeat != "" && !f.handedOver
+	if old.beat == "" || nothingToProve {
 		return old.pending
 	}
 	if current, ok := f.lookAtNew(ctx, o); ok {
 		f.compare(old, current)
 	}
 	switch follows := !f.following.IsZero(); {
-	case follows && f.excess == 0:
+	case follows && (f.excess == 0 || f.handedOver):
 		f.close()
 		return 0
 	case follows && time.Since(f.following) >= followWithin:
 		return f.excess
 	case follows:
+		return f.told.Left
+	case f.handedOver && time.Since(f.moved) < followWithin:
 		return f.told.Left
 	case !old.writable && time.Since(f.moved) < followWithin:
 		f.held = old.pending

@@ -1,6 +1,7 @@
 package switchover
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"testing"
@@ -73,6 +74,50 @@ func TestCheck_TellsARestartAtANewAddressByItsData(t *testing.T) {
 			old.down = test.oldDown
 			c.point(next)
 			c.expect(t, test.want, next)
+		})
+	}
+}
+
+func TestCheck_AHandoverWithinAClusterLeavesNothingBehind(t *testing.T) {
+	group, log := Lineage{Cluster: "a", Synchronous: true}, Lineage{Cluster: "a", Written: 100}
+	for name, test := range map[string]struct {
+		old, next               Lineage
+		down, shutDown, follows bool
+		want                    int64 // the first count other than 0
+	}{
+		"a member of a group":          {old: group, next: group, follows: true},
+		"a dead member":                {old: group, next: group, down: true},
+		"a clone of the group":         {old: group, next: group, want: 5},
+		"another group":                {old: group, next: Lineage{Cluster: "b", Synchronous: true}, down: true, want: -1},
+		"a primary that has shut down": {old: log, next: Lineage{Cluster: "a", Replayed: 120}, down: true, shutDown: true},
+		"a primary that has crashed":   {old: log, next: Lineage{Cluster: "a", Replayed: 120}, down: true, want: -1},
+		"a standby promoted too early": {old: log, next: Lineage{Cluster: "a", Replayed: 80}, down: true, shutDown: true, want: -1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			blue, green := primary("blue"), primary("green")
+			blue.Lineage, green.Lineage = test.old, test.next
+			c := newClient(t, blue)
+			blue.down, blue.pending = test.down, 5
+			if test.shutDown {
+				c.NoteShutdown(blue.ID)
+			}
+			c.point(green)
+			var left int64
+			for range 20 {
+				r, err := c.CheckOutbox(t.Context(), Outbox{Pending: "outbox", Beat: "beat"})
+				if err != nil {
+					t.Fatal(err)
+				}
+				left = cmp.Or(left, r.Left)
+				time.Sleep(Interval)
+				green.beat++
+				if test.follows {
+					blue.beat = green.beat
+				}
+			}
+			if left != test.want || c.on != green {
+				t.Errorf("%s: reported %d events and is on %s, want %d and green", name, left, c.on.Name, test.want)
+			}
 		})
 	}
 }

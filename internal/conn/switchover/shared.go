@@ -70,7 +70,9 @@ func (t *Tracker) probeOrShare(ctx context.Context) (w witness, err error) {
 	case probed:
 		return w, err
 	case unmoved && t.Wants(t.witness.ID):
-		return witness{Server: t.witness.Server}, nil
+		server := t.witness.Server
+		server.Lineage = Lineage{} // an old end of the log would prove no handover
+		return witness{Server: server}, nil
 	}
 	return t.probe(ctx, route)
 }

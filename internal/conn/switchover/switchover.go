@@ -26,6 +26,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/silence"
@@ -43,6 +44,8 @@ type Server struct {
 	// and so does a clone. A promoted standby has another.
 	Data     string
 	Writable bool
+	// Lineage is set for the probes of a [Pooled] tracker.
+	Lineage Lineage
 }
 
 // Unidentified is the ID of every server that refuses to tell its own.
@@ -121,6 +124,7 @@ type Tracker struct {
 	pool       Pool                        // nil unless the tracker is [Pooled]
 	offered    chan struct{}               // signals a new spare
 	route      func(context.Context) Route // nil unless the tracker is [Tracker.Sharing]
+	stopping   atomic.Pointer[string]      // see [Tracker.NoteShutdown]
 
 	mu        sync.Mutex
 	links     map[*Link]struct{}
@@ -307,16 +311,18 @@ func (t *Tracker) probe(ctx context.Context, route Route) (witness, error) {
 	return w, nil
 }
 
-// describe adds the server's Data. It asks once for each server, and again after a promotion.
+// describe adds the server's Data and Lineage. It asks for the Data once for each server, and again after a promotion.
 func (t *Tracker) describe(ctx context.Context, server Server, conn Probe) Server {
-	if p, ok := conn.(SQLProbe); ok && !t.unattended && (server.ID != t.described.ID || server.Writable != t.described.Writable) {
+	isNew := server.ID != t.described.ID || server.Writable != t.described.Writable
+	if p, ok := conn.(SQLProbe); ok && !t.unattended && isNew {
 		ctx, cancel := context.WithTimeout(ctx, askTimeout)
 		defer cancel()
 		t.described = server
 		t.described.Data, _ = p.Data(ctx) // without it, only the name tells a restart
 	}
 	if server.ID == t.described.ID {
-		server.Data = t.described.Data
+		t.traceLineage(ctx, conn, isNew)
+		server.Data, server.Lineage = t.described.Data, t.described.Lineage
 	}
 	return server
 }
@@ -397,6 +403,7 @@ func (t *Tracker) leave(ctx context.Context, to Server, strays []*Link, others m
 	if from.ID != "" && from.ID != to.ID && !from.restartedAs(ctx, to) {
 		t.former.close()
 		t.former, t.witness = newFormerServer(from, to, t.look), witness{}
+		t.former.handedOver = t.handedOver(from.Server, to)
 		news = t.former.announce(ctx, o)
 		for _, l := range t.openLinks() {
 			if l.Identify != nil && !slices.Contains(strays, l) { // its pool may lead to both servers

@@ -58,7 +58,7 @@ func (c Connector) Connect(ctx context.Context) (driver.Conn, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout) // the driver's own ends with the dial
 	defer cancel()
-	conn, err := inner.Connect(ctx)
+	conn, err := connectHome(ctx, cfg.Addr, inner, cfg.Timeout/2)
 	if err != nil || c.Tracker == nil {
 		return conn, err
 	}

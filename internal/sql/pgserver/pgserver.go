@@ -31,6 +31,15 @@ const queryData = `SELECT pg_catalog.concat_ws('/', system_identifier,
 	pg_catalog.left(pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn()), 8), pg_catalog.current_database())
 FROM pg_catalog.pg_control_system() WHERE NOT pg_catalog.pg_is_in_recovery()`
 
+// queryLineage has no row on a standby, and fails where the provider hides the log.
+const queryLineage = `SELECT pg_catalog.concat_ws(' ', system_identifier, pg_catalog.pg_current_wal_flush_lsn() - '0/0',
+	COALESCE(pg_catalog.pg_last_wal_replay_lsn() - '0/0', 0),
+	(SELECT oid FROM pg_catalog.pg_database WHERE datname = pg_catalog.current_database()))
+FROM pg_catalog.pg_control_system() WHERE NOT pg_catalog.pg_is_in_recovery()`
+
+// adminShutdown ends each session in an orderly shutdown.
+const adminShutdown = "57P01"
+
 const (
 	endedKey  = "postrider.ended"
 	serverKey = "postrider.server"
@@ -52,6 +61,14 @@ func BeforeConnect(t *switchover.Tracker, settings func(context.Context) (*pgcon
 func Track(t *switchover.Tracker, cc *pgconn.Config) {
 	if t == nil {
 		return
+	}
+	keepsOpen := cc.OnPgError
+	cc.OnPgError = func(pg *pgconn.PgConn, err *pgconn.PgError) bool {
+		// A session that finds its server's main process dead has the same code, from another routine.
+		if id, ok := pg.CustomData()[serverKey].(string); ok && err.Code == adminShutdown && err.Routine == "ProcessInterrupts" {
+			t.NoteShutdown(id)
+		}
+		return keepsOpen == nil || keepsOpen(pg, err)
 	}
 	first := cc.AfterConnect
 	cc.AfterConnect = func(ctx context.Context, pg *pgconn.PgConn) error {
@@ -165,6 +182,18 @@ func (p probe) Count(ctx context.Context, query string) (int64, error) {
 }
 
 func (p probe) Data(ctx context.Context) (string, error) { return p.Value(ctx, queryData) }
+
+// Lineage implements [switchover.LineageProbe].
+func (p probe) Lineage(ctx context.Context) (l switchover.Lineage, err error) {
+	text, err := p.Value(ctx, queryLineage)
+	if err != nil {
+		return l, err
+	}
+	var system, database string
+	_, err = fmt.Sscan(text, &system, &l.Written, &l.Replayed, &database)
+	l.Cluster = system + "/" + database
+	return l, err
+}
 
 func (p probe) Value(ctx context.Context, query string) (string, error) {
 	row, err := p.row(ctx, "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; "+query, 1)

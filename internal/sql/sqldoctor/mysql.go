@@ -125,7 +125,19 @@ WHERE ` + mysqlSchema + ` AND TABLE_NAME IN (?, ?, ?) AND TRANSACTIONS <> 'YES'`
 	})
 }
 
+// mysqlCluster is only a note, because a node cannot tell where the application writes.
+func (e *exam) mysqlCluster(ctx context.Context) error {
+	const query = `SHOW GLOBAL VARIABLES WHERE (Variable_name = 'wsrep_on' AND Value = 'ON')
+	OR (Variable_name = 'group_replication_single_primary_mode' AND Value = 'OFF')`
+	return e.each(ctx, query, nil, []any{new(string), new(string)}, func() {
+		e.find(doctor.Note, "write events on one node at a time", "each node of this cluster accepts writes: events of one key that are written on several may be sent out of order")
+	})
+}
+
 func (e *exam) mysqlReplication(ctx context.Context) error {
+	if err := e.mysqlCluster(ctx); err != nil {
+		return err
+	}
 	semisync := map[string]string{}
 	var name, value string
 	for _, list := range []string{"VARIABLES", "STATUS"} {
