@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"sync"
@@ -120,6 +121,7 @@ func connectHome(ctx context.Context, address string, c driver.Connector, patien
 }
 
 func (h *home) search(ctx context.Context, patience time.Duration, dial func(context.Context) (visit, error)) (driver.Conn, error) {
+	sought := h.current()
 	best, err := dial(ctx)
 	if err != nil {
 		return nil, err
@@ -143,8 +145,13 @@ func (h *home) search(ctx context.Context, patience time.Duration, dial func(con
 			_ = other.Close()
 		}
 	}
-	if ctx.Err() == nil {
-		h.moveTo(best.node)
+	if err := ctx.Err(); err != nil {
+		_ = best.Close()
+		return nil, err
+	}
+	if !h.move(sought, best.node) {
+		_ = best.Close()
+		return nil, fmt.Errorf("the balancer does not lead to the node of the other connections: %w", driver.ErrBadConn)
 	}
 	return best.Conn, nil
 }
@@ -159,15 +166,24 @@ func (h *home) accepts(n node) bool {
 	return n.id == "" || n.serves && n.id == h.id
 }
 
-func (h *home) moveTo(n node) {
+func (h *home) current() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	switch {
-	case n.serves:
-		h.id = n.id
-	case n.id == "" && h.id == "":
+	return h.id
+}
+
+// move records where a search for the node sought has ended. It fails if another search has chosen
+// a different home meanwhile.
+func (h *home) move(sought string, n node) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if n.id == "" && h.id == "" {
 		h.single = time.Now()
 	}
+	if n.serves && h.id == sought {
+		h.id = n.id
+	}
+	return !n.serves || h.id == n.id
 }
 
 func (h *home) isSingle() bool {

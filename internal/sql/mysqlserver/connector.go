@@ -5,6 +5,7 @@ import (
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"net"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -56,13 +57,16 @@ func (c Connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.Tracker != nil {
+		inner = trackable{inner}
+	}
 	ctx, cancel := context.WithTimeout(ctx, cfg.Timeout) // the driver's own ends with the dial
 	defer cancel()
 	conn, err := connectHome(ctx, cfg.Addr, inner, cfg.Timeout/2)
 	if err != nil || c.Tracker == nil {
 		return conn, err
 	}
-	return track(ctx, c.Tracker, conn.(session))
+	return track(ctx, c.Tracker, conn.(*tracked))
 }
 
 // Dialer returns the function with which a tracker opens its probes.
@@ -92,20 +96,21 @@ type session interface {
 // tracked is a connection that its pool discards once a tracker has ended it.
 type tracked struct {
 	session
+	socket     net.Conn // nil without [OwnSockets]
 	server     string
 	ended      atomic.Bool
 	noteClosed func()
 }
 
-func track(ctx context.Context, t *switchover.Tracker, s session) (driver.Conn, error) {
-	server, err := probe{s}.Identify(ctx)
+func track(ctx context.Context, t *switchover.Tracker, c *tracked) (driver.Conn, error) {
+	server, err := probe{c}.Identify(ctx)
 	if err != nil {
-		_ = s.Close()
+		_ = c.Close()
 		return nil, err
 	}
 	closed := make(chan struct{})
-	c := &tracked{session: s, server: server.ID, noteClosed: sync.OnceFunc(func() { close(closed) })}
-	t.Add(switchover.Link{Server: server, Closed: closed, End: func() { c.ended.Store(true) }})
+	c.server, c.noteClosed = server.ID, sync.OnceFunc(func() { close(closed) })
+	t.Add(switchover.Link{Server: server, Closed: closed, End: c.end})
 	return c, nil
 }
 
@@ -127,7 +132,11 @@ func (c *tracked) Close() error {
 // is called first.
 func Offer(t *switchover.Tracker, conn driver.Conn, clean func() error) (kept bool) {
 	c, ok := conn.(*tracked)
-	return ok && t.Wants(c.server) && c.session.IsValid() && clean() == nil && t.Offer(c.server, probe{c})
+	if !ok || !t.Wants(c.server) || !c.session.IsValid() {
+		return false
+	}
+	c.ended.Store(true)
+	return clean() == nil && t.Offer(c.server, probe{c})
 }
 
 // Unidentified reports whether the server of a tracked connection may refuse [ID].

@@ -3,7 +3,9 @@ package mysqlserver
 import (
 	"context"
 	"database/sql/driver"
+	"net"
 	"testing"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 
@@ -37,7 +39,7 @@ func (r textRow) Columns() []string { return r }
 func (textRow) Close() error        { return nil }
 
 func (r textRow) Next(values []driver.Value) error {
-	for i, text := range r {
+	for i, text := range r[:len(values)] {
 		values[i] = []byte(text)
 	}
 	return nil
@@ -56,9 +58,27 @@ func TestTrack_TellsARefusalFromAPassingFailure(t *testing.T) {
 	const unknownVariable, interrupted = 1193, 1317
 	for number, usable := range map[uint16]bool{unknownVariable: true, interrupted: false} {
 		refusal := &mysql.MySQLError{Number: number, SQLState: [5]byte([]byte("HY000"))}
-		conn, err := track(t.Context(), switchover.New(nil), &splittingProxy{refusal: refusal})
+		conn, err := track(t.Context(), switchover.New(nil), &tracked{session: &splittingProxy{refusal: refusal}, noteClosed: func() {}})
 		if (err == nil) != usable || Unidentified(conn) != usable {
 			t.Errorf("error %d: %v, unidentified: %v", number, err, Unidentified(conn))
 		}
+	}
+}
+
+func TestTrack_AMoveClosesTheSocketToTheOldServer(t *testing.T) {
+	t.Parallel()
+	socket, server := net.Pipe()
+	defer server.Close()
+	other := &splittingProxy{refusal: &mysql.MySQLError{Number: 1193, SQLState: [5]byte([]byte("HY000"))}}
+	tracker := switchover.New(func(context.Context) (switchover.Probe, error) { return probe{&splittingProxy{}}, nil })
+	defer tracker.Close()
+	if _, err := track(t.Context(), tracker, &tracked{session: other, socket: socket}); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := tracker.Check(t.Context(), ""); err != nil || !r.Moved {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	if socket.SetDeadline(time.Time{}) == nil {
+		t.Error("the socket is open, so a statement on it would wait for its timeout")
 	}
 }

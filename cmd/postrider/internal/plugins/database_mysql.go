@@ -95,6 +95,8 @@ func poolMySQL(read func() (string, error), limit time.Duration, follow bool) (*
 	})
 }
 
+func init() { mysqlserver.OwnSockets() }
+
 // connectMySQL checks the first URL, and returns a pool that configures each connection from a new one.
 func connectMySQL(read func() (string, error), follow bool, adjust func(*driver.Config) error) (*sql.DB, error) {
 	first, err := read()
