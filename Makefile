@@ -36,7 +36,7 @@ test-all: ## lint, API check, the site, two cross builds, installs, packages and
 	$(MAKE) -k lint test-race || failed=1; wait $$! || failed=1; cat bin/builds.log; exit $$failed
 
 SOAK_PARTS = soak-brokers soak-adopted soak-tail soak-chaos soak-adopted-store soak-mongodb soak-mysql soak-postgres soak-commands soak-stores soak-model
-.PHONY: soak-deps soak-tail-more $(SOAK_PARTS)
+.PHONY: soak-clusters soak-deps soak-tail-more $(SOAK_PARTS)
 # The parts of the soak are independent, so "make -j2 soak" runs two at once.
 ifneq ($(MAKECMDGOALS),soak)
 .NOTPARALLEL:
@@ -62,6 +62,9 @@ soak-mysql: ## the conformance suites on older versions of MySQL
 soak-mongodb: ## the chaos rounds on MongoDB, failovers of three members, a sharded cluster, and the suites on its older version
 $(SOAK_PARTS): soak-deps
 	@scripts/soak.sh $(@:soak-%=%) $(ARGS)
+
+soak-clusters: ## kill, silence and cut off a node of each real cluster, or of CLUSTERS="patroni kafka"; needs root (not for CI)
+	@scripts/soak-clusters.sh $(CLUSTERS)
 
 fuzz: ## fuzz every decoder; FUZZTIME=30s each
 	@scripts/fuzz.sh $(or $(FUZZTIME),30s)

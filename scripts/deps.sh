@@ -29,6 +29,13 @@ need() {
 			forge mysql "$MYSQL_REFUSED" "mysql-server/$MYSQL_REFUSED"
 			debian nats-server; debian rabbitmq-server; debian redis-server
 			;;
+		clusters)
+			need postgres mariadb mysql kafka nats rabbitmq valkey
+			/usr/bin/python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv"
+			debian etcd etcd-server; debian haproxy; debian rsync; debian nft nftables; debian ip iproute2
+			[ -e /usr/lib/galera/libgalera_smm.so ] || packages="$packages galera-4"
+			cached clusters "$(digest scripts/clusters/requirements.txt)" for_all_users from_pypi -r scripts/clusters/requirements.txt
+			;;
 		cc) debian "$(go env CC)" gcc libc6-dev ;; # the race detector links with it
 		postgres) for version in $POSTGRES; do postgres "$version"; done; debian ipcrm util-linux ;;
 		pg-upgrade) postgres "$POSTGRES_UPGRADE" ;;
@@ -154,6 +161,7 @@ unique() { printf '%s\n' "$@" | sort -u | xargs; }
 
 from_forge() { rmdir "$dir"; "$conda" create -y -q -p "$dir" -c conda-forge --override-channels "$1" >/dev/null; }
 from_pypi() { python3 -m venv "$dir"; "$dir/bin/pip" install -q --disable-pip-version-check "$@"; }
+for_all_users() (PATH=/usr/bin:$PATH && "$@") # Patroni does not run as root, whose own Python may be private
 from_npm() { cp "$1" "$dir"; (cd "$dir" && npm install --silent --no-fund --no-audit --no-package-lock); }
 from_pom() { mvn -q -B -f "$@" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$dir/libs"; }
 from_maven() { mvn -q -B dependency:copy -Dartifact="$1" -Dmdep.stripVersion=true -DoutputDirectory="$dir"; }
