@@ -15,8 +15,11 @@ import (
 // withdrawnRows bounds one statement.
 const withdrawnRows = 500
 
-const copyWithdrawn = "INTO {{dead}} (" + copiedColumns + ", cause_class, cause) SELECT " + copiedColumns +
-	", '" + operate.WithdrawnClass + "', $1::text FROM {{outbox}} WHERE "
+// copyWithdrawn leaves out a row that is a dead letter already, as after a restore of the outbox.
+// MySQL's INSERT IGNORE would also skip a row that a constraint refuses, which would then have no copy.
+const copyWithdrawn = "INSERT INTO {{dead}} (" + copiedColumns + ", cause_class, cause) SELECT " + copiedColumns +
+	", '" + operate.WithdrawnClass + "', $1::text FROM {{outbox}} o WHERE NOT EXISTS (" +
+	"SELECT 1 FROM {{dead}} d WHERE d.id = o.id AND d.event_id = o.event_id AND d.generation = o.generation) AND "
 
 // withdraw looks twice if a chosen row has gone in the meantime, because a relay may have replaced
 // it by copies for its branches. Those are never replaced.
@@ -57,8 +60,7 @@ func (t *Table) withdrawListed(ctx context.Context, tx *sql.Tx, w *dbapi.Withdra
 	}
 	slices.Sort(numbers) // dead letters are listed in the order of their creation
 	for some := range slices.Chunk(numbers, withdrawnRows) {
-		// A restore of the outbox can bring back a row that is a dead letter already.
-		keep := t.dialect.InsertIgnore.Of(copyWithdrawn + among(some) + " ORDER BY id" + t.dialect.ForUpdate)
+		keep := copyWithdrawn + among(some) + " ORDER BY id" + t.dialect.ForUpdate
 		if _, err := tx.ExecContext(ctx, t.render(keep), dbapi.WithdrawnCause); err != nil {
 			return 0, err
 		}

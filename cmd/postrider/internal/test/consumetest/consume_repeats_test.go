@@ -11,7 +11,7 @@ import (
 
 func TestConsume_AnIntakeKnowsItsClaims(t *testing.T) {
 	t.Parallel()
-	eachIntake(t, "", func(t *testing.T, _ []string, table dbapi.Intake) {
+	eachIntake(t, "mongodb", func(t *testing.T, _ []string, table dbapi.Intake) {
 		_, err := table.Store(t.Context(), dbapi.Batch{Consumer: "a", Messages: []dbapi.Message{{ID: "1"}, {ID: "1", New: true}, {ID: "x y"}}})
 		testutil.Must(t, err)
 		_, err = table.Store(t.Context(), dbapi.Batch{Consumer: "a", Messages: []dbapi.Message{{ID: "2"}, {ID: "1", New: true}}})

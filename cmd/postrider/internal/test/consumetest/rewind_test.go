@@ -107,7 +107,7 @@ func TestRewind_LosesNoStoredEventAndShowsInStatus(t *testing.T) {
 
 func TestRewind_ACopyGoesOnlyWithItsOwnMessage(t *testing.T) {
 	t.Parallel()
-	eachIntake(t, "", func(t *testing.T, env []string, table dbapi.Intake) {
+	eachIntake(t, "mongodb", func(t *testing.T, env []string, table dbapi.Intake) {
 		const events = 1100 // several statements, and several batches of a cursor
 		store := func(b dbapi.Batch, want string) {
 			t.Helper()
@@ -171,7 +171,7 @@ func TestRewind_KeepsOrRefusesEventsThatItCannotFind(t *testing.T) {
 
 func TestRewind_AWithdrawalCommitsWithItsMove(t *testing.T) {
 	t.Parallel()
-	eachIntake(t, "", func(t *testing.T, _ []string, table dbapi.Intake) {
+	eachIntake(t, "mongodb", func(t *testing.T, _ []string, table dbapi.Intake) {
 		m := dbapi.Message{ID: "1"}
 		for _, r := range [][2]string{{"k", "a 1"}, {"k", "a 2"}, {"k", "b 1"}, {"", "a 3"}, {"k", ""}} {
 			e := outbox.Event{ID: outbox.NewID(), Topic: "received", Key: r[0], Headers: map[string]string{}}
