@@ -50,7 +50,7 @@ type Caps struct {
 	// ShortClaim, if set, opens a Store whose competing claims run out within seconds.
 	// It is needed where a claim outlives a panic.
 	ShortClaim func(t testing.TB) relay.Store
-	// NoRetention, if set, opens a Store that keeps no history.
+	// NoRetention, if set, opens a Store that keeps no history, and keeps dead letters for ever.
 	NoRetention func(t testing.TB) relay.Store
 	// LockDead, if set, keeps all writers out of the dead letters until unlock is called.
 	LockDead func(t testing.TB) (unlock func())
@@ -137,6 +137,7 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"Version fence", fenceCases},
 		{"Scheduled", scheduledCases},
 		{"Keep", keepCases},
+		{"Retention", retentionCases},
 		{"Lease", leaseCases},
 		{"Resolve", resolveCases},
 		{"Compete", competeCases},
