@@ -164,7 +164,8 @@ func TestRelay_HoldsMalformedDocumentsWithTheirCause(t *testing.T) {
 }
 
 func TestRelay_ARetryDoesNotSendAReplacedField(t *testing.T) {
-	s := full(t)
+	t.Parallel()
+	s := newSetup(t)
 	id := s.smuggle(t, event("", "payload"), bson.M{"key": 7})
 	r := runRelay(t, s.store(t))
 	retry := func(update bson.M) {

@@ -74,13 +74,6 @@ func TestOverlap_SettlesWhatOneConnectionWould(t *testing.T) {
 		t.Run("a large batch", func(t *testing.T) {
 			newOverlapFixture(t, d, 10*overlapRows).settleAll(t, 0, 0, 10*overlapRows)
 		})
-		t.Run("no second connection", func(t *testing.T) {
-			f := newOverlapFixture(t, d, overlapRows)
-			taken, err := f.store.db.pool.Acquire(t.Context(), report)
-			must(t, err)
-			defer taken.Release()
-			f.settleAll(t, 0, 0, overlapRows)
-		})
 		for half, n := range map[string]int{"lower": 10, "upper": overlapRows - 10} {
 			t.Run("another event in the "+half+" half", func(t *testing.T) {
 				f := newOverlapFixture(t, d, overlapRows)

@@ -41,7 +41,6 @@ func describeControls(controls []relay.Control) (out []string) {
 }
 
 func TestSplit_OnAnAlteredTable(t *testing.T) {
-	tier.Full(t)
 	t.Parallel()
 	s := newSetup(t, option{})
 	s.asOwner(t, `ALTER TABLE {{outbox}} ADD "Tenant" text, ADD n int GENERATED ALWAYS AS IDENTITY;
@@ -143,7 +142,6 @@ func TestSchemas_BranchesBelongToOneSchemaAndLeaveItIdle(t *testing.T) {
 }
 
 func TestSchemas_ASplitFailsOnlyItself(t *testing.T) {
-	tier.Full(t)
 	e, a, b := twoTenants(t)
 	s := e.open(t, impatient)
 	a.put(t, "a")
