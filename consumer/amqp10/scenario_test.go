@@ -269,7 +269,6 @@ func TestArtemis_ReadsTheQueueOfATopicButNotTheTopic(t *testing.T) {
 }
 
 func TestRabbitMQ_RefusesAQueueThatWouldLoseOrReorder(t *testing.T) {
-	tier.Full(t)
 	t.Parallel()
 	p := realQueue(t, rabbitMQ(t), nil)
 	_ = wantFailure(t, open(t, p.cfg), "x-single-active-consumer")
