@@ -126,7 +126,6 @@ func (w *world) useNoAttempt(faults map[string]func()) {
 }
 
 func TestHandler_ANewTransactionOfTheHandlerIsNotCommitted(t *testing.T) {
-	tier.Full(t)
 	w := newWorld(t)
 	q := w.queue(wire.Event{Identity: "1"}, wire.Event{Identity: "1"})
 	w.start(q, func(ctx context.Context, tx *mongo.Session, e consumer.Event) error {

@@ -13,12 +13,10 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/wire"
 )
 
 func TestHandler_ADeadLetterMayBeLargerThanADocument(t *testing.T) {
-	tier.Full(t)
 	w := newWorld(t)
 	q := w.queue(
 		wire.Event{Identity: "payload", ContentType: "text/plain", Payload: bytes.Repeat([]byte("seventeen bytes \xff"), 1<<20)},

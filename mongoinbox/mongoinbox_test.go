@@ -206,7 +206,6 @@ func TestHandler_ADeadLetterIsRevivedAsItWasReceived(t *testing.T) {
 }
 
 func TestHandler_CountsCrashesAndSkipsStaleVersions(t *testing.T) {
-	tier.Full(t)
 	w := newWorld(t)
 	for id, crashes := range map[string]int32{"suspect": 1, "killer": 2} {
 		_, err := w.db.Collection("inbox_crash").InsertOne(t.Context(), bson.M{"_id": bson.D{{Key: "consumer", Value: "billing"}, {Key: "event", Value: id}}, "crashes": crashes})
@@ -236,7 +235,6 @@ func TestHandler_RespectsTheVersionsOfEventsThatNamedNoTopic(t *testing.T) {
 }
 
 func TestHandler_NoticesWhatAHandlerDoesToItsTransaction(t *testing.T) {
-	tier.Full(t)
 	w := newWorld(t)
 	var ignored atomic.Bool
 	q := w.queue(wire.Event{Identity: "ignores an error", Key: "k"}, wire.Event{Identity: "aborts", Key: "k"}, wire.Event{Identity: "commits", Key: "k"})
