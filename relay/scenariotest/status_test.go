@@ -291,12 +291,12 @@ func TestATroubleDoesNotOutliveTheWorkThatMetIt(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		first := w.node(func(c fault.Call) fault.Fault {
 			if c.Method == "Keep" {
-				return fault.Fault{Err: relay.Trouble(errors.New("lock timeout"), "database: locked")}
+				return fault.Fault{Err: relay.Trouble(errors.New("denied"), "database: missing right")}
 			}
 			return fault.Fault{}
 		})
 		time.Sleep(time.Minute)
-		if d := first.status(); d.Error != "lock timeout" {
+		if d := first.status(); d.Error != "denied" {
 			t.Errorf("status: %q", d.Error)
 		}
 		second := w.node(nil)
