@@ -9,6 +9,8 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
@@ -70,7 +72,8 @@ func conflicting(ctx context.Context, db *mongobase.DB, rows []relay.Ref, halveU
 
 // oldestTransaction names the likely holder, or returns "" if the user lacks the privilege inprog.
 func oldestTransaction(ctx context.Context, db *mongobase.DB) (holder string) {
-	cursor, err := db.Client().Database("admin").Aggregate(ctx, mongo.Pipeline{
+	admin := db.Client().Database("admin", options.Database().SetReadConcern(readconcern.Local())) // $currentOp takes no other
+	cursor, err := admin.Aggregate(ctx, mongo.Pipeline{
 		{{Key: "$currentOp", Value: bson.M{"allUsers": true, "idleSessions": true}}},
 		{{Key: "$match", Value: bson.M{"transaction.timeOpenMicros": bson.M{"$exists": true}}}},
 		{{Key: "$sort", Value: bson.M{"transaction.timeOpenMicros": -1}}},

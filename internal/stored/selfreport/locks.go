@@ -14,7 +14,7 @@ type Lock struct {
 func ExplainLock(holder string) (cause, hint string) {
 	hint = "commit or roll back that transaction, or end its session"
 	if holder == "" {
-		hint += `; to find it, run "postrider doctor --max-age 1s" as a user who may see other sessions`
+		hint += `; to find it, run "postrider doctor --max-age 1s" as a user who may see other sessions, or db.currentOp() on MongoDB`
 	}
 	return "a row is locked by " + cmp.Or(holder, "another session"), hint
 }
