@@ -1,4 +1,4 @@
-package kafka_test
+package fakekafka
 
 import (
 	"bytes"
@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -245,8 +244,20 @@ func TestPublish_AStalledEventFailsNoUnsentEvent(t *testing.T) {
 	cluster, _ := fakeCluster(t, 1)
 	proxy := testenv.Proxy(t, cluster.ListenAddrs()[0])
 	b := newBroker(t, kafka.Config{URL: "kafka://" + proxy.Addr(), Dial: through(proxy), BatchBytes: 1})
-	testutil.Must(t, adaptertest.PublishOne(t, b, event("connect", "", "orders", nil))) // its producer id is not reused
-	adaptertest.StalledEvent(t, b, event("e", "", "orders", nil), proxy.DropReplies)
+	testutil.Must(t, publishOne(t, b, event("connect", "", "orders", nil))) // its producer id is not reused
+	testutil.Must(t, publishOne(t, b, event("e", "", "orders", nil)))
+	proxy.DropReplies()
+	var events []relay.Event
+	for i, key := range []string{"a", "b", "c", "d", "d"} {
+		events = append(events, event(fmt.Sprint(i), key, "orders", nil))
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	errs := b.Publish(ctx, events)
+	firstFailed := errs[0] != nil && !errors.Is(errs[0], relay.ErrNotSent)
+	if !firstFailed || !errors.Is(errs[3], relay.ErrNotSent) || !errors.Is(errs[4], relay.ErrHeld) {
+		t.Errorf("%q, want the first key failed, and the last key not sent and held", errs)
+	}
 }
 
 func TestPublish_AFailedPartitionHoldsOnlyItsEvents(t *testing.T) {
