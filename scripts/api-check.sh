@@ -16,6 +16,13 @@ write_api() (
 	cd "$1"
 	export GOGC=400 GOWORK="$tmp/go.work"
 	sed -E -e '/\.\/examples/d' -e '/\.\/cmd\//d' -e "s,([[:blank:]])\.(/|\$),\1$PWD/," go.work >"$GOWORK"
+	# A module without packages keeps the command's versions, which the tests have already compiled.
+	if [ "$1" = . ]; then
+		mkdir "$tmp/newest"
+		sed 's,^module .*,module newest,' cmd/postrider/go.mod >"$tmp/newest/go.mod"
+		cp cmd/postrider/go.sum "$tmp/newest"
+		echo "use $tmp/newest" >>"$GOWORK"
+	fi
 	"$apidiff" -m -w "$2" "$root"
 	"$apidiff" -w "$2.package" "$root/$3"
 	# In a workspace, apidiff records the module of whichever package it loads first, and pairs

@@ -55,7 +55,7 @@ need() {
 		mongodb) forge mongodb "$MONGODB" "mongodb/$MONGODB" ;;
 		rabbitmq) forge rabbitmq-server "$RABBITMQ" "rabbitmq/$RABBITMQ" ;;
 		valkey) forge valkey-server "$VALKEY" "valkey/$VALKEY" ;;
-		nats) cached nats "$(awk '$1 == "github.com/nats-io/nats-server/v2" { print $2 }' go.mod)" build_nats ;;
+		nats) cached nats "$(awk '$1 == "github.com/nats-io/nats-server/v2" { print $2 }' cmd/postrider/go.mod)" build_nats ;;
 		kafka) need maven; cached kafka "$KAFKA" from_pom scripts/kafka.pom.xml -Dkafka="$KAFKA" ;;
 		artemis) need maven; cached artemis "$ARTEMIS" from_pom scripts/artemis.pom.xml -Dartemis="$ARTEMIS" ;;
 		spring) need maven; cached spring-modulith "$(digest scripts/spring-modulith.pom.xml)" from_pom scripts/spring-modulith.pom.xml ;;
@@ -166,7 +166,7 @@ from_npm() { cp "$1" "$dir"; (cd "$dir" && npm install --silent --no-fund --no-a
 from_pom() { mvn -q -B -f "$@" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$dir/libs"; }
 from_maven() { mvn -q -B dependency:copy -Dartifact="$1" -Dmdep.stripVersion=true -DoutputDirectory="$dir"; }
 go_install() { GOGC=400 GOBIN=$dir GOFLAGS= go install "$1"; }
-build_nats() { GOGC=400 GOWORK=off go build -o "$dir/nats-server" github.com/nats-io/nats-server/v2; }
+build_nats() { GOGC=400 go build -o "$dir/nats-server" github.com/nats-io/nats-server/v2; }
 unpack_apicurio() (
 	from_maven "io.apicurio:apicurio-registry-app:$APICURIO:tar.gz:all"
 	cd "$dir"

@@ -105,11 +105,14 @@ all)
 	# Arguments may select tests.
 	[ $# -gt 0 ] || "$tiers" audit "$results"/* || failed="$failed\n  some tests are in no tier"
 	top=$PWD
+	# The libraries require older versions than the workspace selects. Those are mostly the servers'
+	# clients, so the tests run at CI's tier. The engine and the tests of other programs are left out.
 	for dir in $(scripts/modules.sh); do
 		cd "$top/$dir"
 		alone=$(echo "$dir" | sed 's,[a-z][a-z]*,..,g')/scripts/alone.sh
 		own=$(versions "$alone") && [ "$own" = "$(versions)" ] ||
-			gotest "$dir, with the dependency versions of its own go.mod" "$alone" -short "$@" ./...
+			gotest "$dir, with the dependency versions of its own go.mod" "env POSTRIDER_TEST_TIER=ci $alone" "$@" \
+				$("$alone" go list ./... | grep -Ev '/postrider/(relay|internal/test)(/|$)')
 	done
 	cd "$top/outbox"
 	gotest "outbox, with the oldest Go that it supports" "env GOWORK=off GOTOOLCHAIN=$GO_OLD" "$@" ./...

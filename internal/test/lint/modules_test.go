@@ -40,6 +40,17 @@ func TestModules_OutboxRequiresNothing(t *testing.T) {
 	}
 }
 
+// A requirement raises that module in every application, even if only our tests import it.
+func TestModules_TheRootRequiresNoToolsOfTests(t *testing.T) {
+	for _, r := range readMod(t, repository(t)).Require {
+		for _, tool := range []string{"otel/sdk", "pkg/kfake", "pressly/goose", "golang-migrate", "gorm.io", "entgo.io", "uptrace/bun"} {
+			if strings.Contains(r.Path, tool) {
+				t.Errorf("go.mod requires %s: move what imports it to cmd/postrider or examples", r.Path)
+			}
+		}
+	}
+}
+
 func TestModules_OthersSayGo126(t *testing.T) {
 	for _, dir := range modules(t) {
 		if m := readMod(t, dir); !strings.HasSuffix(m.Module.Path, "/outbox") && m.Go != "1.26" && !strings.HasPrefix(m.Go, "1.26.") {
@@ -94,13 +105,13 @@ func TestModules_SiblingsAreReplacedByTheirFolders(t *testing.T) {
 
 func example(m goMod) bool { return under(m.Module.Path, root+"/examples") }
 
-// What a module is tested with in the workspace is what its users get: the same
-// versions. If not, require the higher version in that module and run "make tidy".
+// What the command is tested with in the workspace is what its users get: the same
+// versions. If not, require the higher version in its module and run "make tidy".
 func TestModules_ResolveAlikeAloneAndTogether(t *testing.T) {
 	const versions = `{{with .Module}}{{with .Replace}}{{else}}{{$.Module.Path}} {{$.Module.Version}}{{end}}{{end}}`
 	for _, dir := range modules(t) {
-		if strings.Contains(dir, "examples") {
-			continue // nobody requires them
+		if readMod(t, dir).Module.Path != root+"/cmd/postrider" {
+			continue // the libraries require older versions, with which "make test-all" tests them too
 		}
 		together, err := command(dir, "go", "list", "-deps", "-test", "-f", versions, "./...")
 		if err != nil {

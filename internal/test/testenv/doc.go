@@ -23,7 +23,7 @@
 // # Versions of brokers
 //
 // Tests run on the current versions that "make deps" puts into the cache: the nats-server
-// that go.mod requires, RabbitMQ 4, and Valkey for the Redis tests. These variables
+// that the command requires, RabbitMQ 4, and Valkey for the Redis tests. These variables
 // select the system's package instead, by the first numbers of its version. For
 // Debian 12 they are:
 //

@@ -44,7 +44,7 @@ type NATSServer struct {
 	given   string
 }
 
-// "make deps" builds the nats-server that go.mod requires.
+// "make deps" builds the nats-server that the command requires.
 var natsInstallations = newInstallations("POSTRIDER_TEST_NATS_VERSION",
 	func() installation {
 		if i := probe(inCache("nats", "nats-server")); i.program != "" {
