@@ -62,6 +62,24 @@ class Call {
   }
 }
 
+// `signal` is an own property, so that a spread keeps it. All instances share its getter, because an
+// object literal with a getter is slow to make and to collect.
+class CallDelivery implements Delivery {
+  static readonly #signal: PropertyDescriptor = {
+    enumerable: true,
+    get(this: CallDelivery) {
+      return this.#call.signal;
+    },
+  };
+  declare readonly signal: AbortSignal;
+  readonly #call: Call;
+
+  constructor(call: Call, readonly timeout: number) {
+    this.#call = call;
+    Object.defineProperty(this, "signal", CallDelivery.#signal);
+  }
+}
+
 /** The running calls of one handler. */
 export class Calls {
   readonly #running = new Map<string, Call>();
@@ -100,12 +118,7 @@ export class Calls {
 
   async #run(name: string, event: RelayedEvent): Promise<void> {
     const call = new Call();
-    const delivery = {
-      timeout: this.settings.timeout,
-      get signal() {
-        return call.signal;
-      },
-    };
+    const delivery = new CallDelivery(call, this.settings.timeout);
     this.#running.set(name, call);
     let outcome: Outcome = { kind: "delivered" };
     try {

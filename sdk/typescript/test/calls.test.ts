@@ -88,7 +88,11 @@ test.each<[string, Handler, string, string, number?]>([
 });
 
 test("a call that fails after its signal has aborted uses no attempt", async () => {
-  const { call, send } = serve((_, { signal }) => once(signal, "abort").then(() => signal.throwIfAborted()));
+  const { call, send } = serve(async (_, delivery) => {
+    const { signal } = { ...delivery };
+    await once(signal, "abort");
+    signal.throwIfAborted();
+  });
   const outcome = call();
   send({ kind: "timeout", call: "c" });
   expect(await outcome).toEqual({ call: "c", kind: "aborted" });
