@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/internal/destination"
@@ -43,6 +44,8 @@ type target struct {
 	secrets [][]byte
 	// once says that the connection is closed after the request.
 	once bool
+	// gaveWay says that the request was ended for another URL of its host.
+	gaveWay atomic.Bool
 }
 
 // resolve finds the URL of an event. A wrong one is the event's failure, or that

@@ -43,15 +43,15 @@ func (c *call) post(ctx context.Context, t *target, e *relay.Event) (progress, e
 	if c.timeout > 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = fmt.Errorf("%w after %v (relay.publish_timeout, or the timeout of a consumer or a handler)", err, c.timeout)
 	}
-	if c.Broker.cfg.SuspectUnanswered && !abandoned(ctx) {
+	if c.Broker.cfg.SuspectUnanswered && !t.abandoned(ctx) {
 		err = relay.Ambiguous(fmt.Errorf("%w: %w", errUnanswered, err))
 	}
 	return written, err
 }
 
 // abandoned reports whether the relay has ended a request for reasons of its own.
-func abandoned(ctx context.Context) bool {
-	return errors.Is(ctx.Err(), context.Canceled) && !errors.Is(context.Cause(ctx), errGaveWay)
+func (t *target) abandoned(ctx context.Context) bool {
+	return errors.Is(ctx.Err(), context.Canceled) && !t.gaveWay.Load()
 }
 
 // weigh returns what an answer means for its event, and closes it.
@@ -125,6 +125,8 @@ func (c *call) failure(ctx context.Context, t *target, err error) error {
 	switch {
 	case ctx.Err() != nil && c.closed.Raised():
 		return relay.Unavailable(errClosed)
+	case t.gaveWay.Load():
+		return errGaveWay
 	case ctx.Err() != nil:
 		return fmt.Errorf("no answer: %w", context.Cause(ctx))
 	case errors.Is(err, errPrivate):

@@ -25,7 +25,7 @@ func (c *call) blame(ctx context.Context, t *target, e *relay.Event, came progre
 	if came == replied {
 		c.network.answered(t.url.Host, time.Now())
 	}
-	givenUp := came != replied && abandoned(ctx)
+	givenUp := came != replied && t.abandoned(ctx)
 	if err == nil || came == unmade || givenUp {
 		return err
 	}

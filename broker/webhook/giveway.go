@@ -17,26 +17,24 @@ import (
 //
 // The URL then counts as hanging, and its requests get the whole timeout.
 
-var errGaveWay = fmt.Errorf("%w early, for another URL of its host (setting relay.publish_timeout prevents that)", context.DeadlineExceeded)
+var errGaveWay = fmt.Errorf("no answer: %w early, for another URL of its host (setting relay.publish_timeout prevents that)", context.DeadlineExceeded)
 
 const giveWayEvery = 250 * time.Millisecond
 
-// mayGiveWay returns the context of the turn's request. Call done when that has ended.
-func (t *turn) mayGiveWay(ctx context.Context, least time.Duration) (_ context.Context, done func(progress)) {
-	ctx, cancel := context.WithCancelCause(ctx)
+// mayGiveWay calls giveUp if the turn's request gives way before ctx ends. Call done after the request.
+func (t *turn) mayGiveWay(ctx context.Context, least time.Duration, giveUp func()) (done func(progress)) {
 	timer := time.AfterFunc(least, func() {
 		for !t.givesWay() {
 			if !waitFor(ctx, time.Now().Add(giveWayEvery)) {
 				return
 			}
 		}
-		cancel(errGaveWay)
+		giveUp()
 	})
-	return ctx, func(came progress) {
+	return func(came progress) {
 		if wasLong := !timer.Stop(); wasLong {
 			t.noteLong(came == replied)
 		}
-		cancel(nil)
 	}
 }
 

@@ -58,12 +58,20 @@ var errRate = errors.New("not sent: the host's rate leaves no time for it in thi
 // enter waits until a request may be sent to a URL of a host. If startBy is not zero and
 // passes first, or the relay begins to stop, the error is [relay.ErrNotSent].
 func (hs *hosts) enter(ctx context.Context, name, url string, startBy time.Time) (*turn, error) {
-	ctx, release := untilStart(ctx, startBy)
-	defer release()
+	ctx, stop := relay.UntilStop(ctx)
+	defer stop()
 	if ctx.Err() != nil {
 		return nil, notSent(ctx)
 	}
+	if !startBy.IsZero() && !time.Now().Before(startBy) {
+		return nil, relay.ErrNotSent
+	}
 	t := hs.ask(name, url)
+	if hs.rate == 0 && t.slot.isGranted() { // as for most requests, which then need no timer
+		return t, nil
+	}
+	ctx, release := untilStart(ctx, startBy)
+	defer release()
 	select {
 	case <-t.slot.granted:
 	case <-ctx.Done():

@@ -66,6 +66,15 @@ type slot struct {
 	promised bool      // another request has given way for it
 }
 
+func (s *slot) isGranted() bool {
+	select {
+	case <-s.granted:
+		return true
+	default:
+		return false
+	}
+}
+
 // ending is what became of a request.
 type ending int
 
