@@ -1,4 +1,4 @@
-package kafka_test
+package fakekafka
 
 import (
 	"context"
