@@ -1,0 +1,109 @@
+package engine
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
+)
+
+// written counts the outcomes of the settlements that succeed.
+type written struct {
+	err             error
+	delivered, dead int
+}
+
+func (w *written) settle(s driver.Settlement) error {
+	if w.err == nil {
+		w.delivered += len(s.Delivered)
+		w.dead += len(s.Dead)
+	}
+	return w.err
+}
+
+// queueOutcomes queues a delivery and then a dead letter of one key, and returns their rows.
+func queueOutcomes(p *pump) []*buffer.Item {
+	head := buffered(p, "aa")[0]
+	items := p.buffer.Take(head.Dest, false, 0, 2, buffer.EventSet{})
+	p.settler.Deliver(items[0])
+	p.settler.Add(items[1], buffer.Verdict{Death: &driver.Death{Ref: items[1].Row.Ref}}, nil)
+	return items
+}
+
+// waitForLock sets the outcomes of some rows aside, as if the first were locked.
+func waitForLock(p *pump, items []*buffer.Item) {
+	p.settler.Locks().Begin(items, ability.Locks{items[0].Row.ID: "a session"})
+	commit(p)
+}
+
+// endWaits takes the steps in which the settler finds its rows free, and writes their outcomes.
+func endWaits(t *testing.T, p *pump) {
+	t.Helper()
+	commit(p)
+	commit(p)
+	want(t, "a key waits", p.buffer.Locked.Any(), false)
+}
+
+// The lanes' new owner may be sending that event.
+func TestSettler_WritesNoDeadLetterWithoutItsLease(t *testing.T) {
+	t.Parallel()
+	for name, happen := range map[string]func(*written){
+		"it has none": func(w *written) {
+			p := wired(t, &soleLeaser{Store: &stubStore{settle: w.settle}})
+			queueOutcomes(p)
+			commit(p)
+		},
+		"it is lost after a failure": func(w *written) {
+			p := wired(t, &stubStore{settle: w.settle})
+			queueOutcomes(p)
+			w.err = errDown
+			commit(p)
+			p.settler.LeaseLost()
+			w.err = nil
+			commit(p)
+		},
+		"it is lost while the key waits": func(w *written) {
+			p := wired(t, &stubStore{settle: w.settle})
+			waitForLock(p, queueOutcomes(p))
+			p.settler.LeaseLost()
+			endWaits(t, p)
+		},
+	} {
+		var w written
+		happen(&w)
+		want(t, name+": delivered and dead rows", fmt.Sprint(w.delivered, w.dead), "1 0")
+	}
+}
+
+// The resend reads the history, which lacks that event, so its row must stay in the outbox.
+func TestSettler_ForgetsAWaitingDeliveryAfterItsBrokersSwitchover(t *testing.T) {
+	t.Parallel()
+	for broker, delivered := range map[string]int{"default": 0, "another": 1} {
+		var w written
+		p := wired(t, &stubStore{settle: w.settle})
+		waitForLock(p, queueOutcomes(p))
+		p.settler.Locks().SendAgain(broker)
+		endWaits(t, p)
+		want(t, "delivered rows after a switchover of "+broker, w.delivered, delivered)
+	}
+}
+
+func TestHeldKeys_TakesNoRowOfAReadDuringWhichALockHasEnded(t *testing.T) {
+	t.Parallel()
+	row := testRow(1, "a")
+	p := wired(t, &stubStore{readKeys: func([]driver.Key) []driver.KeyRead { return []driver.KeyRead{{Rows: []driver.Row{row}}} }})
+	p.registry.Check().BeginFetch()
+	p.registry.Check().Fetched()
+	p.heldKeys.RequestRead(row.Key)
+	p.heldKeys.Step(time.Now())
+	p.buffer.Locked.Begin([]*buffer.Item{{Row: row}})
+	p.buffer.Locked.End(buffer.LockNameOf(&row))
+	finish(p)
+	want(t, "buffered from the stale read", p.buffer.Len(), 0)
+	p.heldKeys.Step(time.Now().Add(time.Minute))
+	finish(p)
+	want(t, "buffered from the next read", p.buffer.Len(), 1)
+}
