@@ -13,23 +13,23 @@ import (
 	"github.com/postrider/postrider/internal/test/testenv"
 )
 
-// usualDatabases returns environment variables with the URLs of new databases on PostgreSQL and
-// MongoDB. Only MongoDB's is migrated.
+// usualDatabases returns environment variables with the URLs of new databases on PostgreSQL,
+// MariaDB and MongoDB. Only MongoDB's is migrated.
 func usualDatabases(t *testing.T) []string {
 	t.Helper()
 	return []string{
-		"POSTRIDER_TEST_REQUIRE=none", // a suite leaves out the other servers
+		"POSTRIDER_TEST_REQUIRE=none", // a suite leaves out MySQL
 		"POSTRIDER_JDBC_POSTGRES=" + jdbcURL(t, "postgresql", testenv.Postgres(t).Database(t)),
+		"POSTRIDER_JDBC_MARIADB=" + jdbcURL(t, "mariadb", testenv.MariaDB(t).Database(t)),
 		"POSTRIDER_JAVA_MONGODB=" + mongotest.MigratedURL(t),
 	}
 }
 
-// databases adds MariaDB and MySQL to usualDatabases.
+// databases adds MySQL to usualDatabases.
 func databases(t *testing.T) []string {
 	t.Helper()
 	return append(usualDatabases(t),
 		"POSTRIDER_TEST_REQUIRE=all", // the last value counts: a suite fails if it misses a variable
-		"POSTRIDER_JDBC_MARIADB="+jdbcURL(t, "mariadb", testenv.MariaDB(t).Database(t)),
 		"POSTRIDER_JDBC_MYSQL="+jdbcURL(t, "mysql", testenv.MySQL(t).Database(t))+"&sslMode=DISABLED&allowPublicKeyRetrieval=true",
 	)
 }

@@ -35,7 +35,7 @@ func TestSpring(t *testing.T) {
 	for _, boot := range []string{"boot4", "boot3"} {
 		for _, driver := range []string{"postgresql", "mysql", "mongodb"} {
 			t.Run(boot+"/"+driver, func(t *testing.T) {
-				if boot != "boot4" || driver != "postgresql" {
+				if boot != "boot4" || driver == "mysql" {
 					tier.Full(t)
 					t.Parallel()
 				}

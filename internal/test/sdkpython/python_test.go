@@ -23,7 +23,7 @@ func TestPytest(t *testing.T) {
 func TestPytest_Variations(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	pytest(t, variations, mysqlServers(t)...)
+	pytest(t, variations, "POSTRIDER_PYTEST_MYSQL="+testenv.MySQL(t).Database(t))
 }
 
 func TestPytest_OldestCelery(t *testing.T) {
@@ -36,17 +36,11 @@ func TestPytest_OldestCelery(t *testing.T) {
 // variations selects the tests that repeat another with a different server or tool, and those with
 // the mark full_tier. A test that needs MySQL or MariaDB must name it, in its name or its parameters.
 // The vectors of names need no server.
-const variations = "((mysql or mariadb) and not (test_vectors.py and test_names))" +
+const variations = "((mysql or mariadb) and not (test_vectors.py and test_names) and not (" + guardsOnMariaDB + "))" +
 	" or (take_turns and not postgres-django and not sqlite-alembic) or full_tier"
 
-// mysqlServers returns the environment variables for the servers that only the variations use.
-func mysqlServers(t *testing.T) []string {
-	t.Helper()
-	return []string{
-		"POSTRIDER_PYTEST_MARIADB=" + testenv.MariaDB(t).Database(t),
-		"POSTRIDER_PYTEST_MYSQL=" + testenv.MySQL(t).Database(t),
-	}
-}
+// guardsOnMariaDB are no variations, because only that dialect enters some guards against a loss.
+const guardsOnMariaDB = "test_inbox_guards.py or (pymysql-mariadb and (test_inbox.py or test_transactions.py)) or (swallow and deadlock)"
 
 func pytest(t *testing.T, selection string, moreEnv ...string) {
 	t.Helper()
@@ -54,6 +48,7 @@ func pytest(t *testing.T, selection string, moreEnv ...string) {
 	env := []string{
 		"POSTRIDER_PYTEST_COMMAND=" + testenv.Command(t),
 		"POSTRIDER_PYTEST_POSTGRES=" + testenv.Postgres(t).Database(t),
+		"POSTRIDER_PYTEST_MARIADB=" + testenv.MariaDB(t).Database(t),
 		"POSTRIDER_PYTEST_MONGODB=" + mongotest.MigratedURL(t),
 	}
 	t.Log(run(t, inRepository(t, "sdk/python"), append(env, moreEnv...), "", python, "-m", "pytest", "-q", "--tb=short", "-k", selection, "--basetemp", t.TempDir()))
