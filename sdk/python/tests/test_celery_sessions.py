@@ -32,6 +32,8 @@ def view(session, app, steps):
                 session.execute(text(f"WITH one AS (SELECT {n}) INSERT INTO changes SELECT * FROM one"))
             case "read":
                 session.execute(text("/* view */ WITH c AS (SELECT n FROM changes) SELECT * FROM c"))
+            case "function":
+                session.execute(text("SELECT lo_create(0)"))
             case "task":
                 app.send_task("add")
             case "task_in_flush":
@@ -75,7 +77,12 @@ def asynchronous(db, opened, *args):
         ("insert task rollback add commit", 1, 0, False),
         ("add task commit insert task rollback", 1, 1, False),
         ("add commit add task rollback", 1, 0, False),
-        ("add commit add task", 1, 0, False),
+        ("add commit add task", 1, 0, True),
+        ("add commit function task", 1, 0, True),
+        ("add commit begin task", 1, 0, True),
+        ("add commit read task raise", 1, 0, True),
+        ("add commit begin_nested add flush undo task", 1, 1, False),
+        ("add commit add begin_nested undo task", 1, 0, True),
         ("add commit insert task", 1, 0, True),
         ("add commit task insert rollback", 1, 0, True),
         ("add commit task add", 1, 0, True),

@@ -21,6 +21,8 @@ def plain_block(tx: Any) -> Iterator[None]:
         if tasks and tasks.follows_commit():
             return tasks.defer(app, events)
         outbox_of(app).write(tx, *events)
+        if tasks:
+            tasks.note_write()
         return watch(tx, lambda: block.is_open)
 
     block = Block(store)

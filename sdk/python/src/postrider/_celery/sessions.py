@@ -2,8 +2,9 @@
 
 A task that cannot be written at once waits here, and is written before the session's next commit.
 That is every task of `ausing`, and a *trailing* task: one that follows a commit with no change in
-between. Its caller has no reason to commit again, so the end of the block does. The block never
-commits a change of its caller.
+between. Its caller has no reason to commit again, so the end of the block does. It does not if the
+session has a change, which shows in its objects and statements. PostgreSQL also tells of the writes of
+a function or a raw cursor.
 """
 
 import logging
@@ -32,6 +33,7 @@ _COMMENT = re.compile(r"--[^\n]*|/\*.*?\*/", re.DOTALL)
 _HARMLESS = re.compile(r"[\s(]*(SELECT|SHOW|SET|PRAGMA|BEGIN|SAVEPOINT|RELEASE|ROLLBACK)\b", re.IGNORECASE)
 _READING_WITH = re.compile(r"\s*WITH\b(?!.*\b(INSERT|UPDATE|DELETE|MERGE)\b)", re.IGNORECASE | re.DOTALL)
 _EVENTS = (
+    "after_transaction_create",
     "after_begin",
     "after_attach",
     "after_flush_postexec",
@@ -99,7 +101,9 @@ class SessionTasks:
         self._blocks = 0
         self._waiting: dict[object, _Waiting] = {}
         self._commit: Any = None  # the transaction that committed last, until a change or a rollback
+        self._commit_at: dict[object, Any] = {}  # its value when each savepoint began
         self._committing: Any = None
+        self._has_committed = False
         self._listeners = ExitStack()
 
     @staticmethod
@@ -128,7 +132,9 @@ class SessionTasks:
         if current is None or current is self._commit:
             return True
         has_changes = session.new or session.deleted or any(map(session.is_modified, session.dirty))
-        will_commit = session._trans_context_manager is current  # "with session.begin()"
+        # begin_nested() gives an implicit transaction the origin of an explicit one.
+        is_explicit = current.origin.name == "BEGIN" and not self._commit_at
+        will_commit = is_explicit or session._trans_context_manager is current
         return not has_changes and not will_commit
 
     def defer(self, app: Any, events: Sequence[Event]) -> Uncommitted:
@@ -143,14 +149,29 @@ class SessionTasks:
         """Write the tasks at the end of the outermost block. `may_wait` allows a wait for the pool."""
         if self._blocks > 1 or not self._waiting:
             return
-        if self.follows_commit() and not failed:
+        if not failed and self.follows_commit() and not self._server_has_changes():
             with nullcontext() if may_wait else own_transaction(nullcontext):
                 self._commit_tasks()
         elif self._session.in_transaction():  # the caller can still commit it
-            has_trailing = self._has_trailing()
             self._write()
-            if has_trailing:
-                SessionGuard.of(self._session).expect_commit()
+            self.note_write()
+
+    def note_write(self) -> None:
+        """After a commit, a task may belong to the committed change, so its loss must be reported."""
+        if self._has_committed:
+            SessionGuard.of(self._session).expect_commit()
+
+    def _server_has_changes(self) -> bool:
+        current = self._session.get_transaction()
+        connections = {entry[0] for entry in current._connections.values()} if current else set()
+        return any(
+            connection.exec_driver_sql("SELECT txid_current_if_assigned()").scalar()
+            for connection in connections
+            # A savepoint's undone writes, and those of a test's outer transaction, leave an id too.
+            if connection.dialect.name == "postgresql"
+            and not self._commit_at
+            and connection is not self._session.bind
+        )
 
     def _commit_tasks(self) -> None:
         session = self._session
@@ -170,22 +191,23 @@ class SessionTasks:
                 outbox_of(task.app).write(self._session, *task.events)
                 del self._waiting[token]
 
-    def _has_trailing(self) -> bool:
-        return any(task.is_trailing for task in self._waiting.values())
-
     def _discard(self) -> None:
-        if self._has_trailing():  # its change may be the one that has committed
+        if any(task.is_trailing for task in self._waiting.values()):  # its change may have committed
             logging.getLogger("postrider").error(_DISCARDED)
         self._commit = None
         self._waiting.clear()
 
     # The session's events follow.
 
+    def after_transaction_create(self, transaction: Any) -> None:
+        if transaction.nested:
+            self._commit_at[transaction] = self._commit
+
     def after_begin(self, _: Any, connection: Any) -> None:
         from sqlalchemy import event
 
         listener: tuple[Any, str, Callable[..., None]] = connection, "before_cursor_execute", self._executed
-        if self._commit is not None and not event.contains(*listener):
+        if self._has_committed and not event.contains(*listener):
             event.listen(*listener)
             self._listeners.callback(event.remove, *listener)
 
@@ -210,11 +232,13 @@ class SessionTasks:
     def after_commit(self) -> None:
         if not self._session.in_nested_transaction():
             self._commit = self._session.get_transaction()
+            self._has_committed = True
 
     def after_soft_rollback(self, transaction: Any) -> None:
         while transaction.parent is not None and not transaction.nested:  # a flush has failed
             transaction = transaction.parent
         if transaction.nested:
+            self._commit = self._commit_at.get(transaction)
             self._waiting = {
                 token: task for token, task in self._waiting.items() if not task.is_within(transaction)
             }
@@ -225,6 +249,7 @@ class SessionTasks:
         if transaction.parent is not None:
             return
         self._listeners.close()
+        self._commit_at.clear()
         only_read = self._commit is not None and all(task.is_trailing for task in self._waiting.values())
         if transaction is not self._commit and not only_read:  # close() has ended it
             self._discard()

@@ -37,7 +37,7 @@ class SessionGuard:
 
     def __init__(self) -> None:
         self._unfinished: set[object] | None = None
-        self._changed = self._lone_event = False
+        self._changed = self._lone_event = self._expected = False
         self._connection: Any = None
 
     @classmethod
@@ -74,10 +74,10 @@ class SessionGuard:
 
     def expect_commit(self) -> None:
         """Note an event whose change may have committed earlier, so that its loss is reported."""
-        self._lone_event = True
+        self._expected = True
 
     def _committed(self, _: Any) -> None:
-        self._lone_event = False
+        self._lone_event = self._expected = False
 
     def _require_finished(self, session: Any) -> None:
         if self._unfinished and not session.in_nested_transaction():
@@ -85,7 +85,7 @@ class SessionGuard:
 
     def _decided(self, session: Any) -> None:
         if not session.in_nested_transaction():
-            self._lone_event = False
+            self._lone_event = self._expected = False
 
     def _ended(self, session: Any, transaction: Any) -> None:
         if transaction.parent is None:
@@ -103,7 +103,10 @@ class SessionGuard:
 
     def _report(self) -> None:
         lost, self._lone_event, self._changed = self._lone_event, False, False
-        if lost and sys.exc_info()[0] is None:  # an exception already tells of the failure
+        expected, self._expected = self._expected, False
+        if expected:
+            logging.getLogger("postrider").error(_DISCARDED)
+        elif lost and sys.exc_info()[0] is None:  # an exception already tells of the failure
             logging.getLogger("postrider").error(_DISCARDED)  # Python shows a warning only once
             warn(_DISCARDED)
 
