@@ -94,7 +94,7 @@ func NewCatalog(mode Mode) *Catalog { return &Catalog{mode: mode, samples: map[K
 
 // Add adds an event that comes from no database.
 func (c *Catalog) Add(e outbox.Event) {
-	k := kindOf(operate.Event{Topic: e.Topic, Key: e.Key, Type: e.Type, SchemaVersion: int(e.SchemaVersion)})
+	k := c.kindOf(operate.Event{Topic: e.Topic, Key: e.Key, Type: e.Type, SchemaVersion: int(e.SchemaVersion)})
 	headers, _ := json.Marshal(e.Headers)
 	c.add(k, e.Key, operate.Content{Payload: e.Payload, ContentType: e.ContentType, Headers: headers})
 }

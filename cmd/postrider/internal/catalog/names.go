@@ -44,13 +44,14 @@ func isID(text string) bool {
 	return hasDigit(text) && (idSpelling.MatchString(text) || hexDigits.MatchString(text))
 }
 
-func identifies(name string) bool {
-	return isID(name) || slices.ContainsFunc(suffix.FindAllString(name, -1), isRandom)
+func hasRandomSuffix(name string) bool {
+	return slices.ContainsFunc(suffix.FindAllString(name, -1), isRandom)
 }
 
 // isData also takes "$ref" for data, because AsyncAPI's parser fails on a property of that name.
 func isData(name string) bool {
-	return !isSpeltAsField(name) || identifies(name) || name == "$ref"
+	identifies := isID(name) || hasRandomSuffix(name)
+	return !isSpeltAsField(name) || identifies || name == "$ref"
 }
 
 func isSpeltAsField(name string) bool {

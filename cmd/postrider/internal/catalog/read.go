@@ -142,7 +142,7 @@ func (r *reading) readPage(ctx context.Context, page []operate.Event) error {
 	var batch []chosen
 	var size int64
 	for _, e := range page {
-		k := kindOf(e)
+		k := r.catalog.kindOf(e)
 		if !r.wants(k, e) {
 			continue
 		}

@@ -155,11 +155,9 @@ func (w *walker) addMembers(s *shape, object map[string]any, depth int) {
 	for _, name := range names {
 		switch {
 		case s.members[name] != nil:
-		case w.strict && !namesAnID(name):
-			s.members[name] = w.orNew(nil, depth)
-		case isData(name):
+		case w.hides(name):
 			s.rest = w.orNew(s.rest, depth)
-		case len(s.members) >= maxMembers || w.room <= 0:
+		case !w.strict && (len(s.members) >= maxMembers || w.room <= 0):
 			s.rest = w.orNew(s.rest, depth)
 			s.crowded = true
 		default:
@@ -178,6 +176,13 @@ func (w *walker) addMembers(s *shape, object map[string]any, depth int) {
 		}
 		w.add(member, object[name], depth+1)
 	}
+}
+
+func (w *walker) hides(name string) bool {
+	if w.strict {
+		return namesAnID(name) || name == "$ref" // see isData
+	}
+	return isData(name)
 }
 
 // orNew returns child, or else a new child for a shape at that depth.

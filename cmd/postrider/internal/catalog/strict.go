@@ -2,25 +2,42 @@ package catalog
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/postrider/postrider/internal/operate"
 )
 
 // The events of a test run have no secrets and are no sample. So a strict catalog guesses neither
 // which names are data nor which fields are optional, and its check has one rule: whatever the file
 // describes must be seen again, and nothing may newly be null.
 
-// namesAnID reports whether a member's name can differ from one run of the same tests to the next.
-// "$ref" is there for the reason that isData gives.
+var (
+	// generated finds a long number, a leading date, an id such as ORD-7, and the digits of a random token.
+	generated = regexp.MustCompile(`\d{5}|^\d{4}-\d\d|^[A-Z]+-\d+$|\d\pL+\d+\pL+\d`)
+	shortHex  = regexp.MustCompile(`^[[:xdigit:]-]{8,}$`)
+)
+
+// namesAnID reports whether a name can differ from one run of the same tests to the next. A field such
+// as vat_19 cannot.
 func namesAnID(name string) bool {
-	_, afterAt, _ := strings.Cut(name, "@")
+	before, after, _ := strings.Cut(name, "@")
 	isNumber := hasDigit(name) && !strings.ContainsFunc(name, unicode.IsLetter)
-	isMailAddress := domain.MatchString(afterAt) && name[0] != '@'
+	isMailAddress := before != "" && domain.MatchString(after)
 	if isNumber || isMailAddress {
 		return true
 	}
-	return identifies(name) || name == "$ref"
+	return generated.MatchString(name) || shortHex.MatchString(name) || hasRandomSuffix(name)
+}
+
+// kindOf takes the key for an id in a topic, but a strict catalog not if the key is a plain word.
+func (c *Catalog) kindOf(e operate.Event) Kind {
+	if c.mode == Strict && !hasDigit(e.Key) {
+		e.Key = ""
+	}
+	return kindOf(e)
 }
 
 func describeAll(s *shape) *schema {
@@ -57,6 +74,8 @@ func (c *Catalog) checkStrictly(earlier Description) (findings []Finding, compar
 		case versions != nil && k.Version > slices.Max(versions):
 			raised[k.unversioned()] = true
 			check.report(New, "the version was raised")
+		case versions != nil:
+			check.report(Breaking, "the version is lower than the file's version %d", slices.Max(versions))
 		default:
 			check.report(New, "the file lacks this type")
 		}
@@ -82,7 +101,7 @@ func (c *strictComparison) payloads(was Entry, now *sample) {
 		_, known := was.forms[form]
 		switch {
 		case known:
-		case form == formTombstone: // it is a payload's null
+		case form == formTombstone, form == formInvalid: // like a null, it has none of the fields
 			c.report(Breaking, "the payload can now be %s", form)
 		default:
 			c.report(Changed, "the payload can now be %s", form)
@@ -119,6 +138,9 @@ func (c *strictComparison) place(at path, was *schema, now *shape) {
 
 func (c *strictComparison) types(at path, before, now typeSet) {
 	lost, added := before&^now&^typeNull, now&^before // a null that is gone breaks no consumer
+	if before&typeNumber != 0 {                       // many encoders write 2.0 as 2
+		lost &^= typeInteger
+	}
 	switch {
 	case lost != 0:
 		c.report(Breaking, "%s was %s, and is now %s", at, before, now)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // testRun has the events of a shop's tests: topic, type, version and payload.
@@ -126,6 +127,10 @@ func TestStrict_VersionsAndOtherPayloads(t *testing.T) {
 		{[]event{v1, v2}, []event{v2}, "breaking: no event was seen"},
 		{[]event{v1}, []event{{version: 1, payload: "{}"}, v2}, "breaking: a is gone"},
 		{events("1"), append(events("1"), event{tombstone: true}), "breaking: the payload can now be tombstone"},
+		{[]event{v2}, []event{v1, v2}, "breaking: the version is lower"},
+		{events("1"), events("1", "{"), "breaking: the payload can now be invalid JSON"},
+		{events(`{"vat_19":1,"vat_07":1}`), events(`{"vat_19":1}`), "breaking: vat_07 is gone"},
+		{[]event{{topic: "app.a", key: "a", payload: "1"}}, []event{{topic: "app.b", key: "b", payload: "1"}}, "breaking: no event was seen"},
 		{events("1"), events("{"), "breaking: no payload is application/json"},
 		{events(`{"a":[1]}`), events(`{"a":[]}`), "breaking: a[] is gone"},
 	} {
@@ -136,7 +141,23 @@ func TestStrict_VersionsAndOtherPayloads(t *testing.T) {
 	}
 }
 
+func TestStrict_GeneratedDataRaisesNoAlarm(t *testing.T) {
+	t.Parallel()
+	for before, after := range map[string]string{
+		`{"2027-01-03T10:00:00Z":1}`: `{"2027-01-04T09:00:00Z":1}`,
+		`{"a3f9c2e1":1}`:             `{"bc41fade":1}`,
+		`{"ORD-7":1}`:                `{"ORD-12":1}`,
+		`{"a@example.com":1}`:        `{"b@example.com":1}`,
+		`[1.5,2]`:                    `[1.5,2.5]`,
+	} {
+		if got := checkStrictly(t, events(before), events(after)); got != "" {
+			t.Errorf("%s: %s", before, got)
+		}
+	}
+}
+
 func TestStrict_HasNoneOfTheSamplesLimits(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	const field = `{"old":1}`
 	var kinds []event
