@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -103,7 +104,11 @@ func (f *Folder) Add(printed string, names outbox.Names, now time.Time) (paths [
 			title = strings.TrimSuffix(title, ".sql") + ".up.sql"
 			text = transactionLine.ReplaceAllString(text, "")
 		}
-		if !f.has(name, title, text) {
+		present, err := f.has(name, title, text)
+		if err != nil {
+			return nil, err
+		}
+		if !present {
 			missing = append(missing, migration{title, text})
 		}
 	}
@@ -122,13 +127,13 @@ var transactionLine = regexp.MustCompile(`(?m)^(BEGIN|COMMIT);\n`)
 
 // has reports whether the folder has a migration. One without a number of its own applies a
 // setting, such as the triggers, and is needed again when that changes.
-func (f *Folder) has(name, title, text string) bool {
+func (f *Folder) has(name, title, text string) (bool, error) {
 	file, found := f.latest[title]
 	if !found || versioned.MatchString(name) {
-		return found
+		return found, nil
 	}
-	stored, err := os.ReadFile(filepath.Join(f.path, file))
-	return err == nil && slices.Equal(strings.Fields(string(stored)), strings.Fields(text))
+	stored, err := input.ReadFile(filepath.Join(f.path, file))
+	return slices.Equal(strings.Fields(string(stored)), strings.Fields(text)), err
 }
 
 // labelOf keeps the files of several outboxes apart.
