@@ -6,10 +6,12 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -52,7 +54,16 @@ func networkFailed(err error) bool {
 		return true
 	}
 	request, ok := errors.AsType[*url.Error](err)
-	return ok && isEOF(request) // an HTTP server has hung up
+	return ok && !isWrongRequest(request)
+}
+
+// wrongRequest matches the errors of net/http that no server can cure. They have no types.
+var wrongRequest = regexp.MustCompile(`^(unsupported protocol scheme|http: no Host|http: ContentLength=|net/http: invalid|stopped after \d+ redirects|failed to parse Location)`)
+
+// isWrongRequest tells a mistake in a request from the many ways in which a connection, a proxy or
+// a stream of HTTP/2 can fail.
+func isWrongRequest(e *url.Error) bool {
+	return e.Op == "parse" || wraps[*os.PathError](e) || wrongRequest.MatchString(fmt.Sprint(e.Err))
 }
 
 // pgxDisconnected goes by texts and methods, because this package imports no driver.

@@ -56,6 +56,8 @@ func TestClassify_AnOutageNeedsAConnectionOrATimeout(t *testing.T) {
 		"empty input":          {io.EOF, Refused, Unavailable},
 		"a failed dial":        {errorOf(net.Dial("unix", absent)), Unavailable, Unavailable},
 		"a failed lookup":      {&net.DNSError{Err: "no such host", IsNotFound: true}, Unavailable, Unavailable},
+		"a URL without a host": {errorOf(http.Get("http:///orders")), Refused, Unavailable},
+		"a proxy's failure":    {&url.Error{Op: "Get", Err: errors.New("Bad Gateway")}, Unavailable, Unavailable},
 		"HTTP hangs up":        {errorOf(http.Get("http://" + server)), Unavailable, Unavailable},
 		"PostgreSQL hangs up":  {errorOf(pgconn.Connect(t.Context(), "postgres://app@"+server+"?sslmode=disable")), Unavailable, Unavailable},
 		"an exceeded deadline": {context.DeadlineExceeded, Unavailable, Unavailable},
