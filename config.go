@@ -29,7 +29,8 @@ type Config struct {
 	//
 	//   - Concurrency is 32.
 	//   - Limit allows transactions on half of the pool's connections, or 16 if it has no maximum.
-	//   - Timeout is 30s, or 5s with competing claims. It is also the relay's PublishTimeout.
+	//   - Timeout is 30s, or 5s with competing claims. It is also the relay's PublishTimeout. On
+	//     SQLite, the relay's Lease is by default at least twice as long.
 	//   - MaxAttempts lasts about a day, with waits of up to 15 minutes. If it is set, the waits
 	//     grow to one minute.
 	//

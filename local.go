@@ -2,6 +2,7 @@ package postrider
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -16,6 +17,7 @@ const (
 	localConcurrency  = 32
 	localTransactions = 16 // if the pool has no limit
 	localTimeout      = 30 * time.Second
+	shortestLease     = 10 * time.Second // the relay's default
 )
 
 // localHandlers are the handlers that the service's relay calls.
@@ -47,11 +49,15 @@ func (s *Service[T]) useLocal() (relay.Config, error) {
 	if s.cfg.LocalOptions != nil {
 		s.cfg.LocalOptions(&cfg)
 	}
-	broker := local.NewBroker(mux, cmp.Or(cfg.Concurrency, localConcurrency), sqldialect.For(s.db.Dialect()).SingleWriter)
+	singleWriter := sqldialect.For(s.db.Dialect()).SingleWriter
+	broker := local.NewBroker(mux, cmp.Or(cfg.Concurrency, localConcurrency), singleWriter)
 
 	rc := s.cfg.relayConfig(s.store, broker)
 	if err := local.CompleteRoutes(&rc, cfg.MaxAttempts); err != nil {
 		return rc, err
+	}
+	if cfg.Timeout != 0 && cmp.Or(rc.PublishTimeout, cfg.Timeout) != cfg.Timeout {
+		return rc, errors.New("their Timeout differs from the relay's PublishTimeout, which is the same setting (hint: set only one)")
 	}
 	rc.DrainTimeout = cmp.Or(cfg.DrainTimeout, rc.DrainTimeout)
 	rc.PublishTimeout = cmp.Or(cfg.Timeout, rc.PublishTimeout)
@@ -59,6 +65,9 @@ func (s *Service[T]) useLocal() (relay.Config, error) {
 	competes := slices.ContainsFunc(rc.Databases, func(d relay.Database) bool { return d.Claim == relay.ClaimCompeting })
 	if !competes {
 		rc.PublishTimeout = cmp.Or(rc.PublishTimeout, localTimeout)
+	}
+	if singleWriter { // a handler's transaction keeps the relay from renewing its lease
+		rc.Lease = cmp.Or(rc.Lease, max(2*rc.PublishTimeout, shortestLease))
 	}
 
 	cfg.Client = broker

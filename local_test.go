@@ -172,7 +172,7 @@ func TestLocal_AFailureUsesAnAttemptAndSaysWhy(t *testing.T) {
 			if e.Attempt == 2 {
 				panic("cannot charge " + card)
 			}
-			return errors.New("cannot charge " + card)
+			return errors.New("cannot charge " + card[:4])
 		})
 		if pass == 0 {
 			s.commit(event("k1", "placed", `"4111 1111 1111 1111"`), event("k2", "of the next release", 1))
@@ -265,6 +265,18 @@ func TestLocal_TransactionsLeaveRoomForTheApplicationAndOtherHandlers(t *testing
 	testutil.Eventually(t, "all events", func() bool { return s.count("SELECT count(*) FROM inbox") == 320 })
 }
 
+func TestLocal_ASlowTransactionOnSQLiteKeepsTheLease(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	s := newShop(t, sqliteApp(t), postrider.Config{})
+	postrider.On(s.Local(), "placed", func(ctx context.Context, _ *sql.Tx, _ int, _ postrider.Event) error {
+		time.Sleep(12 * time.Second) // longer than a relay's usual lease
+		return ctx.Err()
+	})
+	s.commit(event("k", "placed", 1))
+	s.drain(1, 0)
+}
+
 func TestLocal_CompetingClaims(t *testing.T) {
 	t.Parallel()
 	t.Run("sqlite", func(t *testing.T) { compete(t, sqliteApp(t)) })
@@ -344,6 +356,8 @@ func TestLocal_RefusesWhatCannotWork(t *testing.T) {
 		"LocalTopics is empty":           {Local: "billing", LocalTopics: []string{""}},
 		"no route leads to the handlers": {Local: "billing", Broker: memory.NewBroker(memory.ServerConfig{})},
 		`the format "raw"`:               {Local: "billing", Relay: func(c *relay.Config) { c.Routes[0].Format = "raw" }},
+		"several branches":               {Local: "billing", Relay: func(c *relay.Config) { c.Routes[0].Branches = []relay.Branch{{Name: "a"}, {Name: "b"}} }},
+		"set only one":                   {Local: "billing", Relay: func(c *relay.Config) { c.PublishTimeout = time.Second }, LocalOptions: func(c *consumer.Config) { c.Timeout = time.Hour }},
 		"negative":                       {Local: "billing", LocalOptions: func(c *consumer.Config) { c.Concurrency = -1 }},
 	} {
 		cfg.Logger = slog.New(slog.DiscardHandler)

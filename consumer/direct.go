@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/excerpt"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
@@ -42,8 +43,9 @@ func (d direct) Try(ctx context.Context, e Event) error {
 	for d.isConflict(err) && wait(ctx, nil, d.c.hindered(j, time.Now(), err)) {
 		err = d.c.apply(ctx, j, e)
 	}
+	mayHaveCommitted := err != nil && j.torn
 	// The next attempt, perhaps of another process, would take the row for a success.
-	if err != nil && j.torn && d.probe(ctx, e.ID) == nil {
+	if mayHaveCommitted && d.probe(context.WithoutCancel(ctx), e.ID) == nil {
 		err = errAppliedInPart
 	}
 	return d.outcome(&e, err)
@@ -77,7 +79,7 @@ func (d direct) outcome(e *Event, err error) error {
 	r, refused := errors.AsType[*refusal](err)
 	if !refused {
 		d.c.counts.hindered.Add(1)
-		return relay.RetryAfter(err, relay.RetryDelay(err))
+		return relay.RetryAfter(causeOf(err, e), relay.RetryDelay(err))
 	}
 	d.c.counts.rejected.Add(1)
 	attrs := []any{"topic", e.Topic, "type", e.Type, "key", d.c.safeKey(e), "event", e.ID, "attempt", e.Attempt, "error", conceal(r, e)}
@@ -87,9 +89,16 @@ func (d direct) outcome(e *Event, err error) error {
 		d.c.cfg.Logger.Warn("handler failed", attrs...)
 	}
 	if r.class == classPermanent {
-		return relay.Declined(r.err)
+		return relay.Declined(causeOf(r.err, e))
 	}
-	return relay.Rejected(r.err)
+	return relay.Rejected(causeOf(r.err, e))
+}
+
+// causeOf returns the error that the outbox stores. A handler's text often quotes a single field of
+// the payload, which the relay's own mask does not find.
+func causeOf(err error, e *Event) error {
+	event := &relay.Event{Key: e.Key, Payload: e.Payload, Headers: e.Headers}
+	return errors.New(excerpt.Of([]byte(conceal(err, e)), event, nil))
 }
 
 func (d direct) Check(ctx context.Context) error {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/handlerretry"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -21,7 +22,7 @@ import (
 
 // keepOutcome is how long a late outcome waits for a repeat. By then, another relay or an operator
 // has taken the event.
-const keepOutcome = 10 * time.Minute
+const keepOutcome = 2 * handlerretry.LongestWait
 
 var (
 	errNoAnswer = relay.Ambiguous(relay.Hint(errors.New("no answer from the handler within its timeout"),
@@ -155,9 +156,9 @@ func (cs *calls) finish(ctx context.Context, id callID, c *call) {
 }
 
 // cutShort reports whether the end of a call's context explains its failure. A stop or a lost lease
-// explains any failure, so that a deployment never uses an attempt.
+// explains any but a permanent one, so that a deployment never uses an attempt.
 func cutShort(ctx context.Context, err error) bool {
-	if err == nil || ctx.Err() == nil {
+	if err == nil || ctx.Err() == nil || relay.IsPermanent(err) {
 		return false
 	}
 	return relay.IsUnavailable(err) || errors.Is(ctx.Err(), context.Canceled)

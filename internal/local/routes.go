@@ -34,8 +34,16 @@ func CompleteRoutes(cfg *relay.Config, maxAttempts int) error {
 		r := &cfg.Routes[i]
 		complete(r, relay.Route{})
 		r.Branches = slices.Clone(r.Branches)
+		takers := 0
 		for j := range r.Branches {
-			complete(&r.Branches[j].Route, *r)
+			b := &r.Branches[j]
+			complete(&b.Route, *r)
+			if b.Broker == BrokerName && !b.Retired {
+				takers++
+			}
+		}
+		if takers > 1 {
+			return errors.New("several branches of a route lead to the handlers, whose inbox would skip each second copy (hint: keep one)")
 		}
 	}
 	if len(errs) == 0 {

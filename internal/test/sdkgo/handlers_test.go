@@ -110,7 +110,7 @@ func drain(svc *postrider.Service[*sql.Tx], limit time.Duration) error {
 	if limit > 0 {
 		time.AfterFunc(limit, func() {
 			stop()
-			fmt.Println("stopping: waiting for the events in flight: standard input closed") // the cases wait for a child's words
+			fmt.Println("stopping: waiting for the events in flight") // the cases wait for a child's words
 		})
 	}
 	report, err := svc.Drain(ctx)
