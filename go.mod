@@ -7,7 +7,7 @@ go 1.26.0
 require (
 	github.com/Azure/go-amqp v1.5.1
 	github.com/dustin/go-humanize v1.0.1
-	github.com/eclipse/paho.golang v0.23.0
+	github.com/eclipse/paho.golang v0.24.0 // the tests of broker/mqtt do not pass with v0.23
 	github.com/go-sql-driver/mysql v1.11.0 // AddParam keeps the order of session variables
 	github.com/jackc/pglogrepl v0.0.0-20251213150135-2e8d0df862c1
 	github.com/jackc/pgx/v5 v5.11.0 // reads URLs as libpq does

@@ -299,6 +299,9 @@ func TestBatch_WithoutAPIPermission(t *testing.T) {
 
 // TestBatch_CreatedStream needs no setting for batches, and they reach mirrors and sources.
 func TestBatch_CreatedStream(t *testing.T) {
+	if strings.HasPrefix(server.VERSION, "2.12.") { // only with scripts/alone.sh
+		t.Skip("this server gets no batches for a stream with one replica")
+	}
 	t.Parallel()
 	url := batchServer(t, "jetstream { domain: hub }").ClientURL()
 	js, b := connect(t, url), newBroker(t, nats.Config{URL: url, CreateStream: true})
