@@ -110,7 +110,7 @@ type Sending struct {
 	Source      string            `yaml:"source" doc:"The CloudEvents source attribute. Default: \"postrider/\" and the database's name."`
 	Headers     map[string]string `yaml:"headers" doc:"Headers to add to each message. An event's own header of the same name wins."`
 	OnFailure   string            `yaml:"on_failure" enum:"block,dead_letter" doc:"What happens after max_attempts or a permanent failure: \"block\" stops the key until an operator acts, and dead_letter sets the event aside so that later ones follow. Default: \"block\" for an event with a key, unless its handler answered \"never retry\"; otherwise dead_letter."`
-	MaxAttempts int               `yaml:"max_attempts" default:"0" doc:"The number of rejections before on_failure applies. 0 means no limit. Failures during an outage never count."`
+	MaxAttempts int               `yaml:"max_attempts" default:"0" doc:"The number of rejections before on_failure applies. 0 means no limit. Failures during an outage never count, except requests that reach a customer."`
 	Retry       Retry             `yaml:"retry" doc:"The exponential backoff, with up to 10% of jitter, for an event that the broker rejects. It does not apply to outages."`
 	ExpireAfter Duration          `yaml:"expire_after" default:"0s" doc:"An event that has been due for this long becomes a dead letter of the class \"expired\", whatever on_failure says. 0s means never. The check happens at sending, so blocked and paused events stay. A replay restarts the time. An adopted table needs created_at, and its replayed rows never expire."`
 	Resolve     string            `yaml:"resolve" doc:"A query that builds payloads when events are sent. It takes a list of ids and returns the id and payload of each."`

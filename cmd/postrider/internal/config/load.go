@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/internal/input"
 )
@@ -79,6 +80,9 @@ func Load(s Sources, known Known) (*Config, error) {
 	c.check(known, problems)
 	if err := problems.err(); err != nil {
 		return nil, err
+	}
+	if c.Relay.PublishTimeout == Duration(5*time.Second) && !c.mayHaveWebhook() {
+		c.Relay.publishTimeoutSet = false // the default means the same either way
 	}
 	if selected != nil {
 		secret, _ := lookup(secretVariable)

@@ -75,8 +75,9 @@ func treeOf(v reflect.Value) any {
 		if d, ok := v.Interface().(Database); ok && !d.lingerSet { // a value would override the read budget
 			delete(tree, "linger")
 		}
-		if r, ok := v.Interface().(Relay); ok && !r.publishTimeoutSet { // a value would apply to webhooks too
-			delete(tree, "publish_timeout")
+		if c, ok := v.Interface().(Config); ok && !c.Relay.publishTimeoutSet && c.mayHaveWebhook() { // a value would shorten its timeout
+			relay, _ := tree["relay"].(map[string]any)
+			delete(relay, "publish_timeout")
 		}
 		for _, name := range []string{"floors", "drop"} { // earlier releases refuse these keys
 			if tree[name] == false {
@@ -102,6 +103,12 @@ func treeOf(v reflect.Value) any {
 		return tree
 	}
 	return v.Interface()
+}
+
+// mayHaveWebhook also reports true for a broker whose URL cannot be read.
+func (c *Config) mayHaveWebhook() bool {
+	mayBeWebhook := func(b Broker) bool { return slices.Contains([]string{"", "http", "https"}, b.scheme()) }
+	return slices.ContainsFunc(c.Brokers, mayBeWebhook)
 }
 
 func isEmpty(v reflect.Value) bool {

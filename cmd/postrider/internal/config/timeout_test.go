@@ -9,7 +9,7 @@ import (
 func TestPublishTimeout_IsChosenOnlyIfItIsSet(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{"relay: {lease: 20s}": "0s", "relay: {publish_timeout: 5s}": "5s"} {
-		tree, err := parseYAML([]byte(text))
+		tree, err := parseYAML([]byte(text + "\nbrokers: [{url: https://hooks.example.com}]"))
 		if err != nil {
 			t.Fatal(err)
 		}
