@@ -46,6 +46,8 @@ type target struct {
 	once bool
 	// gaveWay says that the request was ended for another URL of its host.
 	gaveWay atomic.Bool
+	// reused says that a request to a customer has found an open connection.
+	reused atomic.Bool
 }
 
 // resolve finds the URL of an event. A wrong one is the event's failure, or that

@@ -23,7 +23,7 @@ const (
 // blame marks the failure of a request to a customer as the customer's, unless it is the relay's.
 func (c *call) blame(ctx context.Context, t *target, e *relay.Event, came progress, err error) error {
 	if came == replied {
-		c.network.answered(t.url.Host, time.Now())
+		c.network.answered(t.url.Host, t.reused.Load(), time.Now())
 	}
 	givenUp := came != replied && t.abandoned(ctx)
 	if err == nil || came == unmade || givenUp {
@@ -66,11 +66,13 @@ func newNetwork(now time.Time) *network {
 }
 
 // answered is told of any answer of a customer.
-func (n *network) answered(host string, now time.Time) {
+func (n *network) answered(host string, reused bool, now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.lastAnswer, n.failedCheck = now, ""
-	clear(n.suspects)
+	if !reused || n.failedCheck == "" { // an old connection outlives a broken name server
+		n.lastAnswer, n.failedCheck = now, ""
+		clear(n.suspects)
+	}
 	delete(n.failing, host)
 	if len(n.known) < 2*mostSuspects {
 		n.known[host] = true

@@ -195,6 +195,26 @@ func TestCustomers_TheirFailuresAreToldFromTheRelays(t *testing.T) {
 	})
 }
 
+func TestCustomers_DoNotAllBeginToRefuseTogether(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := start(t, forCustomers, threeDays, func(r *request) int {
+			return map[string]int{"dead": -1, "good": 200, "deny": 401}[string(r.body[:4])]
+		})
+		w.writeTo("dead", 1)
+		w.writeTo("deny", 50)
+		w.expectUnserved("while one customer refuses", false)
+		for _, areNew := range []bool{true, false} {
+			for n := range 5 {
+				w.writeTo(fmt.Sprint("deny", n), 1)
+			}
+			w.expectUnserved("while several refuse", areNew)
+			w.writeTo("good", 1)
+			w.expectUnserved("after a delivery", false)
+		}
+	})
+}
+
 func TestNetwork_TheOwnURLDecidesForFewCustomers(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
@@ -204,6 +224,7 @@ func TestNetwork_TheOwnURLDecidesForFewCustomers(t *testing.T) {
 	}{{"own", true, false}, {"own", false, true}, {"customer", false, false}} {
 		n := newNetwork(now)
 		n.checked(c.checked, c.sent)
+		n.answered("busy", true, now.Add(-time.Second))
 		if got := n.failed("customer", now.Add(-time.Hour), now); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}

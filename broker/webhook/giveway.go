@@ -22,7 +22,7 @@ var errGaveWay = fmt.Errorf("no answer: %w early, for another URL of its host (s
 const giveWayEvery = 250 * time.Millisecond
 
 // mayGiveWay calls giveUp if the turn's request gives way before ctx ends. Call done after the request.
-func (t *turn) mayGiveWay(ctx context.Context, least time.Duration, giveUp func()) (done func(progress)) {
+func (t *turn) mayGiveWay(ctx context.Context, least time.Duration, giveUp func()) (done func(came progress, gaveWay bool)) {
 	timer := time.AfterFunc(least, func() {
 		for !t.givesWay() {
 			if !waitFor(ctx, time.Now().Add(giveWayEvery)) {
@@ -31,8 +31,8 @@ func (t *turn) mayGiveWay(ctx context.Context, least time.Duration, giveUp func(
 		}
 		giveUp()
 	})
-	return func(came progress) {
-		if wasLong := !timer.Stop(); wasLong {
+	return func(came progress, gaveWay bool) {
+		if wasLong := !timer.Stop(); wasLong && !gaveWay {
 			t.noteLong(came == replied)
 		}
 	}

@@ -13,6 +13,7 @@ route:
         - matchers: ['severity = "critical"']
           receiver: pager
           group_wait: 1m
+          group_interval: 5m
 
 # These warnings are part of the outage for which somebody is being paged.
 inhibit_rules:

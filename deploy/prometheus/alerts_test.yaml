@@ -419,6 +419,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'outbox_database_up{database="shop"}', values: 1+0x40 0+0x8 1+0x10}
+      - {series: 'outbox_lanes{database="shop"}', values: 256+0x60}
       - {series: 'outbox_blocked_keys{database="shop"}', values: 0+0x60}
       - {series: 'outbox_oldest_pending_seconds{database="shop", topic="webhooks", customers="true"}', values: 9000+60x60}
       - {series: 'outbox_pending_events{database="shop", topic="webhooks", customers="true"}', values: 10000+0x60}

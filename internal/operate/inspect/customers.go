@@ -73,7 +73,9 @@ func (s *Status) OldestOwn() (oldest relay.TopicReport) {
 func (o Outbox) OldestOwnSeconds(ctx context.Context, r relay.Report) float64 {
 	s := Status{Report: r.WithBranches()}
 	s.Relays, _, _ = o.Relays(ctx) // without them, every event counts
-	s.markCustomers(o.Hub != "")
+	if o.AddControls(ctx, &s, "") == nil {
+		s.markCustomers(o.Hub != "")
+	}
 	return s.OldestOwn().OldestPendingSeconds
 }
 

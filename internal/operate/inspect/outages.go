@@ -34,7 +34,8 @@ func (s *Status) current(r selfreport.Report) selfreport.Report {
 	for _, o := range r.Outages {
 		topics := o.AllTopics()
 		o.Topics = slices.DeleteFunc(topics, empty) // Keys stays, and tells that a topic has other destinations
-		if len(o.Topics) > 0 || s.PendingEvents > 0 && (len(topics) == 0 || r.Partial) {
+		mayHaveEvents := s.PendingEvents > 0 && (len(topics) == 0 || r.Partial)
+		if len(o.Topics) > 0 || mayHaveEvents || o.Refused {
 			now.Outages = append(now.Outages, o)
 		}
 	}
@@ -121,6 +122,9 @@ func brokerDown(outages []outage) Concern {
 	c := Concern{
 		Kind: "down", Database: first.database, Broker: first.Broker, Cause: cause,
 		Hint: cmp.Or(hint, "Fix the problem at the broker") + ". The events wait in the outbox without using up attempts, and delivery resumes automatically.",
+	}
+	if first.Refused {
+		c.Hint = "Check the secrets, the clock, the proxy and the events' URLs. Then retry the events that have become dead letters."
 	}
 	destinations, topics := map[string]bool{}, map[string]bool{}
 	for _, o := range outages {

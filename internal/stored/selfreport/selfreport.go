@@ -56,6 +56,8 @@ type Outage struct {
 	WaitID int64 `json:"wait_id,omitempty"`
 	// Customer says that a customer's server fails, and nothing on the relay's side.
 	Customer bool `json:"customer,omitempty"`
+	// Refused says that all customers of the broker refuse their events.
+	Refused bool `json:"refused,omitempty"`
 	// Topics have no other destination.
 	Topics []string `json:"topics,omitempty"`
 	// Keys lists what is known to wait in each topic that has several destinations: the hashes

@@ -188,14 +188,14 @@ func TestWebhooks(t *testing.T) {
 	// An event also expires while its customer cannot be reached.
 	c.app("flask subscribe absent https://" + testenv.UnusedAddr(t))
 	c.psql(`INSERT INTO outbox (topic, key, payload, headers, queued_at)
-		SELECT 'webhooks', 'absent', '{}', jsonb_build_object('endpoint', url), now() - interval '71:59:57' FROM endpoints WHERE customer = 'absent'`)
-	c.awaitRows(1, "outbox_dead", "key = 'absent' AND attempts = 0 AND cause LIKE '%refused%'")
+		SELECT 'webhooks', id || '/absent', '{}', jsonb_build_object('endpoint', url), now() - interval '71:59:57' FROM endpoints WHERE customer = 'absent'`)
+	c.awaitRows(1, "outbox_dead", "key LIKE '%/absent' AND attempts = 0 AND cause LIKE '%refused%'")
 
 	// It arrives once that customer has moved.
 	c.secrets["absent"] = c.psql("SELECT secret FROM endpoints WHERE customer = 'absent'")
 	c.app("flask move " + c.psql("SELECT id FROM endpoints WHERE customer = 'absent'") + " " + shared + "/moved")
 	c.run("postrider dead retry --yes --destination " + shared + "/moved")
-	c.awaitRows(1, "outbox_delivered", "key = 'absent'")
+	c.awaitRows(1, "outbox_delivered", "key LIKE '%/absent'")
 
 	want := []string{"/globex globex", "/hooks acme", "/hooks acme rotated", "/hooli hooli", "/initech initech", "/moved absent"}
 	if got := c.signers(); !slices.Equal(got, want) {

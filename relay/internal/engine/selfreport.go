@@ -127,6 +127,9 @@ func (s selfReporter) marked(unreachable []string) []string {
 // outages lists the destinations that are down, the longest outage first. Those of customers come last,
 // because the list may be cut.
 func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial bool) {
+	for _, x := range s.breaker.RefusedByAll() {
+		all = append(all, selfreport.Outage{Broker: x.Broker, Seconds: int64(now.Sub(x.Since).Seconds()), Cause: x.Cause, WaitID: x.Since.UnixMilli(), Refused: true})
+	}
 	down := map[*destinations.Destination]*selfreport.Outage{}
 	for d := range s.router.Destinations() {
 		if d.IsDown() {
@@ -141,7 +144,7 @@ func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial b
 		}
 	}
 	if len(down) == 0 {
-		return nil, false
+		return all, false
 	}
 	for t := range s.router.Topics() {
 		if o := down[t.Dest]; o != nil {

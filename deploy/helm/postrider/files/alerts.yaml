@@ -26,7 +26,7 @@ groups:
         expr: |
           max by (job, database) (max_over_time(outbox_unserved_customers[90s])) > 0
             or (
-              min by (job, database) (outbox_database_up) == 0
+              min by (job, database) (outbox_database_up and outbox_lanes > 0) == 0
                 and on (job, database) outbox_pending_events{customers="true"} > 0
             )
         for: 4m
@@ -55,7 +55,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "Prometheus scrapes no relay {{ with $labels.job }}of the job {{ . }}{{ else }}at all{{ end }}."
+          summary: "Prometheus scrapes no {{ with $labels.job }}process of the job {{ . }}{{ else }}relay at all{{ end }}."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxnorelay
 
       # Lanes are free for a moment whenever they move.

@@ -33,15 +33,16 @@ type Breaker struct {
 	pauses *Pauses
 	poller *poll.Poller
 
-	open  map[*Destination]struct{}
-	calls uint64
+	open     map[*Destination]struct{}
+	calls    uint64
+	refusals map[string]refusalRun // by broker
 	// retriesDue is when the last retry falls due for which a Drain waits; zero if there is none.
 	retriesDue time.Time
 }
 
 // NewBreaker returns the breaker for the destinations of a router.
 func NewBreaker(r *Router, poller *poll.Poller, events CircuitEvents) *Breaker {
-	return &Breaker{Env: r.Env, events: events, router: r, pauses: r.pauses, poller: poller, open: map[*Destination]struct{}{}}
+	return &Breaker{Env: r.Env, events: events, router: r, pauses: r.pauses, poller: poller, open: map[*Destination]struct{}{}, refusals: map[string]refusalRun{}}
 }
 
 // CircuitEvents are told, synchronously, of each change of a circuit.
@@ -90,6 +91,11 @@ func (b *Breaker) CountCall() { b.calls++ }
 func (b *Breaker) Observe(d *Destination, r *judge.Result[EventRef], call judge.Call) {
 	if r.Err == nil {
 		d.accepted = call.Now
+	}
+	if d.IsCustomer() {
+		run := b.refusals[d.BrokerName]
+		run.observe(d, r, call)
+		b.refusals[d.BrokerName] = run
 	}
 	if r.Kind != judge.Behind {
 		d.failure = r.Err
@@ -236,7 +242,7 @@ func (b *Breaker) Unavailable() (all []spec.DestinationStatus) {
 			Customer: d.IsCustomer(), Unserved: d.IsCustomer() && !d.CustomerFails() && !b.pauses.Destination(d),
 		})
 	}
-	return all
+	return append(all, b.RefusedByAll()...)
 }
 
 // Failing describes the destinations at which some events fail, those with the most first.

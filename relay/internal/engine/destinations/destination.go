@@ -36,6 +36,7 @@ type Destination struct {
 	Splitter admit.Splitter
 
 	lastTopic *Topic // the last topic that was routed to it
+	host      string // of a URL that a route or an event has chosen
 	dynamic   bool
 	private   bool // its name may contain a key
 	names     PauseNames

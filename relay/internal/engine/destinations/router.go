@@ -188,7 +188,7 @@ func (r *Router) Destination(t *Topic, row *driver.Row) *Destination {
 	if d == nil {
 		r.pruneDestinations()
 		d = &Destination{ID: id, Name: name, Branch: t.Branch, BrokerName: rt.Broker, Outlet: r.outlet(id, rt)}
-		d.names = PauseNamesOf(t.Topic, row)
+		d.names, d.host = PauseNamesOf(t.Topic, row), t.DestinationHost(row)
 		r.destinations[id] = d
 	}
 	d.lastTopic = t

@@ -90,7 +90,8 @@ func (p *Publisher) Publish(ctx context.Context, b *Batch, queueing time.Duratio
 		ctx = adapter.WithProbe(ctx)
 	}
 	timeout := p.TimeoutOf(b)
-	if timeout > p.cfg.Timeout {
+	lastAttempt := b.Items[0].Row.Attempts+1 == b.Items[0].Queue.Topic.Route.MaxAttempts
+	if timeout > p.cfg.Timeout && !lastAttempt {
 		ctx = destination.WithLeastTimeout(ctx, p.cfg.Timeout)
 	}
 	if b.Outlet.PerEvent() {

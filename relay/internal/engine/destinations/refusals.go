@@ -1,0 +1,59 @@
+package destinations
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/relay/internal/judge"
+	"github.com/postrider/postrider/relay/internal/spec"
+)
+
+// refusalRun is what a broker's customers have refused since one of them last accepted an event.
+//
+// Wrong secrets, a wrong clock, or an application that has forgotten its endpoints open no circuit. But
+// customers do not begin to refuse together, so refusingHosts of them show a failure on the relay's side.
+// That changes only what operators are told.
+type refusalRun struct {
+	accepted    uint64          // as [judge.Call].Ended
+	hosts       map[string]bool // an event without a host counts as one
+	since, last time.Time
+	cause       error
+}
+
+const (
+	refusingHosts = 5
+	// refusalLife is how long after the refusal of a new event a run ends.
+	refusalLife = time.Hour
+)
+
+// observe takes a customer's result, before the destination has noted it.
+func (r *refusalRun) observe(d *Destination, result *judge.Result[EventRef], call judge.Call) {
+	if result.Kind == judge.Accepted {
+		*r = refusalRun{accepted: call.Ended}
+	}
+	if result.Kind != judge.Refused || result.Attempted || call.Began < r.accepted {
+		return
+	}
+	if call.Now.Sub(r.last) > refusalLife {
+		r.hosts, r.since = map[string]bool{}, call.Now
+	}
+	r.last, r.cause = call.Now, result.Err
+	if isNew := d.failure == nil || d.host == ""; isNew && len(r.hosts) < refusingHosts {
+		r.hosts[cmp.Or(d.host, string(result.ID.EventID[:]))] = true
+	}
+}
+
+// RefusedByAll describes the brokers whose customers refuse all events.
+func (b *Breaker) RefusedByAll() (all []spec.DestinationStatus) {
+	for broker, r := range b.refusals {
+		if len(r.hosts) >= refusingHosts && time.Since(r.last) <= refusalLife {
+			all = append(all, spec.DestinationStatus{
+				Broker: broker, State: "probing", Since: r.since, Customer: true, Unserved: true,
+				Cause: errclass.SafeError(fmt.Errorf("no customer accepts events: %w", r.cause)),
+			})
+		}
+	}
+	return all
+}
