@@ -180,7 +180,7 @@ func classify(answer *http.Response, now time.Time, rejects []int) error {
 		err = relay.Hint(err, "check the credentials and the secret")
 	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed: // 405: a static page, as during maintenance
 		err = relay.Hint(err, "check the url, and the destination of the route")
-	case status == http.StatusTooManyRequests, status >= http.StatusBadGateway && status <= http.StatusGatewayTimeout:
+	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable: // 502 and 504 may come from this relay's own proxy
 		err = ability.ReceiverDown(err)
 	case status == http.StatusRequestTimeout, status == http.StatusConflict, status == http.StatusTooEarly,
 		status < 200, status >= 500,

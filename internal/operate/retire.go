@@ -23,8 +23,8 @@ type Retirement struct {
 	// Topic is a pattern, or empty for all topics. Without Branches, it is about all of them.
 	Topic    string
 	Branches []string
-	// Overrule makes it hold against relays whose routes still have the branch.
-	Overrule bool
+	// Overrule tells where it must hold against relays whose routes still have the branch. It may be nil.
+	Overrule func(topic, branch string) bool
 	Undo     bool
 	DryRun   bool
 }
@@ -87,7 +87,7 @@ func (r Retirement) apply(c relay.Control) (record string, selected []Retired) {
 		case r.Undo:
 			record = branchrecord.Marked(record, name)
 		case !slices.Contains(branchrecord.Active(record), name):
-		case r.Overrule:
+		case r.Overrule != nil && r.Overrule(c.Name, name):
 			record = branchrecord.Marked(record, name, branchrecord.Retired(name), branchrecord.Overruled(name))
 		default:
 			record = branchrecord.Marked(record, name, branchrecord.Retired(name))

@@ -142,3 +142,18 @@ func TestLockedRow_AWholeLockedBacklogDelaysOnlyItsTopic(t *testing.T) {
 		}
 	})
 }
+
+func TestLockedRow_ThatNoBranchTakesIsNotOvertaken(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w, narrow := newWorld(t, memory.ServerConfig{}), branchTo("a")
+		narrow.Type = "taken"
+		for _, typ := range []string{"untaken", "taken"} {
+			w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: "k"}, Type: typ, Payload: []byte(typ)})
+		}
+		first := w.node(nil, w.locking(w.db.Pending()[0]), branched(narrow))
+		time.Sleep(5 * lockstore.Wait)
+		first.stop()
+		w.drainWith(branched(branchTo("a")))
+		w.wantAt("a", "untaken", "taken")
+	})
+}

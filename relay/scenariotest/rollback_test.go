@@ -104,7 +104,7 @@ func TestRollback_ACommandEndsTheBranch(t *testing.T) {
 				old := w.node(nil, test.before)
 				time.Sleep(time.Millisecond)
 				old.neverReady(defaultLease)
-				w.retireByCommand(operate.Retirement{Branches: test.ends, Overrule: test.rolling})
+				w.retireByCommand(operate.Retirement{Branches: test.ends, Overrule: func(_, _ string) bool { return test.rolling }})
 				w.put("orders", "k", "2")
 				w.until(3*defaultLease, "readiness", old.ready)
 				if test.rolling {
@@ -127,7 +127,7 @@ func TestRollback_ARetirementOutlastsARestartUntilItIsUndone(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		w.put("orders", "k", "1")
 		w.drainWith(toAAndB)
-		w.retireByCommand(operate.Retirement{Branches: []string{"b"}, Overrule: true})
+		w.retireByCommand(operate.Retirement{Branches: []string{"b"}, Overrule: func(_, _ string) bool { return true }})
 		w.put("orders", "k", "2")
 		w.node(nil, toAAndB)
 		w.drained(time.Second)

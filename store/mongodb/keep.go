@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
+	"github.com/postrider/postrider/store/internal/retention"
 )
 
 // # Scheduled events
@@ -148,7 +149,7 @@ func (p promotion) timedEvents(ctx context.Context, db *mongobase.DB, now time.T
 	return events[:min(len(events), p.limit)], err // beyond limit, one of the two lists may have gaps
 }
 
-// pruneRows is how many documents housekeeping removes from a collection at once.
+// pruneRows is the most documents that housekeeping removes from a collection at once.
 const pruneRows = 2000
 
 // Keep implements relay.Store. It also checks the collections, because a query finds nothing
@@ -161,9 +162,9 @@ func (s *Store) Keep(ctx context.Context) (out relay.Kept, err error) {
 			return err
 		}
 		// With NoRetention, this removes whatever an earlier configuration has kept.
-		err = prune(ctx, &out, db.Delivered, "delivered_at", now.Add(-max(s.db.cfg.Retention, 0)))
-		if retention := s.db.cfg.DeadRetention; retention > 0 {
-			err = cmp.Or(err, prune(ctx, &out, db.Dead, "died_at", now.Add(-retention)))
+		err = prune(ctx, &out, &s.deliveredBatch, db.Delivered, "delivered_at", now.Add(-max(s.db.cfg.Retention, 0)))
+		if age := s.db.cfg.DeadRetention; age > 0 {
+			err = cmp.Or(err, prune(ctx, &out, &s.deadBatch, db.Dead, "died_at", now.Add(-age)))
 		}
 		format, findings, unfit := db.Check(ctx)
 		if out.Findings = findings; unfit == nil && err == nil && !format.Fenced {
@@ -175,10 +176,13 @@ func (s *Store) Keep(ctx context.Context) (out relay.Kept, err error) {
 }
 
 // prune removes the oldest documents whose time in field lies before a given one.
-func prune(ctx context.Context, out *relay.Kept, c *mongo.Collection, field string, before time.Time) error {
-	old := bson.M{field: bson.M{"$lt": before}}
+func prune(ctx context.Context, out *relay.Kept, batch *retention.Batch, c *mongo.Collection, field string, before time.Time) error {
+	return batch.Run(pruneRows, pruneRows, func(rows int) error { return pruneSome(ctx, out, c, bson.M{field: bson.M{"$lt": before}}, rows) })
+}
+
+func pruneSome(ctx context.Context, out *relay.Kept, c *mongo.Collection, old bson.M, rows int) error {
 	var ids bson.A
-	cursor, err := c.Find(ctx, old, options.Find().SetHint(mongobase.IndexTime).SetLimit(pruneRows).SetBatchSize(wholeBatch).SetProjection(bson.M{"_id": 1}))
+	cursor, err := c.Find(ctx, old, options.Find().SetHint(mongobase.IndexTime).SetLimit(int64(rows)).SetBatchSize(wholeBatch).SetProjection(bson.M{"_id": 1}))
 	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
 		ids = append(ids, slices.Clone(doc).Lookup("_id"))
 		return true
@@ -191,6 +195,6 @@ func prune(ctx context.Context, out *relay.Kept, c *mongo.Collection, field stri
 		return err
 	}
 	out.Removed += result.DeletedCount
-	out.More = out.More || len(ids) == pruneRows
+	out.More = out.More || len(ids) == rows
 	return nil
 }

@@ -39,16 +39,20 @@ var lockCases = []testcase{
 		rows := d.scheduleRows(t, []relay.Row{event("t", "k", 0), event("t", "k", 1), event("t", "other", 0)}, 0, 1, 2)
 		unlock := d.Caps.LockRow(t, rows[0])
 		defer unlock()
+		holders := &ability.Holders{}
 		promoted := func(n int) func() bool {
 			return func() bool {
 				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 				defer cancel()
-				_, _ = d.Promote(ctx, 2) // the first one may fail for the lock
+				_, _ = d.Promote(ability.WithHolders(ctx, holders), 2) // the first one may fail for the lock
 				return len(d.fetch(t, relay.FetchQuery{}).Rows) >= n
 			}
 		}
 		eventually(t, "the other key", promoted(1))
 		same(t, "beside the lock", d.fetch(t, relay.FetchQuery{}).Rows, rows[2:])
+		if len(holders.All()) == 0 {
+			t.Error("no promotion has reported the lock")
+		}
 		unlock()
 		eventually(t, "all keys", promoted(3))
 		same(t, "after the lock", d.fetch(t, relay.FetchQuery{}).Rows, []relay.Row{rows[2], rows[0], rows[1]})

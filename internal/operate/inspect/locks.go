@@ -22,6 +22,9 @@ func lockedRows(relays []Relay) (all []Concern) {
 				Kind: "stuck", Text: "A lock holds up " + counted(int64(lock.Keys), "key", "keys") + " of " + describeStored(lock.Topic),
 				Cause: cause, Hint: capital(hint) + ".", State: "pending", Topic: topic, Branch: branch,
 			}
+			if lock.Topic == "" {
+				c.Text, c.State = "A lock holds up scheduled events", "scheduled"
+			}
 			if !r.expired && !slices.Contains(all, c) {
 				all = append(all, c)
 			}

@@ -89,10 +89,38 @@ func (s *Status) overruledBranches() (all []Concern) {
 	return all
 }
 
-// ServesBranches reports whether a live relay lacks no recorded branch.
-func (o Outbox) ServesBranches(ctx context.Context) (bool, error) {
+// ServedBranches returns a test of whether some live relay has a recorded branch.
+func (o Outbox) ServedBranches(ctx context.Context) (func(topic, branch string) bool, error) {
 	relays, _, err := o.Relays(ctx)
-	return slices.ContainsFunc(relays, func(r Relay) bool { return !r.expired && len(r.missingBranches()) == 0 }), err
+	return func(topic, branch string) bool {
+		return slices.ContainsFunc(relays, func(r Relay) bool { return !r.expired && !r.mayLack(topic, branch) })
+	}, err
+}
+
+// mayLack goes by the branch's name alone if the relay's list may have been cut.
+func (r Relay) mayLack(topic, branch string) bool {
+	for listed, names := range r.missingBranches() {
+		if slices.Contains(names, branch) && (listed == topic || len(r.report.Fleet.Lacks) >= selfreport.ListedLacks) {
+			return true
+		}
+	}
+	return false
+}
+
+// remarks is about background work that fails, although events flow.
+func remarks(relays []Relay) (all []Concern) {
+	for _, r := range relays {
+		for _, remark := range r.report.Remarks {
+			c := Concern{Kind: "note", Text: capital(remark.Problem)}
+			if remark.Hint != "" {
+				c.Hint = capital(remark.Hint) + "."
+			}
+			if !r.expired && !slices.Contains(all, c) {
+				all = append(all, c)
+			}
+		}
+	}
+	return all
 }
 
 // lackedRoutes is about topics for which no live relay has a route.

@@ -62,3 +62,18 @@ func TestStatus_NamesTheHolderOfALockedRow(t *testing.T) {
 		t.Errorf("%q, %+v", got, lockedRows(s.Relays))
 	}
 }
+
+func TestRelay_LacksOnlyTheBranchesThatItLists(t *testing.T) {
+	r := Relay{report: selfreport.Report{Fleet: &selfreport.Announcement{Lacks: []string{relay.CopyTopic("orders", "search")}}}}
+	if !r.mayLack("orders", "search") || r.mayLack("orders", "mail") || r.mayLack("users", "search") {
+		t.Errorf("judged wrongly by %q", r.report.Fleet.Lacks)
+	}
+}
+
+func TestStatus_ShowsTroubleOfBackgroundWork(t *testing.T) {
+	report := selfreport.Report{Locks: []selfreport.Lock{{Holder: "pid 7"}}, Remarks: []selfreport.Remark{{Problem: "the clean-up is delayed"}}}
+	got := concernsOf(branchedStatus("", current(report)))
+	if !strings.Contains(got, "stuck: A lock holds up scheduled events") || !strings.Contains(got, "note: The clean-up is delayed") {
+		t.Errorf("%q", got)
+	}
+}

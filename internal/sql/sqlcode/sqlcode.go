@@ -97,7 +97,7 @@ var troubles = map[Kind][2]string{
 	NoConnectionLeft:  {"database: no connection left"},
 	Stopping:          {"database: starting, stopping or failing over"},
 	Disconnected:      {"database unreachable"},
-	ProtocolViolation: {"database unreachable"},
+	ProtocolViolation: {"database unreachable"}, // how PgBouncer says that it reaches no server
 	IdleTimeout:       {"database unreachable: connection silent", "the server ended a transaction in which the relay was silent: check the network, and whether the relay was paused"},
 	Denied:            {"database: missing right", `run "postrider grants"`},
 	NoTable:           {"database: missing table", `run "postrider migrate up"`},

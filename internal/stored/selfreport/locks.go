@@ -3,6 +3,7 @@ package selfreport
 import "cmp"
 
 // Lock counts the keys of a stored topic that wait because one session has locked their rows.
+// One without a topic is about scheduled rows, and has no count.
 type Lock struct {
 	Topic string `json:"topic"`
 	Keys  int    `json:"keys"`

@@ -27,6 +27,8 @@ type Report struct {
 	Drains []Drain `json:"drains,omitempty"`
 	// Locks may lack the last ones.
 	Locks []Lock `json:"locks,omitempty"`
+	// Remarks are about background work, and keep no event waiting.
+	Remarks []Remark `json:"remarks,omitempty"`
 	// Partial says that the lists are incomplete.
 	Partial bool `json:"partial,omitempty"`
 	// SourceBacklog counts the messages that wait in a consumer's broker, and SourceRemoved those
@@ -39,6 +41,15 @@ type Report struct {
 	ShortLease bool `json:"short_lease,omitempty"`
 	// Fleet is nil for a relay of an older release.
 	Fleet *Announcement `json:"fleet,omitempty"`
+}
+
+// ListedLacks bounds the branches in [Announcement].Lacks.
+const ListedLacks = 8
+
+// Remark is a trouble that needs an operator only if it lasts.
+type Remark struct {
+	Problem string `json:"problem"`
+	Hint    string `json:"hint,omitempty"`
 }
 
 // Outage is a destination that is down.

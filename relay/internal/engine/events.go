@@ -99,6 +99,7 @@ func (p events) LanesGained(first, afterCrash bool) {
 
 func (p events) LanesLost(lanes driver.Lanes) {
 	p.heldKeys.LoseLanes(lanes)
+	p.settler.Locks().LoseLanes(lanes)
 	p.buffer.DropLanes(lanes)
 }
 

@@ -45,7 +45,8 @@ func (s selfReporter) lines(now time.Time) []string {
 	}
 	slices.Sort(r.NoRoute)
 	r.Drains = s.Metrics.Drains.Watch(s.registry.Waits(), now)
-	r.Locks = s.settler.Locks().Report()
+	r.Locks = append(s.settler.Locks().Report(), s.maintenance.Locks(now)...)
+	r.Remarks = slices.Concat(s.maintenance.Remarks(), s.registry.Remarks())
 	return r.Attach(lines)
 }
 

@@ -65,6 +65,7 @@ func (p *Promotions) Promote(ctx context.Context, finder ability.LockFinder,
 		if len(locks) == 0 {
 			break
 		}
+		ability.NoteLocks(ctx, locks)
 		locked = slices.AppendSeq(locked, maps.Keys(locks))
 	}
 	promoted, err := promote(locked)

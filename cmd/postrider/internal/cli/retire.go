@@ -80,7 +80,7 @@ func (c *retireCommand) run(cmd *cobra.Command, _ []string) error {
 
 func (c *retireCommand) retire(ctx context.Context, o operate.Outbox, d config.Database, lease time.Duration) (done []retiredBranch, err error) {
 	r, view := c.retirement, inspect.Outbox{Backend: o.Backend, Hub: d.Hub, Lease: lease}
-	r.Overrule, err = view.ServesBranches(ctx)
+	r.Overrule, err = view.ServedBranches(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/env"
@@ -33,6 +34,7 @@ type conditions struct {
 	retryAt time.Time
 	pauses  backoff.Backoff
 	warned  bool
+	failing bool // the last call
 }
 
 // conditionCall is equal for the topics that can share a call.
@@ -113,7 +115,7 @@ func (c *conditions) takeCall() (call conditionCall, topics []string) {
 
 func (c *conditions) returned(call conditionCall, found map[string]string, err error) {
 	topics := slices.Collect(maps.Keys(c.sent))
-	c.sent = nil
+	c.sent, c.failing = nil, err != nil
 	if err != nil {
 		c.noteFailure(err)
 	}
@@ -136,7 +138,19 @@ func (c *conditions) noteFailure(err error) {
 	}
 	if !c.warned && !c.Loop.Stopping() {
 		c.warned = true
-		c.Log.Warn("conditions of branches not available: a missing branch would stop its topic", "error", errclass.SafeError(err),
-			errclass.HintAttr(`if this lasts, run "postrider migrate up", and apply "postrider grants" again`))
+		c.Log.Warn(noConditions, "error", errclass.SafeError(err), errclass.HintAttr(noConditionsHint))
 	}
+}
+
+const (
+	noConditions     = "conditions of branches not available: a missing branch would stop its topic"
+	noConditionsHint = `if this lasts, run "postrider migrate up", and apply "postrider grants" again`
+)
+
+// Remarks tells an operator that the conditions cannot be stored, before a rollback needs them.
+func (r *Registry) Remarks() []selfreport.Remark {
+	if c := r.conditions; !c.failing || len(c.failed) == 0 && c.sent == nil {
+		return nil
+	}
+	return []selfreport.Remark{{Problem: noConditions, Hint: noConditionsHint}}
 }

@@ -26,11 +26,7 @@ import (
 // A relay learns the records from its fetches. One that does not fetch surveys them instead: at its
 // start, after a reload, and from time to time while it lacks a branch.
 
-const (
-	surveyEvery = 5 * time.Second
-	// listedLacks bounds [Registry.Lacks].
-	listedLacks = 8
-)
+const surveyEvery = 5 * time.Second
 
 // Events are told of changes, synchronously.
 type Events interface {
@@ -87,7 +83,7 @@ func (r *Registry) reportLacks() {
 	r.lacks = nil
 	for _, topic := range topics {
 		for _, branch := range r.lacking[topic] {
-			if len(r.lacks) < listedLacks {
+			if len(r.lacks) < selfreport.ListedLacks {
 				r.lacks = append(r.lacks, naming.CopyTopic(topic, branch))
 			}
 		}

@@ -97,10 +97,16 @@ type topicSplit struct {
 // splitAll takes the failures of each topic so far, and whether a relay of an earlier release is present.
 func (s *Splitter) splitAll(ctx context.Context, items []*buffer.Item, amended forks, failures map[string]int, earlierRelay bool) []error {
 	errs := make([]error, len(items))
-	calls, untaken := planSplits(items, amended, errs)
+	calls, untaken := planSplits(items, amended, nil, errs)
 	// After a crash, other conditions might take a dropped event. It must not follow later ones then.
-	if len(untaken) > 0 && !s.drop(ctx, untaken) {
-		return errclass.SameResult(errclass.ErrNotSent, len(errs))
+	if len(untaken) > 0 {
+		locked, committed := s.drop(ctx, untaken)
+		if !committed {
+			return errclass.SameResult(errclass.ErrNotSent, len(errs))
+		}
+		if len(locked) > 0 {
+			calls, _ = planSplits(items, amended, locked, errs)
+		}
 	}
 	if earlierRelay {
 		ctx = ability.WithEarlierRelay(ctx)
@@ -121,12 +127,14 @@ func (s *Splitter) splitAll(ctx context.Context, items []*buffer.Item, amended f
 }
 
 // planSplits decides which branches get each event, and fills in the results of those that fail.
-func planSplits(items []*buffer.Item, amended forks, errs []error) (calls []*topicSplit, untaken []*buffer.Item) {
+func planSplits(items []*buffer.Item, amended forks, locked map[driver.Key]bool, errs []error) (calls []*topicSplit, untaken []*buffer.Item) {
 	byTopic, failed := map[string]*topicSplit{}, map[*buffer.Queue]bool{}
 	for i, it := range items {
 		t := it.Queue.Topic
 		branches, err := t.BranchesOf(amended.of(t), &it.Row)
 		switch {
+		case locked[it.Row.Key]:
+			errs[i] = errclass.ErrNotSent
 		case failed[it.Queue]:
 			errs[i] = errclass.ErrHeld
 		case err != nil:
@@ -149,15 +157,15 @@ func (c *topicSplit) add(at int, row driver.SplitRow) {
 	c.at, c.Rows = append(c.at, at), append(c.Rows, row)
 }
 
-// drop settles the events that no branch takes, and reports whether that has committed.
-func (s *Splitter) drop(ctx context.Context, items []*buffer.Item) bool {
-	committed := make(chan struct{})
-	s.Loop.Send(ctx, func() { s.settler.DropUntaken(items, func() { close(committed) }) })
+// drop settles the events that no branch takes, except for those of the keys that it returns.
+func (s *Splitter) drop(ctx context.Context, items []*buffer.Item) (locked map[driver.Key]bool, committed bool) {
+	done := make(chan map[driver.Key]bool, 1)
+	s.Loop.Send(ctx, func() { s.settler.DropUntaken(items, func() { done <- s.buffer.Locked.KeysAmong(items) }) })
 	select {
-	case <-committed:
-		return true
+	case locked = <-done:
+		return locked, true
 	case <-ctx.Done():
-		return false
+		return nil, false
 	}
 }
 

@@ -51,6 +51,17 @@ func (l *Locked) Any() bool { return len(l.bytes) > 0 }
 // HasKey reports whether a key waits.
 func (l *Locked) HasKey(k driver.Key) bool { return l.keys[k] }
 
+// KeysAmong returns the keys of some items that wait.
+func (l *Locked) KeysAmong(items []*Item) map[driver.Key]bool {
+	keys := map[driver.Key]bool{}
+	for _, it := range items {
+		if l.keys[it.Row.Key] {
+			keys[it.Row.Key] = true
+		}
+	}
+	return keys
+}
+
 // Has reports whether a row must stay in the table.
 func (l *Locked) Has(row *driver.Row) bool {
 	if row.Key.Key == "" {

@@ -9,6 +9,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/backoff"
@@ -36,6 +38,10 @@ type Maintenance struct {
 	nextKeep      time.Time
 	futile        int  // promotions in a row that have moved no row
 	stoodIn       bool // the last housekeeping was done without lane 0
+
+	delay      []selfreport.Remark // of the last housekeeping
+	holders    []string            // of the rows that the last promotion has left out
+	promotedAt time.Time
 }
 
 // New returns the maintenance of a store.
@@ -81,8 +87,10 @@ func (m *Maintenance) Step(now time.Time) {
 	case m.promote && m.Loop.Reached(m.nextPromotion, now):
 		m.promote = false
 		m.run(otherTask, func(ctx context.Context) (func(), error) {
-			n, err := m.store.Promote(ctx, promoteRows)
+			holders := &ability.Holders{}
+			n, err := m.store.Promote(ability.WithHolders(ctx, holders), promoteRows)
 			return func() {
+				m.holders, m.promotedAt = holders.All(), time.Now()
 				m.poller.ReadAgain(cadence.RowsAdded)
 				m.promote = n == promoteRows
 				m.pacePromotions(n)
@@ -130,11 +138,14 @@ func (m *Maintenance) StepHousekeeping(now time.Time) {
 	m.run(housekeeping, func(ctx context.Context) (func(), error) {
 		m.disk.measure(ctx) // also if housekeeping fails, because the tables grow then
 		kept, err := m.store.Keep(ctx)
+		var delay []selfreport.Remark
 		if errclass.IsDelay(err) { // if that is an outage, fetches and renewals report it
-			kept.Findings = append(kept.Findings, driver.Finding{Problem: "the clean-up is delayed: " + errclass.SafeError(err), Hint: errclass.HintOf(err)})
-			err = nil
+			f := driver.Finding{Problem: "the clean-up is delayed: " + errclass.SafeError(err), Hint: errclass.HintOf(err)}
+			delay = []selfreport.Remark{{Problem: f.Problem, Hint: errclass.CleanText(f.Hint, errclass.MaxErrorBytes)}}
+			kept.Findings, err = append(kept.Findings, f), nil
 		}
 		return func() {
+			m.delay = delay
 			m.Health.Succeeded(otherTask) // it may never run again
 			m.Metrics.Kept.Add(kept.Removed)
 			m.Health.NoteFindings(kept.Findings)
@@ -143,6 +154,26 @@ func (m *Maintenance) StepHousekeeping(now time.Time) {
 			}
 		}, err
 	})
+}
+
+// Remarks reports a delay of the clean-up, while that is this relay's task.
+func (m *Maintenance) Remarks() []selfreport.Remark {
+	if !m.lease.OwnsLane(0) && !m.stoodIn {
+		return nil
+	}
+	return m.delay
+}
+
+// Locks names the sessions that keep scheduled rows from being promoted. Such rows stay due, so
+// they are gone if no promotion has followed.
+func (m *Maintenance) Locks(now time.Time) (all []selfreport.Lock) {
+	if now.Sub(m.promotedAt) > keepEvery {
+		return nil
+	}
+	for _, holder := range m.holders {
+		all = append(all, selfreport.Lock{Holder: holder})
+	}
+	return all
 }
 
 func (m *Maintenance) stepFloors(now time.Time) {

@@ -78,7 +78,7 @@ func (l *LockWaits) Begin(items []*buffer.Item, locks ability.Locks) {
 }
 
 // setAside takes the outcomes of the keys that wait out of a settlement. What waits for its commit
-// stays, because those keys cannot continue anyway.
+// stays, and must ask [buffer.Locked] before it continues a key.
 func (l *LockWaits) setAside(p *pending) {
 	if len(l.waits) == 0 {
 		return
@@ -162,6 +162,16 @@ func (l *LockWaits) takeFree() *pending {
 		})
 	}
 	return p
+}
+
+// LoseLanes forgets the verdicts on failed events, even if their lane returns: its owner in between
+// may have delivered them.
+func (l *LockWaits) LoseLanes(lanes driver.Lanes) {
+	for _, w := range l.waits {
+		if row := &w.locked.Row; lanes.Has(driver.LaneOf(row.Key.Key, row.EventID)) {
+			w.others, w.marks, w.dead = nil, nil, nil
+		}
+	}
 }
 
 func (l *LockWaits) forgetDead() {

@@ -250,7 +250,7 @@ func (postgres) Lazy() bool { return false }
 // The planner is kept from reading the whole table for a list of ids: the
 // statistics of a table that was empty a moment ago would have it so.
 func (postgres) Begin() []string {
-	return []string{`SELECT set_config('lock_timeout', '5000', true), set_config('enable_seqscan', 'off', true),
+	return []string{`SELECT set_config('lock_timeout', '2000', true), set_config('enable_seqscan', 'off', true),
 		set_config('enable_hashjoin', 'off', true), set_config('enable_mergejoin', 'off', true), set_config('jit', 'off', true), ` + setIdleLimit}
 }
 
