@@ -114,7 +114,7 @@ func TestStatus_ShowsAStandbyThatCannotReachItsBroker(t *testing.T) {
 		db, broker := memory.New(memory.Config{}), memory.NewBroker(memory.ServerConfig{})
 		run(t, db, "old", broker.Connect(), relay.Route{})
 		run(t, db, "new", fault.NewBroker(broker.Connect(), fault.New(fault.Script{{Method: "Check", Fault: fault.Fault{Err: fault.ErrHung}}}.Plan())), relay.Route{})
-		if got := concerns(t, db); got != "note: The relay on new cannot reach a broker" {
+		if got := concerns(t, db); got != "note: The relay on new cannot reach a broker\nnote: The relay on new is not ready" {
 			t.Error(got)
 		}
 	})
