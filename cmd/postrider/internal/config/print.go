@@ -105,9 +105,9 @@ func treeOf(v reflect.Value) any {
 	return v.Interface()
 }
 
-// mayHaveWebhook also reports true for a broker whose URL cannot be read.
+// mayHaveWebhook also reports true for a handler, which has the same default, and for an unreadable URL.
 func (c *Config) mayHaveWebhook() bool {
-	mayBeWebhook := func(b Broker) bool { return slices.Contains([]string{"", "http", "https"}, b.scheme()) }
+	mayBeWebhook := func(b Broker) bool { return slices.Contains([]string{"", "http", "https", HandlerScheme}, b.scheme()) }
 	return slices.ContainsFunc(c.Brokers, mayBeWebhook)
 }
 
