@@ -39,6 +39,9 @@ lint)
 	"$venv/bin/ruff" format -q --no-cache --diff . "$root/scripts"
 	"$venv/bin/python3" -m mypy --strict --no-error-summary --cache-dir "$venv/mypy" src tests/usage_types.py \
 		tools/package.py tools/postrider_build.py "$root"/scripts/*.py "$root"/scripts/rehearsal/*.py
+	# Only "make soak-clusters" installs all of its clients.
+	"$venv/bin/python3" -m mypy --strict --no-error-summary --cache-dir "$venv/mypy" \
+		--disable-error-code import-not-found --disable-error-code import-untyped "$root"/scripts/clusters/*.py
 	;;
 generate)
 	"${PYTHON:-python3}" -B "$sdk/tools/generate.py"

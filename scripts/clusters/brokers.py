@@ -185,7 +185,7 @@ class Kafka(Broker):
             node.start(*java, "kafka.Kafka", settings)
         admin = confluent_kafka.admin.AdminClient(self._client_settings())
         wait("Kafka", lambda: len(admin.list_topics(timeout=2).brokers) == 3)
-        admin.create_topics([confluent_kafka.admin.NewTopic("orders", 3, 3)])["orders"].result()
+        admin.create_topics([confluent_kafka.cimpl.NewTopic("orders", 3, 3)])["orders"].result()
 
     def _settings(self, node: Node) -> list[str]:
         return [
@@ -218,7 +218,7 @@ class Kafka(Broker):
         for partition in range(3):
             producer.produce("orders", PULSE, partition=partition, on_delivery=lambda e, _: errors.append(e))
         producer.flush(2)
-        return errors == [None] * 3
+        return sum(error is None for error in errors) == 3
 
     def whole(self) -> bool:
         return all(len(partition.isrs) == 3 for partition in self._partitions().values())
