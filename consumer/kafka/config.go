@@ -74,7 +74,6 @@ func (c *Config) options(g *group) ([]kgo.Opt, error) {
 		return nil, err
 	}
 	options := []kgo.Opt{
-		kgo.MetadataMaxAge(time.Minute),              // until new partitions are found
 		kgo.FetchMaxBytes(16 << 20),                  // buffered for each server, beside what is in hand
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), // of producers that have transactions
 	}
