@@ -126,7 +126,7 @@ WHERE ` + mysqlSchema + ` AND TABLE_NAME IN (?, ?, ?) AND TRANSACTIONS <> 'YES'`
 }
 
 // mysqlCluster is only a note, because a node cannot tell where the application writes.
-func (e *exam) mysqlCluster(ctx context.Context) error {
+func mysqlCluster(ctx context.Context, e *exam) error {
 	const query = `SHOW GLOBAL VARIABLES WHERE (Variable_name = 'wsrep_on' AND Value = 'ON')
 	OR (Variable_name = 'group_replication_single_primary_mode' AND Value = 'OFF')`
 	return e.each(ctx, query, nil, []any{new(string), new(string)}, func() {
@@ -135,7 +135,7 @@ func (e *exam) mysqlCluster(ctx context.Context) error {
 }
 
 func (e *exam) mysqlReplication(ctx context.Context) error {
-	if err := e.mysqlCluster(ctx); err != nil {
+	if err := mysqlCluster(ctx, e); err != nil {
 		return err
 	}
 	semisync := map[string]string{}
