@@ -25,9 +25,8 @@ import (
 const (
 	// maxDials is enough for a balancer that chooses among three nodes at random.
 	maxDials = 32
-	// maxDetours is how many connections to other nodes stay open during a search, for a balancer
-	// that prefers the node with the fewest. It also ends the search at an address without a balancer.
-	maxDetours = 8
+	// firstDials ends the search at an address that has shown only one node at a time.
+	firstDials = 8
 	// singleFor is how long an address is not asked again after it has led to a single server.
 	singleFor = time.Hour
 )
@@ -130,6 +129,9 @@ func (h *home) search(ctx context.Context, patience time.Duration, dial func(con
 	defer cancel()
 	for dials := 1; !h.accepts(best.node) && dials < h.dialLimit() && searching.Err() == nil; dials++ {
 		other, err := dial(searching)
+		if switchover.Crowded(err) {
+			break
+		}
 		if err != nil {
 			continue
 		}
@@ -139,11 +141,8 @@ func (h *home) search(ctx context.Context, patience time.Duration, dial func(con
 		if h.accepts(other.node) || !best.serves {
 			best, other = other, best
 		}
-		if dials <= maxDetours {
-			defer other.Close() //nolint:errcheck // it was never used
-		} else {
-			_ = other.Close()
-		}
+		// It stays open meanwhile, for a balancer that prefers the node with the fewest connections.
+		defer other.Close() //nolint:errcheck // it was never used
 	}
 	if err := ctx.Err(); err != nil {
 		_ = best.Close()
@@ -204,5 +203,5 @@ func (h *home) dialLimit() int {
 	if h.balanced {
 		return maxDials
 	}
-	return maxDetours
+	return firstDials
 }

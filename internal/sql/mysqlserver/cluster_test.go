@@ -48,6 +48,7 @@ func TestSearch_StaysOnOneNodeWhileItServes(t *testing.T) {
 				if first.index == cutOff {
 					t.Fatal("connected to the node that cannot serve")
 				}
+				open[first.index] += 10 // the pools
 				for range 10 * maxDials {
 					next := connect()
 					if next.index != first.index {
@@ -55,6 +56,7 @@ func TestSearch_StaysOnOneNodeWhileItServes(t *testing.T) {
 					}
 					_ = next.Close()
 				}
+				open[first.index] -= 10
 				_ = first.Close()
 				cutOff = first.index
 			}
