@@ -83,6 +83,7 @@ func TestCheck_AHandoverWithinAClusterLeavesNothingBehind(t *testing.T) {
 	for name, test := range map[string]struct {
 		old, next               Lineage
 		down, shutDown, follows bool
+		unchecked               time.Duration
 		want                    int64 // the first count other than 0
 	}{
 		"a member of a group":          {old: group, next: group, follows: true},
@@ -91,11 +92,13 @@ func TestCheck_AHandoverWithinAClusterLeavesNothingBehind(t *testing.T) {
 		"another group":                {old: group, next: Lineage{Cluster: "b", Synchronous: true}, down: true, want: -1},
 		"a primary that has shut down": {old: log, next: Lineage{Cluster: "a", Replayed: 120}, down: true, shutDown: true},
 		"a primary that has crashed":   {old: log, next: Lineage{Cluster: "a", Replayed: 120}, down: true, want: -1},
+		"no check before the shutdown": {old: log, next: Lineage{Cluster: "a", Replayed: 120}, down: true, shutDown: true, unchecked: time.Hour, want: -1},
 		"a standby promoted too early": {old: log, next: Lineage{Cluster: "a", Replayed: 80}, down: true, shutDown: true, want: -1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			blue, green := primary("blue"), primary("green")
 			blue.Lineage, green.Lineage = test.old, test.next
+			blue.Lineage.asked = time.Now().Add(-test.unchecked)
 			c := newClient(t, blue)
 			blue.down, blue.pending = test.down, 5
 			if test.shutDown {

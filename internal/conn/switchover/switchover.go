@@ -124,7 +124,7 @@ type Tracker struct {
 	pool       Pool                        // nil unless the tracker is [Pooled]
 	offered    chan struct{}               // signals a new spare
 	route      func(context.Context) Route // nil unless the tracker is [Tracker.Sharing]
-	stopping   atomic.Pointer[string]      // see [Tracker.NoteShutdown]
+	stopping   atomic.Pointer[shutdown]    // see [Tracker.NoteShutdown]
 
 	mu        sync.Mutex
 	links     map[*Link]struct{}
