@@ -99,6 +99,9 @@ func (c *Client) check(ctx context.Context) error {
 	if err := checkSettings(s); err != nil {
 		return err
 	}
+	if c.topic == "" { // a new process is ready before its first pull ends, which can take long
+		outage.Answered(ctx)
+	}
 	c.topic, c.checked = path.Base(s.GetTopic()), time.Now()
 	return nil
 }
