@@ -73,7 +73,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	for len(c.ready) > 0 {
 		c.turn(ctx)
 	}
-	if b.outage.Record(ctx, b.Destination(events[0]), began, errs...) {
+	if l.hasOtherHosts && b.outage.Record(ctx, b.Destination(events[0]), began, errs...) {
 		l.replace()
 	}
 	return keychain.Postpone(errs)

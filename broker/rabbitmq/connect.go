@@ -26,6 +26,8 @@ type link struct {
 	host   string
 	conn   *amqp.Connection
 	wire   *socket
+	// hasOtherHosts says that the URL lists several hosts.
+	hasOtherHosts bool
 	// maxBody is the largest payload that the server takes, as far as is known.
 	maxBody atomic.Int64
 	blocked blocked
@@ -172,7 +174,7 @@ func (b *Broker) dialHost(ctx context.Context, addr address, host string) (*link
 		return nil, err
 	}
 	failover.Resolved(host, raw.RemoteAddr().String())
-	l := &link{broker: b, host: host, conn: conn, wire: s}
+	l := &link{broker: b, host: host, hasOtherHosts: len(addr.hosts) > 1, conn: conn, wire: s}
 	l.maxBody.Store(largestBody)
 	if b.cfg.MaxMessageSize > 0 {
 		l.maxBody.Store(int64(b.cfg.MaxMessageSize))

@@ -158,33 +158,42 @@ func (s *subscription) receiveQueue(ctx context.Context) error {
 }
 
 // watch probes a node that sends no messages, because heartbeats also come from one that cannot
-// deliver. A probe without an answer aborts the connection.
+// deliver. A probe without an answer aborts the connection, and two refusals end the subscription.
 func (s *subscription) watch(ctx context.Context) {
+	failedBefore := false
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(s.conn.Timeout() / 2):
 		}
+		var err error
 		if !s.delivered.Swap(false) {
-			s.probe()
+			err = s.probe()
 		}
+		if err != nil && failedBefore {
+			s.end(err)
+		}
+		failedBefore = err != nil
 	}
 }
 
 // probe begins a session. On RabbitMQ it also attaches a link without credit, for which a quorum queue
 // needs its majority. Other servers might assign message groups to such a link.
-func (s *subscription) probe() {
+func (s *subscription) probe() error {
 	session, err := s.conn.Session()
 	if err != nil {
-		return
+		return err
 	}
-	if s.conn.Server == amqp10conn.RabbitMQ {
-		if receiver, err := s.conn.NewReceiver(session, s.address, 0, amqp.ReceiverOptions{}); err == nil {
-			_ = s.conn.Do(receiver.Close)
-		}
+	defer s.conn.Do(session.Close) //nolint:errcheck // the probe has its answer
+	if s.conn.Server != amqp10conn.RabbitMQ {
+		return nil
 	}
-	_ = s.conn.Do(session.Close)
+	receiver, err := s.conn.NewReceiver(session, s.address, 0, amqp.ReceiverOptions{})
+	if err != nil {
+		return err
+	}
+	return s.conn.Do(receiver.Close)
 }
 
 func (s *subscription) offer(d consumer.Delivery) {

@@ -111,6 +111,7 @@ func (s *subscription) leave() { failover.Leave(s.conn.RemoteAddr().String()) }
 func (s *subscription) watch(closed <-chan *amqp.Error, cfg Config) {
 	defer close(s.over)
 	interval := s.silence / 5
+	failedBefore := false
 	for {
 		select {
 		case err, ok := <-closed:
@@ -120,13 +121,16 @@ func (s *subscription) watch(closed <-chan *amqp.Error, cfg Config) {
 			return
 		case <-time.After(interval):
 		}
-		// An error that matters also closes the channel.
 		var err error
 		if s.mayProbe(cfg, interval) {
 			err = s.askWithin(s.silence*2/3, func() error { return s.probe(cfg.Queue) })
 		} else { // this changes nothing, but a channel that hangs does not answer it
 			err = s.ask(func() error { return s.channel.Qos(cfg.Prefetch, 0, false) })
 		}
+		if err != nil && failedBefore { // a refused probe closes only its own channel
+			s.cut()
+		}
+		failedBefore = err != nil
 		if s.conn.IsClosed() && !errors.Is(err, amqp.ErrClosed) {
 			s.cause = err
 		}

@@ -46,7 +46,7 @@ func (o *Outage) Record(ctx context.Context, destination string, began time.Time
 	if time.Since(since) < Patience {
 		return false
 	}
-	servesOthers := o.served.After(since) && time.Since(o.served) < Patience
+	servesOthers := o.served.After(since)
 	if servesOthers && time.Since(o.left) < partialPause {
 		return false
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/consumer/kafka"
+	"github.com/postrider/postrider/internal/outage"
 	"github.com/postrider/postrider/internal/test/testutil"
 )
 
@@ -40,6 +41,15 @@ func TestReceive_LeavesALeaderThatIsCutOff(t *testing.T) {
 	testutil.Must(t, err)
 	defer c.Close(t.Context())
 	_, _ = c.Receive(fetching, 1)
+	idle, answered := context.WithCancel(t.Context()) // the first quiet second also brings the leaders
+	defer answered()
+	answers := 0
+	_, _ = c.Receive(outage.OnAnswer(idle, func() {
+		answers++
+		if answers == 2 {
+			answered()
+		}
+	}), 1)
 
 	testutil.Must(t, cluster.MoveTopicPartition("orders", 0, 1))
 	producer, err := kgo.NewClient(options...)
