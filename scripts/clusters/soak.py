@@ -95,8 +95,9 @@ class Soak:
             delay <= BOUND,
             f"{node.name} {fault}: recovered in {recovery:.0f} s, delivered {delay:.0f} s later",
         )
-        for command in ["dead", "list"], ["migrate", "up"]:
-            run(POSTRIDER, *command, "--config", "relay1.yaml")
+        for command in "dead list", "migrate up", "pause --topic orders", "resume --topic orders":
+            run(POSTRIDER, *command.split(), "--config", "relay1.yaml")
+        wait("a healthy status", lambda: run(POSTRIDER, "status", "--config", "relay1.yaml"), 90)
         self.cluster.restore(node)
         self.cluster.failed = None
         self.settle()
