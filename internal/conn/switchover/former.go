@@ -29,6 +29,7 @@ type formerServer struct {
 	lookAtNew func(context.Context, Outbox) (sight, bool)
 	firstBeat string   // on the new server; it may be from before the move
 	beats     []string // the latest others that were seen there
+	oldBeat   string   // on the old server, once no relay wrote there any more
 	following time.Time
 	excess    int64
 }
@@ -92,6 +93,10 @@ func (f *formerServer) count(ctx context.Context, o Outbox) int64 {
 	if old.beat == "" || nothingToProve {
 		return old.pending
 	}
+	if f.handedOver && f.receivesBeats(old) {
+		f.close()
+		return 0
+	}
 	if current, ok := f.lookAtNew(ctx, o); ok {
 		f.compare(old, current)
 	}
@@ -110,6 +115,16 @@ func (f *formerServer) count(ctx context.Context, o Outbox) int64 {
 		return f.told.Left
 	}
 	return old.pending
+}
+
+// receivesBeats reports whether heartbeats arrive on the old server although the relays have left it.
+// A member that lags may never show the very beat that was seen on the new server.
+func (f *formerServer) receivesBeats(old sight) bool {
+	relaysHaveLeft := !old.writable || time.Since(f.moved) >= 2*Interval
+	if f.oldBeat == "" && relaysHaveLeft {
+		f.oldBeat = old.beat
+	}
+	return f.oldBeat != "" && old.beat != f.oldBeat
 }
 
 func (f *formerServer) compare(old, current sight) {

@@ -113,9 +113,9 @@ func TestCheck_AHandoverWithinAClusterLeavesNothingBehind(t *testing.T) {
 				}
 				left = cmp.Or(left, r.Left)
 				time.Sleep(Interval)
-				green.beat++
-				if test.follows {
-					blue.beat = green.beat
+				green.beat += 2
+				if test.follows { // with a lag, so the two never show the same beat
+					blue.beat = green.beat - 1
 				}
 			}
 			if left != test.want || c.on != green {
