@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/internal/adapter"
+	"github.com/postrider/postrider/relay/internal/engine/branches"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
 	"github.com/postrider/postrider/relay/internal/engine/readiness"
@@ -46,7 +47,7 @@ func (s selfReporter) lines(now time.Time) []string {
 	slices.Sort(r.NoRoute)
 	r.Drains = s.Metrics.Drains.Watch(s.registry.Waits(), now)
 	r.Locks = append(s.settler.Locks().Report(), s.maintenance.Locks(now)...)
-	r.Remarks = slices.Concat(s.maintenance.Remarks(), s.registry.Remarks())
+	r.Remarks = slices.Concat(s.maintenance.Remarks(), branches.RemarksOf(s.registry))
 	return r.Attach(lines)
 }
 

@@ -147,8 +147,8 @@ const (
 	noConditionsHint = `if this lasts, run "postrider migrate up", and apply "postrider grants" again`
 )
 
-// Remarks tells an operator that the conditions cannot be stored, before a rollback needs them.
-func (r *Registry) Remarks() []selfreport.Remark {
+// RemarksOf tells an operator that the conditions cannot be stored, before a rollback needs them.
+func RemarksOf(r *Registry) []selfreport.Remark {
 	if c := r.conditions; !c.failing || len(c.failed) == 0 && c.sent == nil {
 		return nil
 	}
