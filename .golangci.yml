@@ -76,7 +76,7 @@ linters:
   exclusions:
     rules:
       # A test's last Close says nothing that the test does not see elsewhere.
-      - path: _test\.go
+      - path: _test\.go|/clitest/
         linters: [errcheck]
         source: "(defer|t\\.Cleanup\\(func\\(\\)) .*\\.(Close|Rollback)\\("
       # Tests join few strings.

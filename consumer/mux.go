@@ -21,9 +21,9 @@ import (
 // types that the consumer does not need.
 //
 // The zero value is ready to use. A Mux is safe for concurrent use.
-type Mux[T any] struct{ handlers[T] }
+type Mux[T any] struct{ handlers[T] } //nolint:unused // the linter misses its use through typetable.Of
 
-type handlers[T any] = typetable.Holder[func(context.Context, T, Event) error]
+type handlers[T any] = typetable.Holder[func(context.Context, T, Event) error] //nolint:unused // the linter misses its use through typetable.Of
 
 // Handle registers the handler for an event type. In eventType, * matches any text. An exact
 // type wins over patterns, a longer pattern wins over a shorter one, and of two equally long

@@ -47,7 +47,7 @@ func TestClassify_AnOutageNeedsAConnectionOrATimeout(t *testing.T) {
 	}{
 		"a missing file":       {errorOf(os.ReadFile(absent)), Refused, Unavailable},
 		"a failed rename":      {os.Rename(absent, absent+"2"), Refused, Unavailable},
-		"a malformed URL":      {errorOf(url.Parse("http://shop example/")), Refused, Unavailable},
+		"a malformed URL":      {errorOf(url.Parse("http://shop example/")), Refused, Unavailable}, //nolint:staticcheck // it must be malformed
 		"an unknown scheme":    {errorOf(http.Get("htp://" + server)), Refused, Unavailable},
 		"a port out of range":  {errorOf(net.Dial("tcp", "127.0.0.1:99999")), Refused, Unavailable},
 		"a malformed network":  {&net.ParseError{Type: "CIDR address", Text: "x"}, Refused, Unavailable},

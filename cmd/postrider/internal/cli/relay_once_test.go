@@ -33,7 +33,8 @@ func childPass(t *testing.T, code int, env []string) clitest.Result {
 	defer parent.Close()
 	var out, log testutil.Buffer
 	args := []string{"relay", "--once", "--until-stdin-closes", "--log-format", "json", "--broker", "stdout:"}
-	r := clitest.Result{clitest.Run(t.Context(), args, stdin, &out, &log, append(env, clitest.SharedHeap)), out.String(), log.String()}
+	exit := clitest.Run(t.Context(), args, stdin, &out, &log, append(env, clitest.SharedHeap))
+	r := clitest.Result{Code: exit, Out: out.String(), Errors: log.String()}
 	if r.Code != code {
 		t.Fatalf("exit %d, want %d\n%s", r.Code, code, r.Shown())
 	}

@@ -138,13 +138,13 @@ func (f *Folder) has(name, title, text string) (bool, error) {
 
 // labelOf keeps the files of several outboxes apart.
 func labelOf(n outbox.Names) string {
-	label := "postrider"
+	parts := []string{"postrider"}
 	for _, name := range slices.Compact([]string{n.Schema, n.Prefix, n.Table, n.Inbox}) {
 		if !slices.Contains([]string{"", "public", "main", "outbox", "inbox"}, name) {
-			label += "_" + unfitForFiles.ReplaceAllString(name, "-")
+			parts = append(parts, unfitForFiles.ReplaceAllString(name, "-"))
 		}
 	}
-	return label
+	return strings.Join(parts, "_")
 }
 
 var unfitForFiles = regexp.MustCompile(`[^\pL\pN_]`)

@@ -26,7 +26,7 @@ func TestReceive_LeavesALeaderThatIsCutOff(t *testing.T) {
 	cluster.ControlKey(int16(kmsg.Fetch), func(request kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.KeepControl()
 		if cluster.CurrentNode() != 0 {
-			return nil, nil, false
+			return nil, nil, false //nolint:nilnil // kfake then answers itself
 		}
 		fetched()
 		cluster.SleepControl(func() { time.Sleep(100 * time.Millisecond) }) // as a server waits for records
