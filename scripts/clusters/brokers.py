@@ -82,6 +82,7 @@ class RabbitMQ(Broker):
         settings = [
             f"listeners.tcp.1 = {node.ip}:5672",
             "loopback_users = none",
+            "net_ticktime = 15",  # a queue keeps the active consumer of a silent node for so long
             "cluster_partition_handling = pause_minority",
             "cluster_formation.peer_discovery_backend = classic_config",
             *(f"cluster_formation.classic_config.nodes.{n.number} = {n.name}@{n.ip}" for n in self.nodes),
