@@ -59,7 +59,7 @@ func TestGuides_ProductionAndUpgrade(t *testing.T) {
 func TestGuides_TablesAndWritingInSQL(t *testing.T) {
 	t.Parallel()
 	d := clitest.NewPG(t)
-	d.Exec(t, clitest.Paste(t, t.TempDir(), clitest.CodeBlock(t, "docs/guides/tables.md", "migrate print")))
+	d.Exec(t, clitest.Paste(t, t.TempDir(), clitest.CodeBlock(t, "docs/guides/tables.md", "migrate print --dialect postgres --format sql")))
 	d.Exec(t, "CREATE TABLE orders (id int, state text)")
 	d.Exec(t, clitest.CodeBlock(t, "docs/guides/writing-events.md", "BEGIN;"))
 	d.Exec(t, clitest.CodeBlock(t, "docs/guides/writing-events.md", "outbox_write('orders'"))

@@ -30,7 +30,7 @@ func TestRelay_OutlivesAWrongPasswordUntilItIsRotated(t *testing.T) {
 	clitest.Must(t, d.Env(), "write", "--topic", "t", "--payload", "x")
 	out := filepath.Join(t.TempDir(), "out")
 	r := clitest.StartRelay(t, []string{"POSTRIDER_DATABASE=@" + file, "POSTRIDER_BROKER=file:" + out})
-	r.WaitFor(t, "database unreachable")
+	r.WaitFor(t, "database: login refused")
 	clitest.Contains(t, r.Errors.String(), "password", "hint=")
 
 	clitest.Complains(t, []string{"POSTRIDER_DATABASE=@" + file, "POSTRIDER_BROKER=stdout:"}, clitest.ExitFailed, []string{"password"}, "relay", "--once")
