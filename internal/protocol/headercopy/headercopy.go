@@ -19,7 +19,11 @@ const Name = "x-postrider-headers"
 
 // atRisk reports whether a name in lower case has more than letters, digits and hyphens.
 func atRisk(name string) bool {
-	return strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-") != ""
+	return strings.ContainsFunc(name, func(r rune) bool {
+		isLetter := 'a' <= r && r <= 'z'
+		isDigit := '0' <= r && r <= '9'
+		return !isLetter && !isDigit && r != '-'
+	})
 }
 
 // Pack returns the value of [Name], or "". It leaves out the longest copies to stay within limit bytes.
