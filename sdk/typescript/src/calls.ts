@@ -96,10 +96,14 @@ export class Calls {
     try {
       for await (const chunk of output) {
         let turnBegan = performance.now();
-        for (const frame of reader.read(chunk)) {
-          if (frame.kind === "event") void this.#run(frame.call, frame.event);
+        const frames = [...reader.read(chunk)];
+        // A call can time out in the pipe, while the event loop is blocked. Its key may have moved on since.
+        const givenUp = new Set(frames.filter((frame) => frame.kind === "timeout").map((frame) => frame.call));
+        for (const frame of frames) {
+          if (frame.kind === "output") print(frame.text);
           else if (frame.kind === "timeout") this.#running.get(frame.call)?.giveUp();
-          else print(frame.text);
+          else if (givenUp.has(frame.call)) relay.send({ kind: "aborted", call: frame.call });
+          else void this.#run(frame.call, frame.event);
           if (performance.now() - turnBegan < longestTurn) continue;
           await nextTurn();
           turnBegan = performance.now();

@@ -90,12 +90,11 @@ test.each<[string, Handler, string, string, number?]>([
 test("a call that fails after its signal has aborted uses no attempt", async () => {
   const { call, send } = serve(async (_, delivery) => {
     const { signal } = { ...delivery };
+    send({ kind: "timeout", call: "c" });
     await once(signal, "abort");
     signal.throwIfAborted();
   });
-  const outcome = call();
-  send({ kind: "timeout", call: "c" });
-  expect(await outcome).toEqual({ call: "c", kind: "aborted" });
+  expect(await call()).toEqual({ call: "c", kind: "aborted" });
 });
 
 test("the outcome of a call that blocks the event loop does not wait for the next call", async () => {
@@ -124,4 +123,13 @@ test("a job is acknowledged only if it has reached a forwarder, now or behind an
   expect([await outcome(() => {}), await outcome(duplicate)]).toEqual(["unforwarded", "unforwarded"]);
   expect([await outcome((event) => noteForwarded({ ...event })), await outcome(duplicate)]).toEqual(["delivered", "delivered"]);
   expect(await outcome((event) => (noteForwarded(event), Promise.reject(new Error("an unknown queue"))))).toBe("failed");
+});
+
+test("a call that timed out while it waited in the pipe does not begin", async () => {
+  const handler = vi.fn();
+  const { call, send } = serve(handler);
+  const outcome = call();
+  send({ kind: "timeout", call: "c" });
+  expect(await outcome).toEqual({ kind: "aborted", call: "c" });
+  expect(handler).not.toHaveBeenCalled();
 });
