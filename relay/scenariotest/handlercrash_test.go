@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/handlerretry"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -149,6 +150,17 @@ func TestHandlerCrash_UsesTheAttemptsOfItsEventOnly(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestHandlerCrash_DoesNotGoOnForTheDayOfTheDefaultRetries(t *testing.T) {
+	t.Parallel()
+	inAndOutOfContainers(t, func(t *testing.T, w *world, container bool) {
+		w.put("orders", "bad", "!kills")
+		crashes := w.supervise(1, container, handlerretry.MaxAttempts)
+		if dead := w.db.Dead(); crashes > 13 || len(dead) != 1 || dead[0].Attempts != 10 {
+			t.Errorf("after %d crashes: %+v", crashes, dead)
+		}
+	})
 }
 
 func TestHandlerCrash_BlocksItsEventWithoutALimitOfAttempts(t *testing.T) {

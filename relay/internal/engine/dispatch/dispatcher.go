@@ -21,7 +21,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/publish"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/engine/settle"
-	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
 
@@ -229,7 +228,7 @@ func (p *Dispatcher) sendMarked(b *batch) {
 	}
 	if p.slowStart.owesAttempt(it) {
 		withdraw()
-		p.results.keyFailed(b, b.Items, errclass.Rejected(errclass.ErrCrashed))
+		p.results.keyFailed(b, b.Items, crashFailure(it))
 		return
 	}
 	if m, held := p.slowStart.sentence(it); held {

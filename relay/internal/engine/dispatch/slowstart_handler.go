@@ -3,6 +3,7 @@ package dispatch
 import (
 	"time"
 
+	"github.com/postrider/postrider/internal/handlerretry"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -62,4 +63,14 @@ func afterCrash(b *batch, it *buffer.Item) driver.Mark {
 // owesAttempt reports whether an event's last trial has crashed the application.
 func (s *slowStart) owesAttempt(it *buffer.Item) bool {
 	return s.isHandler(it.Dest) && it.Queue.Topic.Route.MaxAttempts > 0 && buffer.CrashMarkerOf(&it.Row).Sudden() >= buffer.SuspectAfter
+}
+
+// crashFailure is the result of that attempt. The default retries outlast an outage, but must not
+// let one event crash the application for a day.
+func crashFailure(it *buffer.Item) error {
+	hasDefaults := it.Queue.Topic.Route.MaxAttempts == handlerretry.MaxAttempts
+	if hasDefaults && it.Row.Attempts+1 >= handlerretry.ShortAttempts {
+		return errclass.Permanent(errclass.ErrCrashed)
+	}
+	return errclass.Rejected(errclass.ErrCrashed)
 }
