@@ -23,7 +23,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20270102124901-68b6b0b5755c
 	github.com/postrider/postrider/broker/aws v0.0.0-20270102124918-1ba8091b8ccf
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270102124918-1ba8091b8ccf
-	github.com/postrider/postrider/outbox v0.0.0-20270102052801-a01b28883c4c
+	github.com/postrider/postrider/outbox v0.0.0-20270103050024-f8ed3c2d0651
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.72.0
