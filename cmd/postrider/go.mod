@@ -21,8 +21,8 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
 	github.com/postrider/postrider v0.0.0-20270103050156-cda6da26e86e
-	github.com/postrider/postrider/broker/aws v0.0.0-20270102124918-1ba8091b8ccf
-	github.com/postrider/postrider/broker/pubsub v0.0.0-20270102124918-1ba8091b8ccf
+	github.com/postrider/postrider/broker/aws v0.0.0-20270103050157-05de657a5e76
+	github.com/postrider/postrider/broker/pubsub v0.0.0-20270103050157-05de657a5e76
 	github.com/postrider/postrider/outbox v0.0.0-20270103050024-f8ed3c2d0651
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
