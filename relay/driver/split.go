@@ -51,7 +51,7 @@ type Splitter interface {
 	// same topic, so that no such copy can appear after it has looked.
 	//
 	// A retired branch has a second entry, NAME:retired. It is stored and compared like a name, but
-	// a record that gains only such entries waits for no copies.
+	// a record that gains only such entries waits for no copies. Other entries may have that ending too.
 	SetBranches(ctx context.Context, topic string, branches []string) (waiting []string, err error)
 
 	// WaitingBranches returns, in ascending order, the names for which the outbox has ready or held

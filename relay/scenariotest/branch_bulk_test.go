@@ -8,16 +8,20 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
+// recordOfA is what a relay records for a branch a without conditions.
+var recordOfA = []string{"a", branchrecord.Seal("a", []byte("{}"))}
+
 // silentTopics records the branch a for ten times as many topics as a fetch carries.
 func (w *world) silentTopics() {
 	for _, name := range keys(320) {
-		_, err := w.db.SetBranches(w.t.Context(), "silent."+name, []string{"a"})
+		_, err := w.db.SetBranches(w.t.Context(), "silent."+name, recordOfA)
 		testutil.Must(w.t, err)
 	}
 }
@@ -98,7 +102,7 @@ func TestBranches_RecordsThatNothingNeedsExpire(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		for _, topic := range []string{"used", "dead", "gone"} {
-			_, err := w.db.SetBranches(t.Context(), topic, []string{"a"})
+			_, err := w.db.SetBranches(t.Context(), topic, recordOfA)
 			testutil.Must(t, err)
 		}
 		_, err := w.db.Settle(t.Context(), relay.Settlement{Dead: []relay.Death{{Ref: w.put(relay.CopyTopic("dead", "a"), "k", "0").Ref}}})
@@ -141,7 +145,7 @@ func TestBranches_AnOldRecordStaysWhileTheHistoryMayNeedIt(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				w := newWorld(t, memory.ServerConfig{})
 				w.db = memory.New(memory.Config{Name: "db", Retention: 24 * time.Hour})
-				_, err := w.db.SetBranches(t.Context(), "used", []string{"a"})
+				_, err := w.db.SetBranches(t.Context(), "used", recordOfA)
 				testutil.Must(t, err)
 				time.Sleep(time.Hour)
 				w.silentTopics()

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -60,23 +62,120 @@ func TestRollback_AMissingBranchDelaysOnlyItself(t *testing.T) {
 	})
 }
 
-func TestRollback_WithoutStoredConditionsTheTopicWaits(t *testing.T) {
+// withTypeAtB returns routes whose branch b takes the events of some types.
+func withTypeAtB(pattern string) func(*relay.Config) {
+	b := branchTo("b")
+	b.Type = pattern
+	return branched(branchTo("a"), b)
+}
+
+func (w *world) putTypes(types ...string) {
+	for _, typ := range types {
+		w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: "k"}, Type: typ, Payload: []byte(typ)})
+	}
+}
+
+// recordAsSeventh does what a relay of the seventh release does before it splits, whatever its conditions are.
+func (w *world) recordAsSeventh() { w.db.Pause(relay.BranchRecord("orders", []string{"a", "b"})) }
+
+// failingConditions gives the world a database whose calls for conditions fail while the result is set.
+func (w *world) failingConditions() *atomic.Bool {
+	var failing atomic.Bool
+	w.db = memory.New(memory.Config{Hook: func(_ context.Context, method string, _ bool) error {
+		if failing.Load() && strings.HasSuffix(method, "Conditions") {
+			return errors.New("timeout")
+		}
+		return nil
+	}})
+	return &failing
+}
+
+func TestRollback_OutdatedConditionsAreNotUsed(t *testing.T) {
+	t.Parallel()
+	for _, cause := range []string{"an earlier release", "a failed write"} {
+		for _, before := range []string{"", "old"} {
+			t.Run(cause+", from type "+before, func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					w := newWorld(t, memory.ServerConfig{})
+					failing := w.failingConditions()
+					w.putTypes("old")
+					w.drainWith(withTypeAtB(before))
+					if cause == "an earlier release" {
+						w.recordAsSeventh()
+					} else {
+						failing.Store(true)
+						w.drainWith(withTypeAtB("new"))
+						failing.Store(false)
+					}
+					w.putTypes("new", "old")
+					if report := w.drainWith(onlyToA); len(report.Left) != 1 || !strings.Contains(report.Left[0].Why, "the topic's events wait") {
+						t.Errorf("%+v", report)
+					}
+					w.drainWith(withTypeAtB("new"))
+					w.wantAt("a", "old", "new", "old")
+					w.wantAt("b", "old", "new")
+				})
+			})
+		}
+	}
+}
+
+func TestRollback_ABranchWithoutConditionsNeedsNoneStored(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
-		w.db = memory.New(memory.Config{Hook: func(_ context.Context, method string, _ bool) error {
-			if strings.HasSuffix(method, "Conditions") {
-				return errors.New("no such table")
-			}
-			return nil
-		}})
-		w.put("orders", "k", "1")
+		w.failingConditions().Store(true)
+		w.putTypes("1")
 		w.drainWith(toAAndB)
-		w.put("orders", "k", "2")
-		if report := w.drainWith(onlyToA); w.has("2") || len(report.Left) != 1 || !strings.Contains(report.Left[0].Why, "the topic's events wait") {
-			t.Errorf("%+v", report)
-		}
+		w.putTypes("2")
+		w.drainWith(onlyToA)
+		w.wantAt("a", "1", "2")
 		w.drainWith(toAAndB)
 		w.wantAt("b", "1", "2")
+	})
+}
+
+func TestRollback_MayAlsoChangeTheConditionsOfAnotherBranch(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w, a := newWorld(t, memory.ServerConfig{}), branchTo("a")
+		w.putTypes("b1")
+		w.drainWith(withTypeAtB("b*"))
+		a.Type = "a*"
+		for _, n := range []string{"2", "3"} {
+			w.putTypes("a"+n, "b"+n)
+			w.drainWith(branched(a))
+		}
+		w.wantAt("a", "b1", "a2", "a3")
+		w.drainWith(withTypeAtB("b*"))
+		w.wantAt("b", "b1", "b2", "b3")
+	})
+}
+
+// seventh is the store of a relay that does not announce that it keeps seals.
+type seventh struct{ *memory.Store }
+
+func (s seventh) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
+	return s.Store.Renew(ctx, f, announcing(lines, func(r *selfreport.Report) { r.Fleet.Seals = false }))
+}
+
+func TestRollback_ARecordIsSealedOnceTheEarlierReleaseHasLeft(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w, routes := newWorld(t, memory.ServerConfig{}), withTypeAtB("b*")
+		current := w.node(nil, routes, active(1))
+		time.Sleep(handover)
+		earlier := w.node(nil, routes, active(1), func(c *relay.Config) { c.Databases[0].Store = seventh{w.db.Connect()} })
+		time.Sleep(handover)
+		w.recordAsSeventh()
+		w.putTypes("b1")
+		w.drained(time.Second)
+		if calls := current.in.Calls("SetBranches"); calls > 0 || current.lanes() == 0 {
+			t.Errorf("%d changes of the earlier relay's record, with %d lanes", calls, current.lanes())
+		}
+		earlier.stop()
+		time.Sleep(handover)
+		current.stop()
+		w.putTypes("b2")
+		w.drainWith(onlyToA)
+		w.wantAt("a", "b1", "b2")
 	})
 }
 

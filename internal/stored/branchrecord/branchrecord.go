@@ -4,6 +4,8 @@
 package branchrecord
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"slices"
 	"strings"
 )
@@ -13,6 +15,16 @@ const retiredMark = ":retired"
 
 // Retired returns the entry which says that a branch is retired.
 func Retired(name string) string { return name + retiredMark }
+
+// Seal returns the entry which proves that a branch's conditions in force are those with this text.
+//
+// It is in the record because nothing else binds earlier releases: they store no conditions, but they
+// cannot split until they have replaced the record by their own, which has no seals. It ends like
+// a retirement so that they do not take it for a branch that they lack.
+func Seal(name string, conditions []byte) string {
+	digest := sha256.Sum256(conditions)
+	return Retired(name + ":" + hex.EncodeToString(digest[:8]))
+}
 
 // Overruled returns the third entry of a branch that an operator has retired while relays still had
 // it. Those relays keep it retired, where they would otherwise record it anew. The entry leaves with

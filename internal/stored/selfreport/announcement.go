@@ -51,6 +51,8 @@ type Announcement struct {
 	Lacks []string `json:"lacks,omitempty"`
 	// Carries lists the topics of those branches whose copies it makes all the same.
 	Carries []string `json:"carries,omitempty"`
+	// Seals says that this relay keeps the seals in a record of branches, and an operator's retirement.
+	Seals bool `json:"seals,omitempty"`
 	// Routed lists topics for which this relay has a route: those for which another relay has none,
 	// and some of those that have events.
 	Routed []string `json:"routed,omitempty"`
@@ -72,3 +74,6 @@ func (a *Announcement) OwesAnswer(database string) bool {
 	_, answered := a.Serves[database]
 	return !answered
 }
+
+// KeepsSeals reports whether the relay is newer than the seventh release. a may be nil.
+func (a *Announcement) KeepsSeals() bool { return a != nil && a.Seals }

@@ -193,6 +193,7 @@ func (p events) Describe(a *selfreport.Announcement) {
 	a.Routes, a.Branches, a.Standby = p.rerouter.plan.Announced, p.rerouter.plan.Branches, p.membership.Balancer().Verdict()
 	a.Branches.Refused, a.Denied, a.Unopened = p.registry.Misconfigured(), errclass.SafeError(p.privileges.Denied()), nil
 	a.Competes, a.Lacks, a.Carries = p.competes(), p.registry.Lacks(), p.registry.Carries()
+	a.Seals = true
 	if unfit := p.membership.Balancer().Unfit(); unfit.Reason == selfreport.NoRoute {
 		a.Lacks = append(slices.Clip(a.Lacks), unfit.Subject)
 	}

@@ -65,7 +65,7 @@ type Registry struct {
 	failing bool
 	current bool // a read has listed the records since this relay last gained lanes
 
-	amended     forks
+	amended     forks               // those that are not the route's own
 	lacking     map[string][]string // by topic, the recorded branches that its route lacks
 	lacks       []string
 	wantsSurvey bool
@@ -269,7 +269,7 @@ func (r *Registry) Meet(t *destinations.Topic) {
 // refused is told that a split has met another record. If that is news, a fetch shows it first.
 func (r *Registry) refused(t *destinations.Topic) {
 	due := time.Now()
-	if r.listed[t.Name] == r.amended.of(t).Record {
+	if r.listed[t.Name] == r.conditions.inUse(t).Record {
 		due = due.Add(recordPause)
 	}
 	r.begin(t.Name, due)

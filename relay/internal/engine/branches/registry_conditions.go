@@ -1,6 +1,7 @@
 package branches
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -19,12 +20,16 @@ import (
 // conditions owns what the relay knows of the stored conditions of each topic's branches.
 //
 // A relay whose routes are in force stores them once the topic's record is its own, and reads them
-// if it lacks a branch. No delivery waits for a write. So tables of an earlier schema still work,
-// and only a topic with a lacked branch waits there.
+// if it lacks a branch. No delivery waits for a write, so the text may be outdated. It counts only
+// for a branch whose seal is in the record, which every split checks (package branchrecord).
+//
+// A relay of an earlier release removes the seals. While one is present, this relay adds none, or
+// the two would replace each other's records without end.
 type conditions struct {
 	*env.Env
 	store    ability.ConditionStore // nil if the store keeps none
 	registry *Registry
+	seals    bool
 
 	stored map[string]string        // by topic, as last read or written
 	due    map[string]conditionCall // by topic
@@ -63,7 +68,7 @@ func (c *conditions) forkOf(t *destinations.Topic, record string) *routing.Fork 
 		return nil
 	}
 	text, known := c.stored[t.Name]
-	fork := t.Route.Under(record, text)
+	fork := t.Route.Under(record, text, c.seals)
 	switch {
 	case c.store == nil || c.failed[t.Name]:
 	case fork == nil && !known:
@@ -74,9 +79,18 @@ func (c *conditions) forkOf(t *destinations.Topic, record string) *routing.Fork 
 	return fork
 }
 
+// inUse returns the fork by which a topic that has a route is recorded and split.
+func (c *conditions) inUse(t *destinations.Topic) *routing.Fork {
+	return cmp.Or(c.registry.amended[t.Name], t.Route.Own(c.seals))
+}
+
 func (c *conditions) busy() bool { return c.sent != nil || len(c.due) > 0 }
 
 func (c *conditions) step(now time.Time) {
+	if seals := c.store != nil && c.registry.lease.Balancer().AllKeepSeals(); seals != c.seals {
+		c.seals = seals
+		c.registry.review(slices.Collect(maps.Keys(c.registry.listed)))
+	}
 	if len(c.failed) > 0 && c.Loop.Reached(c.retryAt, now) {
 		topics := slices.Collect(maps.Keys(c.failed))
 		clear(c.failed)
@@ -143,7 +157,7 @@ func (c *conditions) noteFailure(err error) {
 }
 
 const (
-	noConditions     = "conditions of branches not available: a missing branch would stop its topic"
+	noConditions     = "conditions of branches not available: a missing branch could stop its topic"
 	noConditionsHint = `if this lasts, run "postrider migrate up", and apply "postrider grants" again`
 )
 

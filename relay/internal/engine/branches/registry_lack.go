@@ -1,7 +1,6 @@
 package branches
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -47,10 +46,8 @@ func (r *Registry) Carries() (topics []string) {
 	return slices.Compact(topics)
 }
 
-// forks has, by topic, the results of [routing.Fork.Under] that are not the route's own fork.
+// forks has, by topic, results of [routing.Fork.Under].
 type forks map[string]*routing.Fork
-
-func (all forks) of(t *destinations.Topic) *routing.Fork { return cmp.Or(all[t.Name], &t.Route.Fork) }
 
 // holds reports whether a topic waits until an operator acts.
 func (all forks) holds(topic string) bool {
@@ -64,7 +61,7 @@ func (r *Registry) noteFork(t *destinations.Topic, record string, fork *routing.
 	_, wasAmended := r.amended[t.Name]
 	delete(r.lacking, t.Name)
 	delete(r.amended, t.Name)
-	if t.Route != nil && fork != &t.Route.Fork {
+	if t.Route != nil && fork != t.Route.Own(r.conditions.seals) {
 		r.amended[t.Name] = fork
 		if names := t.Route.Lacks(record); len(names) > 0 {
 			r.lacking[t.Name] = names

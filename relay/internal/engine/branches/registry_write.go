@@ -41,7 +41,7 @@ func (r *Registry) Step(now time.Time) {
 		if !now.Before(c.due) {
 			t := r.router.Topic(name)
 			first := t.Route.BeforeMerge(strings.Split(r.listed[name], ","))
-			calls = append(calls, &recordCall{topic: name, route: t.Route, fork: r.amended.of(t), group: r.bulk.groupOf(t, c.failures), first: first})
+			calls = append(calls, &recordCall{topic: name, route: t.Route, fork: r.conditions.inUse(t), group: r.bulk.groupOf(t, c.failures), first: first})
 		}
 		r.next = instant.Earlier(r.next, c.due)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
@@ -81,9 +80,14 @@ func (s *Splitter) Prepare(items []*buffer.Item) func(context.Context) []error {
 		failures[name] = r.failures
 	}
 	earlierRelay := s.registry.lease.Balancer().HearsEarlierRelease()
-	expectsLocks, amended := s.buffer.Locked.Any(), maps.Clone(s.registry.amended)
+	expectsLocks, inUse := s.buffer.Locked.Any(), forks{}
+	for _, it := range items {
+		if t := it.Queue.Topic; inUse[t.Name] == nil {
+			inUse[t.Name] = s.registry.conditions.inUse(t)
+		}
+	}
 	return func(ctx context.Context) []error {
-		return s.splitUnlessLocked(ctx, items, expectsLocks, func() []error { return s.splitAll(ctx, items, amended, failures, earlierRelay) })
+		return s.splitUnlessLocked(ctx, items, expectsLocks, func() []error { return s.splitAll(ctx, items, inUse, failures, earlierRelay) })
 	}
 }
 
@@ -95,9 +99,9 @@ type topicSplit struct {
 }
 
 // splitAll takes the failures of each topic so far, and whether a relay of an earlier release is present.
-func (s *Splitter) splitAll(ctx context.Context, items []*buffer.Item, amended forks, failures map[string]int, earlierRelay bool) []error {
+func (s *Splitter) splitAll(ctx context.Context, items []*buffer.Item, inUse forks, failures map[string]int, earlierRelay bool) []error {
 	errs := make([]error, len(items))
-	calls, untaken := planSplits(items, amended, nil, errs)
+	calls, untaken := planSplits(items, inUse, nil, errs)
 	// After a crash, other conditions might take a dropped event. It must not follow later ones then.
 	if len(untaken) > 0 {
 		locked, committed := s.drop(ctx, untaken)
@@ -105,7 +109,7 @@ func (s *Splitter) splitAll(ctx context.Context, items []*buffer.Item, amended f
 			return errclass.SameResult(errclass.ErrNotSent, len(errs))
 		}
 		if len(locked) > 0 {
-			calls, _ = planSplits(items, amended, locked, errs)
+			calls, _ = planSplits(items, inUse, locked, errs)
 		}
 	}
 	if earlierRelay {
@@ -127,11 +131,11 @@ func (s *Splitter) splitAll(ctx context.Context, items []*buffer.Item, amended f
 }
 
 // planSplits decides which branches get each event, and fills in the results of those that fail.
-func planSplits(items []*buffer.Item, amended forks, locked map[driver.Key]bool, errs []error) (calls []*topicSplit, untaken []*buffer.Item) {
+func planSplits(items []*buffer.Item, inUse forks, locked map[driver.Key]bool, errs []error) (calls []*topicSplit, untaken []*buffer.Item) {
 	byTopic, failed := map[string]*topicSplit{}, map[*buffer.Queue]bool{}
 	for i, it := range items {
 		t := it.Queue.Topic
-		branches, err := t.BranchesOf(amended.of(t), &it.Row)
+		branches, err := t.BranchesOf(inUse[t.Name], &it.Row)
 		switch {
 		case locked[it.Row.Key]:
 			errs[i] = errclass.ErrNotSent
@@ -144,7 +148,7 @@ func planSplits(items []*buffer.Item, amended forks, locked map[driver.Key]bool,
 		default:
 			call := byTopic[t.Name]
 			if call == nil {
-				call = &topicSplit{Split: driver.Split{Topic: t.Name, Branches: amended.of(t).Entries}, topic: t}
+				call = &topicSplit{Split: driver.Split{Topic: t.Name, Branches: inUse[t.Name].Entries}, topic: t}
 				byTopic[t.Name], calls = call, append(calls, call)
 			}
 			call.add(i, driver.SplitRow{Ref: it.Row.Ref, Key: it.Row.Key.Key, Branches: branches})

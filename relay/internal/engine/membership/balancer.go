@@ -121,6 +121,11 @@ func (b *Balancer) HearsEarlierRelease() bool {
 	return slices.ContainsFunc(b.all, func(m lanes.Member) bool { return !m.Says.IsCurrent() })
 }
 
+// AllKeepSeals reports whether each relay with a lease has announced [selfreport.Announcement].Seals.
+func (b *Balancer) AllKeepSeals() bool {
+	return !slices.ContainsFunc(b.all, func(m lanes.Member) bool { return !m.Says.KeepsSeals() })
+}
+
 func (b *Balancer) forget() { b.all, b.live, b.sharing = nil, nil, nil }
 
 // rerouted is told of a reload before its routes are used.

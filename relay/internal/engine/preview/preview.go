@@ -249,7 +249,7 @@ func (v *previewer) readConditions(ctx context.Context, t *destinations.Topic) {
 
 // forkOf returns nil for a topic that would wait for an operator.
 func (v *previewer) forkOf(t *destinations.Topic) *routing.Fork {
-	return t.Route.Under(v.records[t.Name], v.conditions[t.Name])
+	return t.Route.Under(v.records[t.Name], v.conditions[t.Name], false)
 }
 
 // awaitFormerBranches corrects the messages of the topics that would wait for the copies of a former

@@ -90,6 +90,8 @@ type Fork struct {
 	Record       string            // as the store has them
 	Conditions   string            // of the branches, as the store has them
 	Longest      int               // the length of the longest name
+
+	sealed *Fork // the same, with the seals of its branches in the record
 }
 
 // attach compiles the branches of a route. reuse returns an equal route that is in use, or its argument.
@@ -128,7 +130,11 @@ func (r *Route) attach(brokers map[string]driver.Broker, reuse func(*Route) *Rou
 		BranchRoutes: branches, Takers: takers, Names: names, Former: formers,
 		Entries: entries, Record: driver.BranchRecord("", entries).Reason, Conditions: conditionsOf(branches), Longest: longest,
 	}
-	return errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	r.sealed = r.withEntries(r.seals())
+	return nil
 }
 
 // IsBranch reports whether the route is for copies.

@@ -19,6 +19,49 @@ type condition struct {
 	Headers map[string]string `json:"when_headers,omitempty"`
 }
 
+func (c condition) seal(branch string) string {
+	text, _ := json.Marshal(c) // it has only texts
+	return branchrecord.Seal(branch, text)
+}
+
+// seals returns a [branchrecord.Seal] for each branch that takes new events.
+func (f *Fork) seals() (entries []string) {
+	for _, b := range f.BranchRoutes {
+		if !b.Rule.Retired {
+			entries = append(entries, condition{b.Rule.Typ, b.Rule.Headers}.seal(b.Rule.Name))
+		}
+	}
+	return entries
+}
+
+// withEntries returns a copy of the fork whose record has further entries.
+func (f *Fork) withEntries(more []string) *Fork {
+	with := *f
+	with.Entries = slices.Concat(f.Entries, more)
+	slices.Sort(with.Entries)
+	with.Record = strings.Join(with.Entries, ",")
+	return &with
+}
+
+// Own returns the fork of a route that the record does not amend.
+func (f *Fork) Own(sealed bool) *Fork {
+	if sealed {
+		return f.sealed
+	}
+	return f
+}
+
+// provenRule returns the rule of a lacked branch, if the record has its seal. A branch without
+// conditions needs none stored.
+func provenRule(name, record string, stored condition) (_ branchRule, seal string) {
+	for _, c := range []condition{stored, {}} {
+		if seal := c.seal(name); slices.Contains(strings.Split(record, ","), seal) {
+			return branchRule{Name: name, Typ: c.Type, Headers: c.Headers}, seal
+		}
+	}
+	return branchRule{}, ""
+}
+
 func conditionsOf(branches []*Route) string {
 	all := map[string]condition{}
 	for _, b := range branches {
@@ -61,40 +104,40 @@ func (f *Fork) Overruled(record string) (names []string) {
 // Under returns the fork by which a topic is split, given its record and its stored conditions. That
 // has the branches which the route lacks too, and retires those that an operator has retired.
 //
-// It returns nil if the topic must wait: if a lacked branch has no stored conditions, if the route
-// may have replaced it, or if no branch is left.
-func (f *Fork) Under(record, conditions string) *Fork {
+// It returns nil if the topic must wait: if the conditions of a lacked branch are not proven, if the
+// route may have replaced it, or if no branch is left. Unless seals is set, a route's own record gains no seals.
+func (f *Fork) Under(record, conditions string, seals bool) *Fork {
 	lacked, overruled := f.Lacks(record), f.Overruled(record)
 	if len(lacked)+len(overruled) == 0 {
-		return f
+		return f.Own(seals || record != "" && record == f.sealed.Record)
 	}
 	if len(lacked) > 0 && f.mayReplace(record) {
 		return nil
 	}
-	under := *f
-	under.BranchRoutes, under.Entries = nil, slices.Concat(f.Entries, lacked)
+	var branches []*Route
+	var entries []string
 	for _, b := range f.BranchRoutes {
 		rule := b.Rule
 		if slices.Contains(overruled, rule.Name) {
 			rule.Retired = true
-			under.Entries = append(under.Entries, branchrecord.Retired(rule.Name), branchrecord.Overruled(rule.Name))
+			entries = append(entries, branchrecord.Retired(rule.Name), branchrecord.Overruled(rule.Name))
 		}
-		under.BranchRoutes = append(under.BranchRoutes, &Route{Rule: rule})
+		branches = append(branches, &Route{Rule: rule})
 	}
 	stored := parseConditions(conditions)
 	for _, name := range lacked {
-		c, known := stored[name]
-		if !known {
+		rule, seal := provenRule(name, record, stored[name])
+		if seal == "" {
 			return nil
 		}
-		under.BranchRoutes = append(under.BranchRoutes, &Route{Rule: branchRule{Name: name, Typ: c.Type, Headers: c.Headers}})
+		branches, entries = append(branches, &Route{Rule: rule}), append(entries, name, seal)
 	}
-	slices.Sort(under.Entries)
-	under.Record, under.Conditions = strings.Join(under.Entries, ","), conditionsOf(under.BranchRoutes)
+	under := f.sealed.withEntries(entries)
+	under.BranchRoutes, under.Conditions = branches, conditionsOf(branches)
 	if len(branchrecord.Active(under.Record)) == 0 {
 		return nil
 	}
-	return &under
+	return under
 }
 
 // mayReplace reports whether the route is plain, or has a branch that is new to the record. Either may
