@@ -27,12 +27,13 @@ const (
 
 // post sends one event and returns what became of it.
 func (c *call) post(ctx context.Context, t *target, e *relay.Event) (progress, error) {
+	ctx, x := newExchange(ctx)
 	r, payload, err := c.request(ctx, t, e, t.secrets)
 	if err != nil {
 		return unmade, err
 	}
 	defer payload.end()
-	answer, sent, err := roundTrip(c.client, r)
+	answer, sent, err := x.roundTrip(c.client, r)
 	switch {
 	case err == nil:
 		return replied, c.weigh(t, e, r, answer)

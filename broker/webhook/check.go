@@ -33,6 +33,7 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 	if err := c.authorize(ctx, t); err != nil {
 		return nil, err
 	}
+	ctx, x := newExchange(ctx)
 	r, _, err := c.request(ctx, t, &relay.Event{}, nil)
 	if err != nil {
 		return nil, err
@@ -41,7 +42,7 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 	for _, name := range []string{webhooksig.HeaderID, webhooksig.HeaderTimestamp} {
 		r.Header.Del(name)
 	}
-	answer, sent, err := roundTrip(a.client, r)
+	answer, sent, err := x.roundTrip(a.client, r)
 	b.network.checked(u.Host, sent || err == nil)
 	if err != nil {
 		return nil, fmt.Errorf("ask the webhook's server: %w", c.failure(ctx, t, err))

@@ -26,9 +26,7 @@ const longestHandover = time.Second
 // handoverConn is a connection whose Close waits for an answer that has begun.
 type handoverConn struct {
 	net.Conn
-	// answered is the last request that has got a byte of its answer. It is done when the request
-	// has returned or was given up.
-	answered atomic.Pointer[context.Context]
+	answered atomic.Pointer[exchange] // the last one that has got a byte of its answer
 }
 
 func dialForHandover(d *net.Dialer) func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -53,29 +51,43 @@ func (c *handoverConn) unlessBroken(n int, err error) (int, error) {
 }
 
 func (c *handoverConn) Close() error {
-	if request := c.answered.Load(); request != nil {
-		waitFor(*request, time.Now().Add(longestHandover))
+	if x := c.answered.Load(); x != nil {
+		select {
+		case <-x.returned:
+		case <-x.givenUp:
+		case <-time.After(longestHandover):
+		}
 	}
 	return c.Conn.Close()
 }
 
-// roundTrip sends a request, and tells its connection when the answer begins. sent reports whether
-// the headers were written.
-func roundTrip(client http.RoundTripper, r *http.Request) (answer *http.Response, sent bool, err error) {
-	request, returned := context.WithCancel(r.Context())
-	defer returned()
-	var conn atomic.Pointer[handoverConn]
-	var wrote atomic.Bool
-	answer, err = client.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
-		GotConn:      func(info httptrace.GotConnInfo) { conn.Store(handoverConnOf(info.Conn)) },
-		WroteHeaders: func() { wrote.Store(true) },
+// exchange follows one request, and tells its connection when the answer begins.
+type exchange struct {
+	returned chan struct{}
+	givenUp  <-chan struct{}
+	conn     atomic.Pointer[handoverConn]
+	wrote    atomic.Bool
+}
+
+// newExchange also returns the context that the request must have.
+func newExchange(ctx context.Context) (context.Context, *exchange) {
+	x := &exchange{returned: make(chan struct{}), givenUp: ctx.Done()}
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn:      func(info httptrace.GotConnInfo) { x.conn.Store(handoverConnOf(info.Conn)) },
+		WroteHeaders: func() { x.wrote.Store(true) },
 		GotFirstResponseByte: func() {
-			if c := conn.Load(); c != nil {
-				c.answered.Store(&request)
+			if c := x.conn.Load(); c != nil {
+				c.answered.Store(x)
 			}
 		},
-	})))
-	return answer, wrote.Load(), err
+	}), x
+}
+
+// roundTrip sends the request. sent reports whether its headers were written.
+func (x *exchange) roundTrip(client http.RoundTripper, r *http.Request) (answer *http.Response, sent bool, err error) {
+	defer close(x.returned)
+	answer, err = client.RoundTrip(r)
+	return answer, x.wrote.Load(), err
 }
 
 // handoverConnOf looks beneath TLS, of which a proxy can add a second layer.

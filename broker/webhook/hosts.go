@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -58,12 +59,11 @@ var errRate = errors.New("not sent: the host's rate leaves no time for it in thi
 // enter waits until a request may be sent to a URL of a host. If startBy is not zero and
 // passes first, or the relay begins to stop, the error is [relay.ErrNotSent].
 func (hs *hosts) enter(ctx context.Context, name, url string, startBy time.Time) (*turn, error) {
-	ctx, stop := relay.UntilStop(ctx)
-	defer stop()
 	if ctx.Err() != nil {
 		return nil, notSent(ctx)
 	}
-	if !startBy.IsZero() && !time.Now().Before(startBy) {
+	late := !startBy.IsZero() && !time.Now().Before(startBy)
+	if late || ability.Stopping(ctx) {
 		return nil, relay.ErrNotSent
 	}
 	t := hs.ask(name, url)

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -21,7 +22,6 @@ type (
 	withoutRetriesKey struct{}
 	requestTimeoutKey struct{}
 	probeKey          struct{}
-	runKey            struct{}
 )
 
 // WithLimits returns a context that carries l.
@@ -73,12 +73,9 @@ func RequestTimeout(ctx context.Context) time.Duration {
 	return d
 }
 
-// WithRun returns a context that tells [UntilStop] which context ends when the relay begins to stop.
-func WithRun(ctx, run context.Context) context.Context { return context.WithValue(ctx, runKey{}, run) }
-
 // UntilStop implements relay.UntilStop.
 func UntilStop(ctx context.Context) (context.Context, context.CancelFunc) {
-	run, ok := ctx.Value(runKey{}).(context.Context)
+	run, ok := ability.RunOf(ctx)
 	if !ok {
 		return ctx, func() {}
 	}
