@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/destination"
-	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
@@ -22,7 +21,7 @@ import (
 )
 
 // Policy turns the broker's results into outcomes, for both claim modes. It tells the breaker
-// and the metrics, logs what is final, and has no state of its own.
+// and the metrics, and logs first failures and what is final.
 //
 //	accepted     the row moves to the history
 //	rejected     the broker refused this event: the attempt counts, and the row waits for its back-off
@@ -42,11 +41,12 @@ type Policy struct {
 	screen     *buffer.Screen
 	progress   *drain.Progress
 	trial      *readiness.Trial
+	failures   failureLog
 }
 
 // NewPolicy returns the policy of one run.
 func NewPolicy(c *storeconn.Connection, breaker *destinations.Breaker, screen *buffer.Screen, progress *drain.Progress, trial *readiness.Trial) *Policy {
-	return &Policy{Env: c.Env, connection: c, breaker: breaker, screen: screen, progress: progress, trial: trial}
+	return &Policy{Env: c.Env, connection: c, breaker: breaker, screen: screen, progress: progress, trial: trial, failures: failureLog{Env: c.Env}}
 }
 
 // Accept records the results of a batch, and passes each accepted event to deliver. It returns their number.
@@ -212,7 +212,7 @@ func (p *Policy) count(it *buffer.Item, err error) buffer.Verdict {
 	if !errclass.IsPermanent(err) && (rt.MaxAttempts <= 0 || m.Attempts < rt.MaxAttempts) {
 		m.Held, m.After = driver.HeldRetry, p.BeforeExpiry(it, routing.RetryWait(rt.Retry, m.Attempts))
 		if m.Attempts == 1 && !destination.IsCustomerError(err) {
-			p.logFirstFailure(it, m.Error)
+			p.failures.first(it, m.Error)
 		}
 		return buffer.Verdict{Mark: m}
 	}
@@ -224,21 +224,6 @@ func (p *Policy) count(it *buffer.Item, err error) buffer.Verdict {
 	p.Log.Warn("key blocked", append(attrs, "hint", `see "postrider why", then "postrider retry" or "postrider skip" with its --id or --key`)...)
 	m.Held = driver.HeldBlocked
 	return buffer.Verdict{Mark: m}
-}
-
-// logFirstFailure tells how to end a wait that can last a day, or have no limit.
-func (p *Policy) logFirstFailure(it *buffer.Item, cause string) {
-	row, topic := &it.Row, it.Queue.Topic
-	skip := "postrider skip --id " + escape.Shell(routing.IdentityOf(row))
-	if topic.Schema != "" {
-		skip += " --schema " + escape.Shell(topic.Schema)
-	}
-	if topic.Branch != "" {
-		skip += " --branch " + escape.Shell(topic.Branch)
-	}
-	hint := `later events of its key wait; give it up with "` + skip + `"`
-	p.Log.Warn("event failed, and will be retried", naming.TopicAttr(row.Topic), "key", p.Redact.Key(row.Key.Key),
-		"event", row.EventID, "error", cause, "hint", hint)
 }
 
 // BeforeExpiry shortens a wait that would outlast the event.

@@ -1,6 +1,5 @@
 // Package publish sends one batch to its broker, and decides what each result means for its event.
-// Both claim modes use it. It keeps no state between batches, and guarantees that no result quotes an
-// event's payload or header values.
+// Both claim modes use it. It guarantees that no result quotes an event's payload or header values.
 package publish
 
 import (

@@ -1,0 +1,57 @@
+package publish
+
+import (
+	"time"
+
+	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/naming"
+)
+
+// failureLog tells how to end the wait of a failed event, which can last a day or have no limit.
+type failureLog struct {
+	*env.Env
+	since   time.Time // when the current minute began
+	logged  int       // since then
+	omitted int       // since the last line
+}
+
+// failuresPerMinute bounds the lines, because an outage behind a handler fails each event of a backlog.
+const failuresPerMinute = 20
+
+// first is told of an event's first failure.
+func (l *failureLog) first(it *buffer.Item, cause string) {
+	if time.Since(l.since) >= time.Minute {
+		l.since, l.logged = time.Now(), 0
+	}
+	if l.logged == failuresPerMinute {
+		l.omitted++
+		return
+	}
+	row := &it.Row
+	hint := `give it up with "` + skipCommand(it) + `"`
+	if row.Key.Key != "" {
+		hint = "later events of its key wait; " + hint
+	}
+	attrs := []any{naming.TopicAttr(row.Topic), "key", l.Redact.Key(row.Key.Key), "event", row.EventID, "error", cause, "hint", hint}
+	if l.omitted > 0 {
+		attrs = append(attrs, "not_logged", l.omitted)
+	}
+	l.Log.Warn("event failed, and will be retried", attrs...)
+	l.logged++
+	l.omitted = 0
+}
+
+func skipCommand(it *buffer.Item) string {
+	topic := it.Queue.Topic
+	skip := "postrider skip --id " + escape.Shell(routing.IdentityOf(&it.Row))
+	if topic.Schema != "" {
+		skip += " --schema " + escape.Shell(topic.Schema)
+	}
+	if topic.Branch != "" {
+		skip += " --branch " + escape.Shell(topic.Branch)
+	}
+	return skip
+}
