@@ -55,6 +55,7 @@ type Handler struct {
 	Retry       Retry    `yaml:"retry" doc:"The exponential backoff for a rejected event."`
 
 	attemptsSet bool // MaxAttempts has a value, which may be 0
+	waitsSet    bool // Retry has a value, which may equal the default
 }
 
 // Endpoint is a [Broker] without a name.

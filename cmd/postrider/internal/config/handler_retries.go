@@ -21,8 +21,11 @@ func (h *Handler) SetMaxAttempts(attempts int) {
 
 // noteGiven is told each field for which the file or the environment has a value.
 func (h *Handler) noteGiven(field string) {
-	if field == "max_attempts" {
+	switch field {
+	case "max_attempts":
 		h.attemptsSet = true
+	case "retry":
+		h.waitsSet = true
 	}
 }
 
@@ -30,11 +33,12 @@ func (h *Handler) noteGiven(field string) {
 func (h *Handler) completeRetries() {
 	switch {
 	case h.attemptsSet:
-	case h.Retry != defaults[Retry]():
+	case h.waitsSet:
 		h.SetMaxAttempts(handlerretry.ShortAttempts)
 	default:
 		h.SetMaxAttempts(handlerretry.MaxAttempts)
 		h.Retry.Longest = Duration(handlerretry.LongestWait)
 	}
 	h.Retry.complete()
+	h.waitsSet = true
 }

@@ -23,6 +23,8 @@ func TestConsumer_RetriesForADayUnlessAttemptsOrWaitsAreSet(t *testing.T) {
 		{"", func(c *Consumer) { c.SetMaxAttempts(0) }, 0, time.Minute},
 		{"retry: {first: 1s}", nil, 10, time.Minute},
 		{"retry: {factor: 3}", nil, 10, time.Minute},
+		{"retry: {factor: 2}", nil, 10, time.Minute},
+		{"retry: {factor: 2}, branches: [{name: b}]", nil, 10, time.Minute},
 		{"branches: [{name: b}]", nil, 110, 15 * time.Minute},
 		{"branches: [{name: b, max_attempts: 3}]", nil, 3, time.Minute},
 		{"branches: [{name: b, retry: {longest: 5s}}]", nil, 10, 5 * time.Second},
