@@ -230,13 +230,7 @@ func (c *relayCommand) progress(r *relay.Relay) (stop func()) {
 // heap grow to twice what is alive, so a full budget of payloads would cost two. The limit
 // is soft: above it the collector works harder and nothing fails
 // (https://go.dev/doc/gc-guide#Memory_limit).
-func limitMemory(env []string, cfg *config.Config) {
-	limit := int64(cfg.Relay.Memory) * 3 / 2
-	for _, d := range cfg.Databases {
-		limit += max(16<<20, 4*int64(d.Batch)<<10) // four batches of rows, a KiB each beside its payload
-	}
-	setMemoryLimit(env, limit)
-}
+func limitMemory(env []string, cfg *config.Config) { setMemoryLimit(env, cfg.MemoryLimit()) }
 
 // setMemoryLimit leaves a limit that the user has set.
 func setMemoryLimit(env []string, limit int64) {

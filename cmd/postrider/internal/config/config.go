@@ -132,7 +132,7 @@ type Relay struct {
 	Lease          Duration `yaml:"lease" default:"10s" doc:"A relay that sends no heartbeat for this long is considered dead, or sooner if its database session has ended. With competing claims, it must be at least twice publish_timeout. Raise it for a distant database: a renewal times out after half the lease, and on a new PostgreSQL connection takes three round trips after the login."`
 	PublishTimeout Duration `yaml:"publish_timeout" default:"5s" doc:"The time limit for publishing one batch. For a webhook, it applies to each request and excludes the wait for a free slot. Unless it is set or claims compete, a webhook has 15s."`
 	DrainTimeout   Duration `yaml:"drain_timeout" default:"20s" doc:"How long a stopping relay waits for the events in flight."`
-	Memory         Size     `yaml:"memory" default:"64MiB" doc:"The limit on buffered payloads. Each database gets an equal share, and a larger event is held. Unless GOMEMLIMIT is set, the soft memory limit of the process is 1.5 times this size, plus 4 KiB times \"batch\" (at least 16 MiB) for each database."`
+	Memory         Size     `yaml:"memory" default:"64MiB" doc:"The limit on buffered payloads. Each database gets an equal share, and a larger event is held. Unless GOMEMLIMIT is set, the soft memory limit of the process is 1.5 times this size, plus 4 KiB times \"batch\" (at least 16 MiB) for each database, plus 32 MiB if events choose a webhook's URL."`
 
 	publishTimeoutSet bool
 }
