@@ -140,7 +140,7 @@ func TestBranches_CopiesOfAMissingBranchWaitAndAreReported(t *testing.T) {
 				w := copiesWait(t)
 				w.retire("a", "b")
 				report := w.drainWith(test.routes)
-				if len(report.Left) != 1 || !strings.Contains(report.Left[0].Why, "cancel --branch a") {
+				if len(report.Left) != 1 || !strings.Contains(report.Left[0].Why, "cancel --branch a --topic orders") {
 					t.Errorf("%+v", report)
 				}
 				var log testutil.Buffer

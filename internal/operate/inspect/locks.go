@@ -20,7 +20,7 @@ func lockedRows(relays []Relay) (all []Concern) {
 			topic, branch := relay.CutBranch(lock.Topic)
 			c := Concern{
 				Kind: "stuck", Text: "A lock holds up " + counted(int64(lock.Keys), "key", "keys") + " of " + describeStored(lock.Topic),
-				Cause: cause, Hint: capital(hint) + ".", State: "pending", Topic: topic, Branch: branch,
+				Cause: cause, Hint: capital(hint) + ".", State: "pending", Topic: topic, Branch: branch, Shared: true,
 			}
 			if lock.Topic == "" {
 				c.Text, c.State = "A lock holds up scheduled events", "scheduled"

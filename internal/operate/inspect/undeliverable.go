@@ -38,12 +38,21 @@ func (s *Status) lackedBranches(r Relay) (stuck, notes []Concern) {
 			held := t.Branch == "" && !r.carries(topic) || slices.Contains(missing[topic], t.Branch)
 			return t.Topic == topic && held && t.PendingEvents > 0
 		}
-		if s.Estimated || slices.ContainsFunc(s.Topics, waits) {
-			c.Kind, c.State, c.Topic = "stuck", "pending", topic
-			stuck = append(stuck, c)
-		} else {
+		at := slices.IndexFunc(s.Topics, waits)
+		if at < 0 && !s.Estimated {
 			notes = append(notes, c)
+			continue
 		}
+		c.Kind, c.State, c.Topic = "stuck", "pending", topic
+		switch {
+		case !r.carries(topic):
+			c.Shared = true
+		case at >= 0:
+			c.Branch = s.Topics[at].Branch
+		default:
+			c.Branch = missing[topic][0]
+		}
+		stuck = append(stuck, c)
 	}
 	return stuck, notes
 }

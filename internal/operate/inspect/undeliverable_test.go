@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -75,5 +76,25 @@ func TestStatus_ShowsTroubleOfBackgroundWork(t *testing.T) {
 	got := concernsOf(branchedStatus("", current(report)))
 	if !strings.Contains(got, "stuck: A lock holds up scheduled events") || !strings.Contains(got, "note: The clean-up is delayed") {
 		t.Errorf("%q", got)
+	}
+}
+
+func TestStatus_SelectsOnlyTheCopiesOfALackedBranch(t *testing.T) {
+	fleet := &selfreport.Announcement{Lacks: []string{relay.CopyTopic("orders", "b"), relay.CopyTopic("orders", "c")}, Carries: []string{"orders"}}
+	s := branchedStatus("a b c", Relay{report: selfreport.Report{Fleet: fleet}}, relay.TopicReport{Topic: "orders", Branch: "c", PendingEvents: 1})
+	if got := s.Unassigned(); len(got) != 1 || got[0].Branch != "c" {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestStatus_BlamesNoTopicForALockOrALackedBranch(t *testing.T) {
+	report := selfreport.Report{
+		Fleet: &selfreport.Announcement{Lacks: []string{relay.CopyTopic("orders", "b")}},
+		Locks: []selfreport.Lock{{Topic: "orders", Keys: 1}, {Topic: relay.CopyTopic("orders", "a"), Keys: 1}},
+	}
+	s := branchedStatus("a b", Relay{report: report}, relay.TopicReport{Topic: "orders", PendingEvents: 1})
+	got := append(s.Unassigned(), lockedRows(s.Relays)...)
+	if len(got) != 3 || slices.ContainsFunc(got, func(c Concern) bool { return !c.Shared }) {
+		t.Errorf("status would offer to cancel all that these select: %+v", got)
 	}
 }

@@ -34,7 +34,7 @@ type Concern struct {
 	// Held narrows State to blocked events, and Destination to one of the destinations of a topic.
 	Held        string `json:"held,omitempty"`
 	Destination string `json:"destination,omitempty"`
-	// Shared says that the topic also has events for destinations that work.
+	// Shared says that they also select events for destinations, branches or keys that work.
 	Shared bool `json:"-"`
 	// Pause is what a resume would end.
 	Pause *Pause `json:"pause,omitempty"`

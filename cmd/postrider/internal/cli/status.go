@@ -674,7 +674,7 @@ func nextSteps(c inspect.Concern, example operate.Event) (steps []string) {
 	case c.State == "scheduled":
 		steps = append(steps, "if one is a mistake: postrider cancel --id ID")
 	case topic == "" || c.Kind == "late" || strings.Contains(c.Topic, "*"): // a pattern would select other topics too
-	case c.Shared: // the topic would select the events of other destinations too
+	case c.Shared: // the topic would select events that have no trouble too
 	case c.Branch != "":
 		steps = append(steps, "only if the branch must not get them: postrider cancel"+topic+inspect.BranchFlag(c.Branch))
 	default:

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -219,6 +220,6 @@ func MissingBranch(topic, branch string) driver.Finding {
 	return driver.Finding{
 		Problem: fmt.Sprintf("events of topic %q wait for the branch %q, which no route has", topic, branch),
 		Hint: fmt.Sprintf(`bring the branch back (with "retired: true" it takes no new events), give its successor "formerly: %s", `+
-			`or remove the events with "postrider cancel --branch %[1]s"`, branch),
+			`or remove the events with "postrider cancel --branch %[1]s --topic %[2]s"`, branch, escape.Shell(topic)),
 	}
 }
