@@ -26,8 +26,6 @@ type Branch struct {
 	Topic, Name string
 	// Recorded says that the relays split the topic's events for this branch now.
 	Recorded bool
-	// Overruled is [branchrecord.IsOverruled].
-	Overruled bool
 }
 
 // Branches are in no particular order, and may repeat.
@@ -40,7 +38,7 @@ func BranchesOf(controls []relay.Control) (all Branches) {
 		switch {
 		case c.Kind == relay.ControlBranches:
 			for _, name := range branchrecord.Names(c.Reason) {
-				all = append(all, Branch{c.Name, name, true, branchrecord.IsOverruled(c.Reason, name)})
+				all = append(all, Branch{c.Name, name, true})
 			}
 		case name == "" || c.IsGuard():
 		case topic == "":

@@ -16,6 +16,8 @@ import (
 type RecordWriter interface {
 	// ReplaceRecord changes the record of a target's topic if it is still old, and then adds an audit entry.
 	ReplaceRecord(ctx context.Context, action string, t Target, old, next string, by Actor) (changed bool, err error)
+	// ChangeOverruled changes the list that relays read as ability.Conditions.Retired.
+	ChangeOverruled(ctx context.Context, topic string, change func(list string) string) error
 }
 
 // Retirement ends branches by name, as "retired: true" in their route would. Their copies stay.
@@ -55,6 +57,10 @@ func (o Outbox) Retire(ctx context.Context, r Retirement, by Actor) (done []Reti
 		next, selected := r.apply(record)
 		if next != record.Reason && !r.DryRun {
 			target := TopicTarget(record.Name, changedNames(selected))
+			// The list comes first, because relays read it when they see the new record.
+			if err := writer.ChangeOverruled(ctx, record.Name, func(list string) string { return r.overruled(list, selected) }); err != nil {
+				return done, fmt.Errorf("%s %s: %w", r.action(), target, err)
+			}
 			changed, err := writer.ReplaceRecord(ctx, r.action(), target, record.Reason, next, by)
 			if !changed || err != nil {
 				return done, fmt.Errorf("%s %s: %w", r.action(), target, cmp.Or(err, errRecordChanged))
@@ -83,18 +89,21 @@ func (r Retirement) apply(c relay.Control) (record string, selected []Retired) {
 			continue
 		}
 		before := record
-		switch {
-		case r.Undo:
-			record = branchrecord.Marked(record, name)
-		case !slices.Contains(branchrecord.Active(record), name):
-		case r.Overrule != nil && r.Overrule(c.Name, name):
-			record = branchrecord.Marked(record, name, branchrecord.Retired(name), branchrecord.Overruled(name))
-		default:
-			record = branchrecord.Marked(record, name, branchrecord.Retired(name))
-		}
+		record = branchrecord.With(record, branchrecord.Retired(name), !r.Undo)
 		selected = append(selected, Retired{c.Name, name, record != before})
 	}
 	return record, selected
+}
+
+// overruled returns a topic's list of overruled branches after the retirement.
+func (r Retirement) overruled(list string, selected []Retired) string {
+	for _, s := range selected {
+		if s.Changed {
+			holds := !r.Undo && r.Overrule != nil && r.Overrule(s.Topic, s.Branch)
+			list = branchrecord.With(list, s.Branch, holds)
+		}
+	}
+	return list
 }
 
 func changedNames(selected []Retired) string {

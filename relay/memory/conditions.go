@@ -9,12 +9,12 @@ import (
 type branchConditions = ability.BranchConditions
 
 // Conditions implements [ability.ConditionStore].
-func (s bulk) Conditions(ctx context.Context, topics []string) (map[string]string, error) {
-	return call(ctx, s.Store, "Conditions", func() (map[string]string, error) {
-		found := map[string]string{}
+func (s bulk) Conditions(ctx context.Context, topics []string) (map[string]ability.Conditions, error) {
+	return call(ctx, s.Store, "Conditions", func() (map[string]ability.Conditions, error) {
+		found := map[string]ability.Conditions{}
 		for _, topic := range topics {
-			if text := s.tables.conditions[topic]; text != "" {
-				found[topic] = text
+			if c := s.tables.conditions[topic]; c != (ability.Conditions{}) {
+				found[topic] = c
 			}
 		}
 		return found, nil
@@ -22,11 +22,21 @@ func (s bulk) Conditions(ctx context.Context, topics []string) (map[string]strin
 }
 
 // SetConditions implements [ability.ConditionStore].
-func (s bulk) SetConditions(ctx context.Context, topics []string, text string) error {
+func (s bulk) SetConditions(ctx context.Context, topics []string, c ability.Conditions) error {
 	_, err := call(ctx, s.Store, "SetConditions", func() (none, error) {
 		for _, topic := range topics {
-			s.tables.conditions[topic] = text
+			s.tables.conditions[topic] = c
 		}
+		return none{}, nil
+	})
+	return err
+}
+
+func (w writer) ChangeOverruled(ctx context.Context, topic string, change func(string) string) error {
+	_, err := call(ctx, w.s, "ChangeOverruled", func() (none, error) {
+		c := w.s.tables.conditions[topic]
+		c.Retired = change(c.Retired)
+		w.s.tables.conditions[topic] = c
 		return none{}, nil
 	})
 	return err

@@ -76,7 +76,7 @@ var (
 func New(cfg Config) *Store {
 	d := &Database{cfg: cfg, identity: "memory/" + cfg.Name, listeners: map[*listener]struct{}{}, open: map[*Tx]struct{}{}}
 	d.streams = map[*stream]struct{}{}
-	d.tables.members, d.tables.conditions = map[string]*member{}, map[string]string{}
+	d.tables.members, d.tables.conditions = map[string]*member{}, map[string]ability.Conditions{}
 	return d.Connect()
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -26,8 +27,8 @@ type tables struct {
 	erased    []relay.Ref // the delivered and dead rows that have lost their content
 	journal   journal
 
-	conditions  map[string]string // of branches, by topic
-	checkpoints map[string]string // by broker; replaced, never changed
+	conditions  map[string]ability.Conditions // of branches, by topic
+	checkpoints map[string]string             // by broker; replaced, never changed
 }
 
 // record is a row of the outbox.

@@ -227,6 +227,9 @@ func TestRollback_ARetirementOutlastsARestartUntilItIsUndone(t *testing.T) {
 		w.put("orders", "k", "1")
 		w.drainWith(toAAndB)
 		w.retireByCommand(operate.Retirement{Branches: []string{"b"}, Overrule: func(_, _ string) bool { return true }})
+		if record := w.db.Controls()[0].Reason; strings.Contains(record, "operator") {
+			t.Errorf("the record is %q", record)
+		}
 		w.put("orders", "k", "2")
 		w.node(nil, toAAndB)
 		w.drained(time.Second)
@@ -235,5 +238,89 @@ func TestRollback_ARetirementOutlastsARestartUntilItIsUndone(t *testing.T) {
 		w.drained(2 * time.Second)
 		w.wantAt("a", "1", "2", "3")
 		w.wantAt("b", "1", "3")
+	})
+}
+
+func TestRollback_ARetirementHoldsWhileItCannotBeRead(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		failing := w.failingConditions()
+		w.putTypes("1")
+		w.drainWith(toAAndB)
+		w.retireByCommand(operate.Retirement{Branches: []string{"b"}, Overrule: func(_, _ string) bool { return true }})
+		failing.Store(true)
+		w.putTypes("2")
+		w.drainWith(toAAndB)
+		failing.Store(false)
+		w.drainWith(toAAndB)
+
+		w.drainWith(branched(branchTo("a"), retired("b"))) // from here on, the routes decide again
+		w.putTypes("3")
+		w.drainWith(toAAndB)
+		w.wantAt("a", "1", "2", "3")
+		w.wantAt("b", "1", "3")
+	})
+}
+
+func TestRollback_ByAReloadTheBranchWaitsAsReported(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		n := w.reloading(nil, withTypeAtB("b*"))
+		w.putTypes("b1")
+		w.drained(time.Second)
+		n.reload(onlyToA)
+		w.putTypes("b2")
+		time.Sleep(time.Minute)
+		n.wantUnready("so its events wait")
+		w.wantAt("a", "b1", "b2")
+		w.wantAt("b", "b1")
+		n.reload(withTypeAtB("b*"))
+		w.drained(time.Second)
+		w.wantAt("b", "b1", "b2")
+	})
+}
+
+func TestRollback_ANewBranchThatCannotReplaceTheMissingOneStopsNothing(t *testing.T) {
+	t.Parallel()
+	for name, routes := range map[string]func(*relay.Config){
+		"retired":  branched(branchTo("a"), retired("c")),
+		"dropping": branched(branchTo("a"), relay.Branch{Name: "c", Route: relay.Route{Drop: true}}),
+		"renamed":  branched(successor("c", "a")),
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				w.putTypes("b1")
+				w.drainWith(withTypeAtB("b*"))
+				w.putTypes("b2", "a3")
+				w.drainWith(routes)
+				w.wantAt("a", "b1", "b2", "a3")
+				w.drainWith(withTypeAtB("b*"))
+				w.wantAt("b", "b1", "b2")
+			})
+		})
+	}
+}
+
+func TestRollback_ToAPlainRouteEachMessageHasTheWholeCommand(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		var branches []relay.Branch
+		command := "postrider retire --topic orders"
+		for _, name := range keys(10 * selfreport.ListedLacks) {
+			branches, command = append(branches, branchTo(name)), command+" --branch "+name
+		}
+		deployed := w.node(nil, branched(branches...))
+		w.putTypes("1")
+		w.drained(time.Second)
+		var log testutil.Buffer
+		old := w.node(nil, routed(relay.Route{Destination: "a"}), func(c *relay.Config) { c.Logger = log.Logger() })
+		time.Sleep(handover)
+		deployed.stop()
+		time.Sleep(handover)
+		old.wantUnready("so the topic's events wait")
+		if whole, all := strings.Count(log.String(), command), strings.Count(log.String(), "postrider retire"); whole != all || all == 0 {
+			t.Errorf("%d of %d commands name all branches:\n%s", whole, all, log.String())
+		}
 	})
 }

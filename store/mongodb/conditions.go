@@ -12,13 +12,16 @@ import (
 type branchConditions = ability.BranchConditions
 
 // Conditions implements [ability.ConditionStore].
-func (s bulk) Conditions(ctx context.Context, topics []string) (map[string]string, error) {
-	found := map[string]string{}
+func (s bulk) Conditions(ctx context.Context, topics []string) (map[string]ability.Conditions, error) {
+	found := map[string]ability.Conditions{}
 	err := s.read(ctx, "read conditions of branches", func(ctx context.Context, db *mongobase.DB) error {
 		cursor, err := db.Control.Find(ctx, recordsOf(topics))
 		return each(ctx, cursor, err, func(doc bson.Raw) bool {
-			if text, _ := doc.Lookup("conditions").StringValueOK(); text != "" {
-				found[decodePause(doc).Name] = text
+			var c ability.Conditions
+			c.Text, _ = doc.Lookup("conditions").StringValueOK()
+			c.Retired, _ = doc.Lookup("retired").StringValueOK()
+			if c != (ability.Conditions{}) {
+				found[decodePause(doc).Name] = c
 			}
 			return true
 		})
@@ -27,9 +30,9 @@ func (s bulk) Conditions(ctx context.Context, topics []string) (map[string]strin
 }
 
 // SetConditions implements [ability.ConditionStore].
-func (s bulk) SetConditions(ctx context.Context, topics []string, text string) error {
+func (s bulk) SetConditions(ctx context.Context, topics []string, c ability.Conditions) error {
 	return s.db.run(ctx, "record conditions of branches", func(ctx context.Context, db *mongobase.DB) error {
-		_, err := db.Control.UpdateMany(ctx, recordsOf(topics), bson.M{"$set": bson.M{"conditions": text}})
+		_, err := db.Control.UpdateMany(ctx, recordsOf(topics), bson.M{"$set": bson.M{"conditions": c.Text, "retired": c.Retired}})
 		return err
 	})
 }

@@ -5,33 +5,38 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/outbox"
 )
 
 type branchConditions = ability.BranchConditions
 
 // Conditions implements [ability.ConditionStore].
-func (sp *splitter) Conditions(ctx context.Context, topics []string) (map[string]string, error) {
-	const query = "SELECT topic, branches FROM {{outbox_condition}} WHERE topic IN (?)"
-	found := map[string]string{}
+func (sp *splitter) Conditions(ctx context.Context, topics []string) (map[string]ability.Conditions, error) {
+	const query = "SELECT topic, branches, retired FROM {{outbox_condition}} WHERE topic IN (?)"
+	found := map[string]ability.Conditions{}
 	err := sp.db.run(ctx, work, bind(sp.db.cfg.expand(query), bytesList(topics)), func(v row) error {
-		found[text(v[0])] = text(v[1])
+		found[text(v[0])] = ability.Conditions{Text: text(v[1]), Retired: text(v[2])}
 		return nil
 	})
+	if err != nil && (sqlops.Database{Dialect: outbox.MySQL}).Lacks(err) {
+		return found, nil
+	}
 	return found, wrap("read conditions of branches", err)
 }
 
 // SetConditions implements [ability.ConditionStore].
-func (sp *splitter) SetConditions(ctx context.Context, topics []string, text string) error {
+func (sp *splitter) SetConditions(ctx context.Context, topics []string, c ability.Conditions) error {
 	const (
 		remove = "DELETE FROM {{outbox_condition}} WHERE topic IN (?)"
-		upsert = "INSERT INTO {{outbox_condition}} (topic, branches) VALUES ? ON DUPLICATE KEY UPDATE branches = ?"
+		upsert = "INSERT INTO {{outbox_condition}} (topic, branches, retired) VALUES ? ON DUPLICATE KEY UPDATE branches = ?, retired = ?"
 	)
 	write := bind(sp.db.cfg.expand(remove), bytesList(topics))
-	if text != "" {
+	if c != (ability.Conditions{}) {
 		rows := list(len(topics), func(b *strings.Builder, i int) {
-			b.WriteString(bind("(?, ?)", bytesValue(topics[i]), bytesValue(text)))
+			b.WriteString(bind("(?, ?, ?)", bytesValue(topics[i]), bytesValue(c.Text), bytesValue(c.Retired)))
 		})
-		write = bind(sp.db.cfg.expand(upsert), rows, bytesValue(text))
+		write = bind(sp.db.cfg.expand(upsert), rows, bytesValue(c.Text), bytesValue(c.Retired))
 	}
 	return wrap("record conditions of branches", sp.db.run(ctx, work, beginWrite+write+commit))
 }

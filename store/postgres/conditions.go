@@ -4,43 +4,48 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
 type branchConditions = ability.BranchConditions
 
 // Conditions implements [ability.ConditionStore].
-func (sp *splitter) Conditions(ctx context.Context, topics []string) (map[string]string, error) {
-	const query = `SELECT topic, branches FROM {{outbox_condition}} WHERE topic = ANY ($1::text[])`
-	found := map[string]string{}
+func (sp *splitter) Conditions(ctx context.Context, topics []string) (map[string]ability.Conditions, error) {
+	const query = `SELECT topic, branches, retired FROM {{outbox_condition}} WHERE topic = ANY ($1::text[])`
+	found := map[string]ability.Conditions{}
 	err := sp.db.run(ctx, settleSettings, statement{sql: sp.db.cfg.expand(query), params: []param{texts(topics)}, row: func(v [][]byte) error {
-		found[string(v[0])] = string(v[1])
+		found[string(v[0])] = ability.Conditions{Text: string(v[1]), Retired: string(v[2])}
 		return nil
 	}})
+	if err != nil && (sqlops.Database{Dialect: outbox.Postgres}).Lacks(err) {
+		return found, nil
+	}
 	return found, wrap("read conditions of branches", err)
 }
 
 // SetConditions implements [ability.ConditionStore].
-func (sp *splitter) SetConditions(ctx context.Context, topics []string, text string) error {
+func (sp *splitter) SetConditions(ctx context.Context, topics []string, c ability.Conditions) error {
 	const (
 		remove = `DELETE FROM {{outbox_condition}} WHERE topic = ANY ($1::text[])`
-		upsert = `INSERT INTO {{outbox_condition}} AS c (topic, branches) SELECT unnest($1::text[]), $2::text
-			ON CONFLICT (topic) DO UPDATE SET branches = excluded.branches WHERE c.branches <> excluded.branches`
+		upsert = `INSERT INTO {{outbox_condition}} (topic, branches, retired) SELECT unnest($1::text[]), $2::text, $3::text
+			ON CONFLICT (topic) DO UPDATE SET branches = excluded.branches, retired = excluded.retired`
 	)
 	st := statement{sql: sp.db.cfg.expand(remove), params: []param{texts(topics)}}
-	if text != "" {
-		st.sql, st.params = sp.db.cfg.expand(upsert), append(st.params, textParam(text))
+	if c != (ability.Conditions{}) {
+		st.sql, st.params = sp.db.cfg.expand(upsert), append(st.params, textParam(c.Text), textParam(c.Retired))
 	}
 	return wrap("record conditions of branches", sp.db.run(ctx, settleSettings, st))
 }
 
 // Conditions implements [ability.ConditionStore].
-func (s tenantSplitter) Conditions(ctx context.Context, topics []string) (map[string]string, error) {
-	found := map[string]string{}
+func (s tenantSplitter) Conditions(ctx context.Context, topics []string) (map[string]ability.Conditions, error) {
+	found := map[string]ability.Conditions{}
 	err := s.inSchemaOf(ctx, topics[0], func(t *tenant, store *Store, _ string) error {
 		own, err := store.splitter.Conditions(ctx, withoutSchema(topics))
-		for topic, text := range own {
-			found[t.prefix+topic] = text
+		for topic, c := range own {
+			found[t.prefix+topic] = c
 		}
 		return err
 	})
@@ -48,9 +53,9 @@ func (s tenantSplitter) Conditions(ctx context.Context, topics []string) (map[st
 }
 
 // SetConditions implements [ability.ConditionStore].
-func (s tenantSplitter) SetConditions(ctx context.Context, topics []string, text string) error {
+func (s tenantSplitter) SetConditions(ctx context.Context, topics []string, c ability.Conditions) error {
 	return s.inSchemaOf(ctx, topics[0], func(_ *tenant, store *Store, _ string) error {
-		return store.splitter.SetConditions(ctx, withoutSchema(topics), text)
+		return store.splitter.SetConditions(ctx, withoutSchema(topics), c)
 	})
 }
 

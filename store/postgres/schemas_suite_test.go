@@ -69,18 +69,18 @@ func (o oneOf) topicOut(t *string)   { _, *t = relay.SplitTopic(*t) }
 func (o oneOf) keyIn(k *relay.Key)   { o.topicIn(&k.Topic) }
 func (o oneOf) keyOut(k *relay.Key)  { o.topicOut(&k.Topic) }
 
-func (o oneOf) Conditions(ctx context.Context, topics []string) (map[string]string, error) {
+func (o oneOf) Conditions(ctx context.Context, topics []string) (map[string]ability.Conditions, error) {
 	found, err := ability.ConditionStoreOf(o.Schemas).Conditions(ctx, changed(topics, o.topicIn))
-	own := map[string]string{}
-	for topic, text := range found {
+	own := map[string]ability.Conditions{}
+	for topic, c := range found {
 		o.topicOut(&topic)
-		own[topic] = text
+		own[topic] = c
 	}
 	return own, err
 }
 
-func (o oneOf) SetConditions(ctx context.Context, topics []string, text string) error {
-	return ability.ConditionStoreOf(o.Schemas).SetConditions(ctx, changed(topics, o.topicIn), text)
+func (o oneOf) SetConditions(ctx context.Context, topics []string, c ability.Conditions) error {
+	return ability.ConditionStoreOf(o.Schemas).SetConditions(ctx, changed(topics, o.topicIn), c)
 }
 
 func (o oneOf) Archive() relay.Archive { return archiveOfOne{o.Schemas.Archive(), o} }

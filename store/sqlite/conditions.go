@@ -5,36 +5,41 @@ import (
 	"database/sql"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/outbox"
 )
 
 type branchConditions = ability.BranchConditions
 
 // Conditions implements [ability.ConditionStore].
-func (sp *splitter) Conditions(ctx context.Context, topics []string) (map[string]string, error) {
-	const query = `SELECT topic, branches FROM {{outbox_condition}} WHERE topic IN ` + listedNames
-	found := map[string]string{}
+func (sp *splitter) Conditions(ctx context.Context, topics []string) (map[string]ability.Conditions, error) {
+	const query = `SELECT topic, branches, retired FROM {{outbox_condition}} WHERE topic IN ` + listedNames
+	found := map[string]ability.Conditions{}
 	err := sp.db.read(ctx, func(tx transaction) error {
 		_, err := collect(ctx, tx, sp.db.sql(query), []any{nameList(topics)}, func(rows *sql.Rows) (topic string, err error) {
-			var text string
-			err = rows.Scan(&topic, &text)
-			found[topic] = text
+			var c ability.Conditions
+			err = rows.Scan(&topic, &c.Text, &c.Retired)
+			found[topic] = c
 			return topic, err
 		})
 		return err
 	})
+	if err != nil && (sqlops.Database{Dialect: outbox.SQLite}).Lacks(err) {
+		return found, nil
+	}
 	return found, sp.db.explain("read conditions of branches in outbox", err)
 }
 
 // SetConditions implements [ability.ConditionStore].
-func (sp *splitter) SetConditions(ctx context.Context, topics []string, text string) error {
+func (sp *splitter) SetConditions(ctx context.Context, topics []string, c ability.Conditions) error {
 	const (
 		remove = `DELETE FROM {{outbox_condition}} WHERE topic IN ` + listedNames
-		upsert = `INSERT INTO {{outbox_condition}} (topic, branches) SELECT name, ?2 FROM ` + listedNames + ` WHERE true
-			ON CONFLICT (topic) DO UPDATE SET branches = excluded.branches WHERE branches <> excluded.branches`
+		upsert = `INSERT INTO {{outbox_condition}} (topic, branches, retired) SELECT name, ?2, ?3 FROM ` + listedNames + ` WHERE true
+			ON CONFLICT (topic) DO UPDATE SET branches = excluded.branches, retired = excluded.retired`
 	)
 	query, args := remove, []any{nameList(topics)}
-	if text != "" {
-		query, args = upsert, append(args, text)
+	if c != (ability.Conditions{}) {
+		query, args = upsert, append(args, c.Text, c.Retired)
 	}
 	return sp.db.explain("record conditions of branches in outbox", sp.db.write(ctx, true, func(tx transaction) error {
 		_, err := tx.ExecContext(ctx, sp.db.sql(query), args...)

@@ -28,16 +28,16 @@ var branchCases = []testcase{
 			t.Skip("this store keeps no conditions")
 		}
 		topics := []string{"replaced", "Replaced", "it's removed"}
-		const first, second = `{"a":{}}`, `{"a":{"type":"\"?'*"}}`
+		first, second := ability.Conditions{Text: `{"a":{}}`, Retired: "a"}, ability.Conditions{Text: `{"a":{"type":"\"?'*"}}`}
 		for _, topic := range topics {
 			if _, err := splitter.SetBranches(t.Context(), topic, []string{"a"}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		unwritten := errors.Join(store.SetConditions(t.Context(), topics, first),
-			store.SetConditions(t.Context(), topics[:1], second), store.SetConditions(t.Context(), topics[2:], ""))
+			store.SetConditions(t.Context(), topics[:1], second), store.SetConditions(t.Context(), topics[2:], ability.Conditions{}))
 		got, err := store.Conditions(t.Context(), append(topics, "unknown"))
-		if err := errors.Join(unwritten, err); err != nil || !maps.Equal(got, map[string]string{topics[0]: second, topics[1]: first}) {
+		if err := errors.Join(unwritten, err); err != nil || !maps.Equal(got, map[string]ability.Conditions{topics[0]: second, topics[1]: first}) {
 			t.Errorf("%q, %v", got, err)
 		}
 	}},

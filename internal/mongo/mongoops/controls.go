@@ -80,3 +80,16 @@ func (w writer) ReplaceRecord(ctx context.Context, action string, target operate
 	})
 	return changed, err
 }
+
+func (w writer) ChangeOverruled(ctx context.Context, topic string, change func(string) string) error {
+	record := bson.M{"_id": mongobase.PauseID{Kind: relay.ControlBranches, Name: topic}}
+	return w.write(ctx, func(ctx context.Context, t transaction) error {
+		doc, err := t.db.Control.FindOne(ctx, record).Raw()
+		if err != nil {
+			return err
+		}
+		old, _ := doc.Lookup("retired").StringValueOK()
+		_, err = t.db.Control.UpdateOne(ctx, record, bson.M{"$set": bson.M{"retired": change(old)}})
+		return err
+	})
+}

@@ -60,7 +60,7 @@ func (s *Status) standbys() (all []Concern) {
 		if r.expired || r.report.Fleet == nil || r.report.Fleet.Standby.Reason == "" {
 			continue
 		}
-		cause, hint := r.report.Fleet.Standby.Explain(relay.CutBranch)
+		cause, hint := r.report.Fleet.Standby.Explain(relay.CutBranch, r.report.Fleet.Lacks...)
 		c := Concern{Kind: "note", Text: "The relay on " + r.Host + " stands by", Cause: cause, Hint: capital(hint) + "."}
 		if r.report.Fleet.Standby.Unfit() {
 			c.Text += ", and is not ready"

@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -87,23 +86,27 @@ func (r Relay) carries(topic string) bool {
 	return r.report.Fleet != nil && slices.Contains(r.report.Fleet.Carries, topic)
 }
 
-// overruledBranches is about branches that an operator has retired, while relays still have them.
-func (s *Status) overruledBranches() (all []Concern) {
-	for _, b := range s.Branches {
-		if b.Overruled {
-			cause, hint := selfreport.ExplainOverruled(b.Topic, b.Name)
-			all = append(all, Concern{Kind: "note", Text: capital(cause), Hint: capital(hint) + "."})
-		}
-	}
-	return all
+// KeepsRetired reports whether the relay is alive, may have a recorded branch, and obeys an
+// operator who retires that.
+func (r Relay) KeepsRetired(topic, branch string) bool {
+	return !r.expired && r.report.Fleet.KeepsSeals() && !r.mayLack(topic, branch)
 }
 
-// ServedBranches returns a test of whether some live relay has a recorded branch.
-func (o Outbox) ServedBranches(ctx context.Context) (func(topic, branch string) bool, error) {
-	relays, _, err := o.Relays(ctx)
-	return func(topic, branch string) bool {
-		return slices.ContainsFunc(relays, func(r Relay) bool { return !r.expired && !r.mayLack(topic, branch) })
-	}, err
+// Revives reports whether the relay is alive, has a branch, and is of a release that records it anew
+// after an operator has retired it.
+func (r Relay) Revives(topic, branch string) bool {
+	if r.expired || r.report.Fleet == nil || r.report.Fleet.Seals {
+		return false
+	}
+	for _, route := range r.report.Fleet.Names {
+		if route.Schema == "" && relay.MatchTopic(route.Topic, topic) {
+			return slices.ContainsFunc(route.Exits, func(x selfreport.Exit) bool { return x.Name == branch && !x.Retired })
+		}
+		if relay.MatchTopic(route.Topic, topic) { // it may be for another schema
+			break
+		}
+	}
+	return len(r.missingBranches()[topic]) == 0 // such a release lists only one for each topic
 }
 
 // mayLack goes by the branch's name alone if the relay's list may have been cut.

@@ -98,3 +98,19 @@ func TestStatus_BlamesNoTopicForALockOrALackedBranch(t *testing.T) {
 		t.Errorf("status would offer to cancel all that these select: %+v", got)
 	}
 }
+
+func TestRelay_OfAnEarlierReleaseRevivesOnlyItsOwnBranches(t *testing.T) {
+	fleet := &selfreport.Announcement{Names: []selfreport.RouteNames{
+		{Topic: "bills", Exits: []selfreport.Exit{{}}},
+		{Topic: "*", Exits: []selfreport.Exit{{Name: "a"}, {Name: "b", Retired: true}}},
+	}}
+	r := Relay{report: selfreport.Report{Fleet: fleet}}
+	got := []bool{r.Revives("orders", "a"), r.Revives("orders", "b"), r.Revives("bills", "a"), r.KeepsRetired("orders", "a")}
+	if !slices.Equal(got, []bool{true, false, false, false}) {
+		t.Errorf("of an earlier release: %v", got)
+	}
+	fleet.Seals = true
+	if r.Revives("orders", "a") || !r.KeepsRetired("orders", "a") {
+		t.Error("a current relay is taken for an earlier one")
+	}
+}

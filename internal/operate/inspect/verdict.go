@@ -83,7 +83,7 @@ func (a *Assessment) AddStatus(s *Status) {
 		a.hosts = map[string]string{}
 	}
 	maps.Copy(a.hosts, s.hosts)
-	a.Add(s.Name, slices.Concat(s.unserved(), s.Unassigned(), lockedRows(s.Relays), s.idleLacks(), s.overruledBranches(), s.standbys(), s.unready(),
+	a.Add(s.Name, slices.Concat(s.unserved(), s.Unassigned(), lockedRows(s.Relays), s.idleLacks(), s.standbys(), s.unready(),
 		s.drains(a.LateAfter), s.waiting(a.LateAfter), s.pauses(), s.fullIntake(a.LateAfter), s.atSource(), s.rewinds(), remarks(s.Relays))...)
 	a.AddReport(s.Name, selfreport.Report{NoRoute: s.unrouted()})
 	for _, r := range s.Relays {

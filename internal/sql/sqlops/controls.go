@@ -1,6 +1,7 @@
 package sqlops
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 
@@ -64,6 +65,29 @@ func (w writer) ReplaceRecord(ctx context.Context, action string, t operate.Targ
 		rows, err := w.exec(ctx, tx, replaceRecord, next, relay.ControlBranches, t.Name, old)
 		return rows > 0, err
 	})
+}
+
+func (w writer) ChangeOverruled(ctx context.Context, topic string, change func(string) string) error {
+	const (
+		read   = "SELECT retired FROM {{outbox_condition}} WHERE topic = $1"
+		insert = "INSERT INTO {{outbox_condition}} (topic, branches, retired) VALUES ($1, '', $2) "
+	)
+	err := w.write(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		found, err := collect(ctx, w.Database, tx, whole[string], read+w.sql().ForUpdate, topic)
+		old := cmp.Or(found...)
+		if err != nil || change(old) == old {
+			return err
+		}
+		_, err = w.exec(ctx, tx, insert+w.sql().Upsert([]string{"topic"}, []string{"retired"}), topic, change(old))
+		return err
+	})
+	switch {
+	case err == nil || !w.Lacks(err):
+		return err
+	case change("") == "": // tables of an earlier schema have no name to remove
+		return nil
+	}
+	return relay.Hint(err, `stop the relays that have the branch, or run "postrider migrate up" and apply "postrider grants" again`)
 }
 
 // control makes a change in a transaction, and tells the audit if anything has changed.

@@ -26,23 +26,18 @@ func Seal(name string, conditions []byte) string {
 	return Retired(name + ":" + hex.EncodeToString(digest[:8]))
 }
 
-// Overruled returns the third entry of a branch that an operator has retired while relays still had
-// it. Those relays keep it retired, where they would otherwise record it anew. The entry leaves with
-// the branch.
-func Overruled(name string) string { return Retired(name + ":operator") }
-
-// IsOverruled reports whether a record has that entry.
-func IsOverruled(record, name string) bool {
-	return slices.Contains(strings.Split(record, ","), Overruled(name))
-}
-
-// Marked returns a record in which a branch has exactly the given further entries.
-func Marked(record, name string, marks ...string) string {
-	entries := slices.DeleteFunc(strings.Split(record, ","), func(entry string) bool { return entry == Retired(name) || entry == Overruled(name) })
-	entries = append(entries, marks...)
+// With returns a list in the form of a record, with or without an entry.
+func With(list, entry string, present bool) string {
+	entries := slices.DeleteFunc(strings.Split(list, ","), func(other string) bool { return other == "" || other == entry })
+	if present {
+		entries = append(entries, entry)
+	}
 	slices.Sort(entries)
 	return strings.Join(entries, ",")
 }
+
+// Has reports whether such a list has an entry.
+func Has(list, entry string) bool { return slices.Contains(strings.Split(list, ","), entry) }
 
 // Names returns the branches of a record, retired or not.
 func Names(record string) []string {

@@ -43,7 +43,7 @@ type Report struct {
 	Fleet *Announcement `json:"fleet,omitempty"`
 }
 
-// ListedLacks bounds the branches in [Announcement].Lacks.
+// ListedLacks is the length from which [Announcement].Lacks gains no further topic.
 const ListedLacks = 8
 
 // Remark is a trouble that needs an operator only if it lasts.

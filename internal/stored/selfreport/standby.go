@@ -2,6 +2,7 @@ package selfreport
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/internal/escape"
@@ -60,14 +61,22 @@ func retireCommand(topic string, branches ...string) string {
 	return "postrider retire --topic " + escape.Shell(topic) + " --branch " + strings.Join(branches, " --branch ")
 }
 
-// Explain returns the cause and the next step. cutBranch is relay.CutBranch.
-func (s Standby) Explain(cutBranch func(stored string) (topic, branch string)) (cause, hint string) {
+// Explain returns the cause and the next step. cutBranch is relay.CutBranch, and lacks is [Announcement].Lacks.
+func (s Standby) Explain(cutBranch func(stored string) (topic, branch string), lacks ...string) (cause, hint string) {
 	switch topic, branch := cutBranch(s.Subject); {
 	case s.Reason == OlderRelease:
 		return fmt.Sprintf("the relay on %s is of an earlier release, which cannot share the outbox with this one", s.Host),
 			"finish the upgrade: the current relays take over when the last earlier one has stopped"
 	case s.Reason == NoRoute && branch != "":
-		return fmt.Sprintf("no route has the branch %q of topic %q, which the relay on %s serves", branch, topic, s.Host), endBranches(topic, branch)
+		branches := []string{branch}
+		for _, stored := range lacks {
+			if of, other := cutBranch(stored); of == topic && other != "" {
+				branches = append(branches, other)
+			}
+		}
+		slices.Sort(branches)
+		branches = slices.Compact(branches)
+		return fmt.Sprintf("no route has the branch %q of topic %q, which the relay on %s serves", branch, topic, s.Host), endBranches(topic, branches...)
 	case s.Reason == NoRoute:
 		return fmt.Sprintf("no route matches topic %q, for which the relay on %s has events and a route", topic, s.Host),
 			`correct the routes, and reload or restart the relay; to stop delivering the topic on purpose, give it a route with "drop: true"`

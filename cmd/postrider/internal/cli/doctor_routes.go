@@ -35,7 +35,8 @@ func (c routesCheck) run(ctx context.Context) (found doctor.Findings, unread err
 			lacked := branchrecord.Lacked(record.Reason, func(name string) bool { return c.routed(topic, name) })
 			if copies := relay.CopyTopic(record.Name, strings.Join(lacked, ",")); len(lacked) > 0 && !named[copies] {
 				named[copies] = true
-				cause, hint := selfreport.ExplainLack(topic, false, lacked...)
+				lacksAll := len(lacked) == len(branchrecord.Active(record.Reason))
+				cause, hint := selfreport.ExplainLack(topic, lacksAll, lacked...)
 				found = append(found, doctor.Finding{Severity: doctor.Action, Problem: "with this configuration, " + cause, Hint: hint})
 			}
 		}

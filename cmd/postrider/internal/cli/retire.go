@@ -72,7 +72,7 @@ func (c *retireCommand) run(cmd *cobra.Command, _ []string) error {
 			return err
 		})
 	})
-	if !c.asJSON {
+	if !c.asJSON && (err == nil || len(done) > 0) {
 		c.print(done, len(databases) > 1 || c.loader.flags.only != "")
 	}
 	return cmp.Or(err, c.term.printJSONIf(c.asJSON, map[string]any{"branches": done, "dry_run": r.DryRun}), c.checkNames(done))
@@ -80,8 +80,14 @@ func (c *retireCommand) run(cmd *cobra.Command, _ []string) error {
 
 func (c *retireCommand) retire(ctx context.Context, o operate.Outbox, d config.Database, lease time.Duration) (done []retiredBranch, err error) {
 	r, view := c.retirement, inspect.Outbox{Backend: o.Backend, Hub: d.Hub, Lease: lease}
-	r.Overrule, err = view.ServedBranches(ctx)
+	relays, _, err := view.Relays(ctx)
 	if err != nil {
+		return nil, err
+	}
+	r.Overrule = func(topic, branch string) bool {
+		return slices.ContainsFunc(relays, func(live inspect.Relay) bool { return live.KeepsRetired(topic, branch) })
+	}
+	if err := c.checkLasts(ctx, o, relays); err != nil {
 		return nil, err
 	}
 	selected, err := o.Retire(ctx, r, c.by())
@@ -97,6 +103,25 @@ func (c *retireCommand) retire(ctx context.Context, o operate.Outbox, d config.D
 		done = append(done, b)
 	}
 	return done, cmp.Or(err, uncounted)
+}
+
+// checkLasts fails if a relay would undo the retirement at once.
+func (c *retireCommand) checkLasts(ctx context.Context, o operate.Outbox, relays []inspect.Relay) error {
+	trial := c.retirement
+	if trial.Undo || trial.DryRun {
+		return nil
+	}
+	trial.DryRun = true
+	selected, err := o.Retire(ctx, trial, c.by())
+	for _, s := range selected {
+		for _, r := range relays {
+			if s.Changed && r.Revives(s.Topic, s.Branch) {
+				return relay.Hint(fmt.Errorf("the relay on %s is of an earlier release, and would bring back the %s", r.Host, operate.DescribeTopic(s.Topic, s.Branch)),
+					`stop or upgrade that relay first, or give the branch "retired: true" in its routes`)
+			}
+		}
+	}
+	return err
 }
 
 // checkNames fails for a branch that no record has.
@@ -124,7 +149,7 @@ func (c *retireCommand) print(done []retiredBranch, several bool) {
 		if several {
 			cancel += " --only " + escape.Shell(b.Database)
 		}
-		fmt.Fprintln(c.term.stdout, c.term.scoped(fmt.Sprintf(`note: %s for it; if no route is to deliver them, run "%s"`,
+		fmt.Fprintln(c.term.stdout, c.term.scoped(fmt.Sprintf(`note: %s for it, ahead of any plain route or new branch; if no route is to deliver them, run "%s"`,
 			english.Plural(int(b.Waiting), "copy still waits", "copies still wait"), cancel)))
 	}
 }

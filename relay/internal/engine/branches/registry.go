@@ -68,6 +68,7 @@ type Registry struct {
 	amended     forks               // those that are not the route's own
 	lacking     map[string][]string // by topic, the recorded branches that its route lacks
 	lacks       []string
+	loggedHold  bool // the last warning of a lack said that the whole topic waits
 	wantsSurvey bool
 	surveying   bool
 	nextSurvey  time.Time
@@ -244,10 +245,10 @@ func (r *Registry) review(topics []string) {
 	if news {
 		r.reportLacks()
 	}
-	if began {
+	if began || news {
 		r.buffer.DropWaitingTopics()
 	}
-	if ended {
+	if ended || news {
 		r.poller.ReadAgain(cadence.Unblocked)
 		r.Loop.WakeBy(time.Now())
 	}

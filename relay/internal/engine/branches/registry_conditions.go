@@ -19,8 +19,8 @@ import (
 
 // conditions owns what the relay knows of the stored conditions of each topic's branches.
 //
-// A relay whose routes are in force stores them once the topic's record is its own, and reads them
-// if it lacks a branch. No delivery waits for a write, so the text may be outdated. It counts only
+// A relay whose routes are in force reads them, and corrects them once the topic's record is its
+// own. No delivery waits for a write, so the text may be outdated. It counts only
 // for a branch whose seal is in the record, which every split checks (package branchrecord).
 //
 // A relay of an earlier release removes the seals. While one is present, this relay adds none, or
@@ -31,10 +31,11 @@ type conditions struct {
 	registry *Registry
 	seals    bool
 
-	stored map[string]string        // by topic, as last read or written
-	due    map[string]conditionCall // by topic
-	sent   map[string]bool          // the topics of the call in flight whose result still counts; nil without a call
-	failed map[string]bool          // the topics to review at retryAt
+	stored    map[string]ability.Conditions // by topic, as last read or written
+	due       map[string]conditionCall      // by topic
+	sent      map[string]bool               // the topics of the call in flight whose result still counts; nil without a call
+	failed    map[string]bool               // the topics to review at retryAt
+	overruled map[string]string             // by topic, the first branch that an operator has retired against the route
 
 	retryAt time.Time
 	pauses  backoff.Backoff
@@ -46,11 +47,12 @@ type conditions struct {
 type conditionCall struct {
 	schema string
 	reads  bool
-	text   string // to write
+	value  ability.Conditions // to write
 }
 
 func (c *conditions) reset() {
-	c.stored, c.due, c.sent, c.failed = map[string]string{}, map[string]conditionCall{}, nil, map[string]bool{}
+	c.stored, c.due, c.sent, c.failed = map[string]ability.Conditions{}, map[string]conditionCall{}, nil, map[string]bool{}
+	c.overruled = map[string]string{}
 	c.pauses = backoff.Backoff{Base: time.Second, Cap: time.Minute}
 }
 
@@ -65,18 +67,37 @@ func (c *conditions) forget(topic string) {
 func (c *conditions) forkOf(t *destinations.Topic, record string) *routing.Fork {
 	delete(c.due, t.Name)
 	if t.Route == nil {
+		delete(c.overruled, t.Name)
 		return nil
 	}
-	text, known := c.stored[t.Name]
-	fork := t.Route.Under(record, text, c.seals)
+	stored, known := c.stored[t.Name]
+	fork := t.Route.Under(record, stored, c.seals)
+	c.noteOverruled(t.Name, t.Route.Overruled(record, stored))
+	if c.store == nil || record == "" {
+		return fork
+	}
+	if !known && len(t.Route.Revived(record)) > 0 { // an operator may have retired them
+		fork = nil
+	}
+	recorded := fork != nil && fork.Record == record
 	switch {
-	case c.store == nil || c.failed[t.Name]:
-	case fork == nil && !known:
+	case c.failed[t.Name]:
+	case !known && (fork == nil || recorded):
 		c.due[t.Name] = conditionCall{schema: t.Schema, reads: true}
-	case fork != nil && fork.Record == record && fork.Conditions != text:
-		c.due[t.Name] = conditionCall{schema: t.Schema, text: fork.Conditions}
+	case recorded && fork.ToStore(stored) != stored:
+		c.due[t.Name] = conditionCall{schema: t.Schema, value: fork.ToStore(stored)}
 	}
 	return fork
+}
+
+func (c *conditions) noteOverruled(topic string, branches []string) {
+	if len(branches) == 0 {
+		delete(c.overruled, topic)
+	} else if c.overruled[topic] != branches[0] {
+		c.overruled[topic] = branches[0]
+		cause, hint := selfreport.ExplainOverruled(topic, branches[0])
+		c.Log.Warn("branch retired", "cause", cause, errclass.HintAttr(hint))
+	}
 }
 
 // inUse returns the fork by which a topic that has a route is recorded and split.
@@ -101,12 +122,12 @@ func (c *conditions) step(now time.Time) {
 	}
 	call, topics := c.takeCall()
 	c.Loop.Query(eventloop.MaintenanceTimeout, func(ctx context.Context) func() {
-		var found map[string]string
+		var found map[string]ability.Conditions
 		var err error
 		if call.reads {
 			found, err = c.store.Conditions(ctx, topics)
 		} else {
-			err = c.store.SetConditions(ctx, topics, call.text)
+			err = c.store.SetConditions(ctx, topics, call.value)
 		}
 		return func() { c.returned(call, found, err) }
 	})
@@ -127,7 +148,7 @@ func (c *conditions) takeCall() (call conditionCall, topics []string) {
 	return call, slices.Sorted(maps.Keys(c.sent))
 }
 
-func (c *conditions) returned(call conditionCall, found map[string]string, err error) {
+func (c *conditions) returned(call conditionCall, found map[string]ability.Conditions, err error) {
 	topics := slices.Collect(maps.Keys(c.sent))
 	c.sent, c.failing = nil, err != nil
 	if err != nil {
@@ -140,7 +161,7 @@ func (c *conditions) returned(call conditionCall, found map[string]string, err e
 		case call.reads:
 			c.stored[topic] = found[topic]
 		default:
-			c.stored[topic] = call.text
+			c.stored[topic] = call.value
 		}
 	}
 	c.registry.review(topics)
@@ -161,10 +182,20 @@ const (
 	noConditionsHint = `if this lasts, run "postrider migrate up", and apply "postrider grants" again`
 )
 
-// RemarksOf tells an operator that the conditions cannot be stored, before a rollback needs them.
-func RemarksOf(r *Registry) []selfreport.Remark {
-	if c := r.conditions; !c.failing || len(c.failed) == 0 && c.sent == nil {
-		return nil
+// RemarksOf tells an operator that the conditions cannot be stored, before a rollback needs them, and
+// names the first branches that are retired against the routes.
+func RemarksOf(r *Registry) (all []selfreport.Remark) {
+	c := r.conditions
+	if c.failing && (len(c.failed) > 0 || c.sent != nil) {
+		all = append(all, selfreport.Remark{Problem: noConditions, Hint: noConditionsHint})
 	}
-	return []selfreport.Remark{{Problem: noConditions, Hint: noConditionsHint}}
+	if !r.isCurrent() {
+		return all
+	}
+	topics := slices.Sorted(maps.Keys(c.overruled))
+	for _, topic := range topics[:min(len(topics), selfreport.ListedLacks)] {
+		cause, hint := selfreport.ExplainOverruled(topic, c.overruled[topic])
+		all = append(all, selfreport.Remark{Problem: cause, Hint: hint})
+	}
+	return all
 }

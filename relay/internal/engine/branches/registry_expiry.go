@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -125,7 +126,7 @@ func (r *expiryRound) run(ctx context.Context) (more bool, _ error) {
 		}
 		_, err = r.store.Bulk.SetBranches(ctx, wanted)
 		if err == nil && len(removed) > 0 && r.store.Conditions != nil {
-			_ = r.store.Conditions.SetConditions(ctx, removed, "") // tables of an earlier schema have none
+			_ = r.store.Conditions.SetConditions(ctx, removed, ability.Conditions{}) // tables of an earlier schema have none
 		}
 	}
 	return false, err

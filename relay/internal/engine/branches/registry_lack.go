@@ -22,6 +22,9 @@ import (
 // ready, which needs no other relay as a witness. It keeps the branch in the record and goes on making its
 // copies, so only those wait. [routing.Fork.Under] says when the whole topic must wait instead.
 //
+// After a reload, an earlier route could still deliver the copies. They wait as after a restart,
+// unless the new route may replace the branch and so needs them out of its way.
+//
 // A relay learns the records from its fetches. One that does not fetch surveys them instead: at its
 // start, after a reload, and from time to time while it lacks a branch.
 
@@ -58,7 +61,6 @@ func (all forks) holds(topic string) bool {
 // noteFork reports whether the topic lacks other branches than before, or whether its hold begins or ends.
 func (r *Registry) noteFork(t *destinations.Topic, record string, fork *routing.Fork) (news bool) {
 	lacked, held := r.lacking[t.Name], r.amended.holds(t.Name)
-	_, wasAmended := r.amended[t.Name]
 	delete(r.lacking, t.Name)
 	delete(r.amended, t.Name)
 	if t.Route != nil && fork != t.Route.Own(r.conditions.seals) {
@@ -66,10 +68,12 @@ func (r *Registry) noteFork(t *destinations.Topic, record string, fork *routing.
 		if names := t.Route.Lacks(record); len(names) > 0 {
 			r.lacking[t.Name] = names
 		}
-		if names := t.Route.Overruled(record); len(names) > 0 && !wasAmended {
-			cause, hint := selfreport.ExplainOverruled(t.Name, names[0])
-			r.Log.Warn("branch retired", "cause", cause, errclass.HintAttr(hint))
-		}
+	}
+	for _, branch := range lacked {
+		r.router.SetWait(naming.CopyTopic(t.Name, branch), destinations.ForBranch, false)
+	}
+	for _, branch := range r.lacking[t.Name] {
+		r.router.SetWait(naming.CopyTopic(t.Name, branch), destinations.ForBranch, !t.Route.MayReplace(record))
 	}
 	return !slices.Equal(lacked, r.lacking[t.Name]) || held != r.amended.holds(t.Name)
 }
@@ -79,10 +83,11 @@ func (r *Registry) reportLacks() {
 	before, topics := r.lacks, slices.Sorted(maps.Keys(r.lacking))
 	r.lacks = nil
 	for _, topic := range topics {
-		for _, branch := range r.lacking[topic] {
-			if len(r.lacks) < selfreport.ListedLacks {
-				r.lacks = append(r.lacks, naming.CopyTopic(topic, branch))
-			}
+		if len(r.lacks) >= selfreport.ListedLacks {
+			break
+		}
+		for _, branch := range r.lacking[topic] { // a command that ends only some would not help
+			r.lacks = append(r.lacks, naming.CopyTopic(topic, branch))
 		}
 	}
 	if len(topics) == 0 {
@@ -92,8 +97,10 @@ func (r *Registry) reportLacks() {
 		}
 		return
 	}
-	err := routing.LackedBranches(topics[0], false, r.lacking[topics[0]])
-	if !slices.Equal(before, r.lacks) {
+	holdsTopic := r.amended.holds(topics[0])
+	err := routing.LackedBranches(topics[0], holdsTopic, r.lacking[topics[0]])
+	if !slices.Equal(before, r.lacks) || holdsTopic != r.loggedHold {
+		r.loggedHold = holdsTopic
 		r.Log.Warn("not ready", "cause", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
 	}
 	r.events.BranchLacked(err)

@@ -42,7 +42,7 @@ func (r *Registry) Waits() (all []spec.BranchWait) {
 // waitsOf describes what a topic waits for.
 func (r *Registry) waitsOf(topic string, c *recordChange) (all []spec.BranchWait) {
 	if r.amended.holds(topic) {
-		branch, err := r.router.RouteOf(topic).WhyHeld(topic, r.listed[topic])
+		branch, err := r.router.RouteOf(topic).WhyHeld(topic, r.listed[topic], r.conditions.stored[topic])
 		return []spec.BranchWait{{Topic: topic, Branch: branch, HoldsTopic: true, NoRoute: true, Problem: err.Error(), Hint: errclass.HintOf(err)}}
 	}
 	for _, branch := range c.waiting {

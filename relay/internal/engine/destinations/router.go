@@ -64,6 +64,7 @@ const (
 	ForRecord TopicWait = 1 << iota
 	ForRest
 	ForLocks
+	ForBranch
 )
 
 // keptUnused is how many unused topics, and how many unused destinations, are remembered.

@@ -155,7 +155,11 @@ func (b *Balancer) Standby() error {
 	if b.arbiter.Standby.Reason == "" {
 		return nil
 	}
-	cause, hint := b.arbiter.Standby.Explain(naming.CutBranch)
+	var lacks []string
+	if len(b.all) > 0 {
+		lacks = b.all[0].Says.Lacks
+	}
+	cause, hint := b.arbiter.Standby.Explain(naming.CutBranch, lacks...)
 	return errclass.Hint(errors.New(cause), hint)
 }
 

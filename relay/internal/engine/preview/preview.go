@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
@@ -52,7 +53,7 @@ func Read(ctx context.Context, cfg Settings, store *adapter.Store, o spec.Previe
 		PreviewOptions: o, cfg: cfg, store: store, connection: c, screen: buffer.NewScreen(c, share),
 		router:    destinations.NewRouter(cfg.Outbox, cfg.Plan.Routes, destinations.NewPauses(e, nil), func() map[string]bool { return nil }),
 		publisher: publish.NewPublisher(publish.Settings{Share: share, RowsLocked: cfg.Competes}, store, c, nil),
-		stopped:   map[driver.Key]bool{}, records: map[string]string{}, conditions: map[string]string{},
+		stopped:   map[driver.Key]bool{}, records: map[string]string{}, conditions: map[string]ability.Conditions{},
 	}
 	v.out.Database = cfg.Outbox.Database
 	v.out.Err = v.read(share.Limit(ctx))
@@ -81,7 +82,7 @@ type previewer struct {
 	shown      int      // the bytes of their payloads
 	sources    []string // the stored topic of each message's row
 	records    map[string]string
-	conditions map[string]string // of the topics whose route lacks a branch
+	conditions map[string]ability.Conditions // of the topics that have a record
 }
 
 // previewPages bounds the queries of each kind, and with them the number of held rows that
@@ -208,7 +209,7 @@ func (v *previewer) messages(ctx context.Context, t *destinations.Topic, row *dr
 	own := v.message(ctx, t, row)
 	leaves := own.Outcome == spec.OutcomeSend || own.Outcome == spec.OutcomeDrop
 	if leaves && v.forkOf(t) == nil {
-		_, why := t.Route.WhyHeld(t.Name, v.records[t.Name])
+		_, why := t.Route.WhyHeld(t.Name, v.records[t.Name], v.conditions[t.Name])
 		own.Outcome, own.Reason = spec.OutcomeNoRoute, errclass.CauseOf(why)
 	}
 	if t.Route == nil || t.Route.Adapter != routing.Splits || own.Outcome != spec.OutcomeSend {
@@ -240,11 +241,12 @@ func (v *previewer) sinkOutcome(m *spec.PreviewMessage, t *destinations.Topic, r
 }
 
 func (v *previewer) readConditions(ctx context.Context, t *destinations.Topic) {
-	if t.Route == nil || v.store.Conditions == nil || v.forkOf(t) != nil {
+	_, known := v.conditions[t.Name]
+	if known || v.store.Conditions == nil || v.records[t.Name] == "" {
 		return
 	}
 	found, _ := v.store.Conditions.Conditions(ctx, []string{t.Name}) // a relay would have to do without them too
-	maps.Copy(v.conditions, found)
+	v.conditions[t.Name] = found[t.Name]
 }
 
 // forkOf returns nil for a topic that would wait for an operator.

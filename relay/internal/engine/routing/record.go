@@ -3,9 +3,11 @@ package routing
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -55,7 +57,7 @@ func (f *Fork) Own(sealed bool) *Fork {
 // conditions needs none stored.
 func provenRule(name, record string, stored condition) (_ branchRule, seal string) {
 	for _, c := range []condition{stored, {}} {
-		if seal := c.seal(name); slices.Contains(strings.Split(record, ","), seal) {
+		if seal := c.seal(name); branchrecord.Has(record, seal) {
 			return branchRule{Name: name, Typ: c.Type, Headers: c.Headers}, seal
 		}
 	}
@@ -91,14 +93,28 @@ func (f *Fork) Lacks(record string) []string {
 	return branchrecord.Lacked(record, func(name string) bool { return f.Takers[name] != nil })
 }
 
-// Overruled returns the branches that take new events by the route, and that an operator has retired.
-func (f *Fork) Overruled(record string) (names []string) {
+// Revived returns the branches that take new events by the route, and that the record calls retired.
+func (f *Fork) Revived(record string) (names []string) {
 	for _, b := range f.BranchRoutes {
-		if !b.Rule.Retired && branchrecord.IsOverruled(record, b.Rule.Name) {
+		if !b.Rule.Retired && branchrecord.Has(record, branchrecord.Retired(b.Rule.Name)) {
 			names = append(names, b.Rule.Name)
 		}
 	}
 	return names
+}
+
+// Overruled returns those of them that an operator has retired against the route.
+func (f *Fork) Overruled(record string, stored ability.Conditions) []string {
+	return slices.DeleteFunc(f.Revived(record), func(name string) bool { return !branchrecord.Has(stored.Retired, name) })
+}
+
+// ToStore returns what is to be stored while the fork is in force. An operator's retirement ends
+// when the route itself retires the branch, or leaves it out.
+func (f *Fork) ToStore(stored ability.Conditions) ability.Conditions {
+	retired := slices.DeleteFunc(branchrecord.Names(stored.Retired), func(name string) bool {
+		return f.Takers[name] == nil || f.Takers[name].Rule.Retired
+	})
+	return ability.Conditions{Text: f.Conditions, Retired: strings.Join(retired, ",")}
 }
 
 // Under returns the fork by which a topic is split, given its record and its stored conditions. That
@@ -106,12 +122,12 @@ func (f *Fork) Overruled(record string) (names []string) {
 //
 // It returns nil if the topic must wait: if the conditions of a lacked branch are not proven, if the
 // route may have replaced it, or if no branch is left. Unless seals is set, a route's own record gains no seals.
-func (f *Fork) Under(record, conditions string, seals bool) *Fork {
-	lacked, overruled := f.Lacks(record), f.Overruled(record)
+func (f *Fork) Under(record string, conditions ability.Conditions, seals bool) *Fork {
+	lacked, overruled := f.Lacks(record), f.Overruled(record, conditions)
 	if len(lacked)+len(overruled) == 0 {
 		return f.Own(seals || record != "" && record == f.sealed.Record)
 	}
-	if len(lacked) > 0 && f.mayReplace(record) {
+	if len(lacked) > 0 && f.MayReplace(record) {
 		return nil
 	}
 	var branches []*Route
@@ -120,11 +136,11 @@ func (f *Fork) Under(record, conditions string, seals bool) *Fork {
 		rule := b.Rule
 		if slices.Contains(overruled, rule.Name) {
 			rule.Retired = true
-			entries = append(entries, branchrecord.Retired(rule.Name), branchrecord.Overruled(rule.Name))
+			entries = append(entries, branchrecord.Retired(rule.Name))
 		}
 		branches = append(branches, &Route{Rule: rule})
 	}
-	stored := parseConditions(conditions)
+	stored := parseConditions(conditions.Text)
 	for _, name := range lacked {
 		rule, seal := provenRule(name, record, stored[name])
 		if seal == "" {
@@ -140,11 +156,18 @@ func (f *Fork) Under(record, conditions string, seals bool) *Fork {
 	return under
 }
 
-// mayReplace reports whether the route is plain, or has a branch that is new to the record. Either may
-// send to the place of a lacked branch, where its events would overtake that one's copies.
-func (f *Fork) mayReplace(record string) bool {
-	recorded := branchrecord.Names(record)
-	return len(f.Names) == 0 || slices.ContainsFunc(f.Names, func(name string) bool { return !slices.Contains(recorded, name) })
+// MayReplace reports whether the route is plain, or sends new events by a branch that the record has
+// under none of its names. Either may send to the place of a lacked branch, and overtake its copies.
+func (f *Fork) MayReplace(record string) bool {
+	recorded := map[string]bool{}
+	for _, name := range branchrecord.Names(record) {
+		if b := f.Takers[name]; b != nil {
+			recorded[b.Rule.Owner] = true
+		}
+	}
+	return len(f.Names) == 0 || slices.ContainsFunc(f.BranchRoutes, func(b *Route) bool {
+		return !recorded[b.Rule.Name] && !b.Rule.Retired && !b.Drop
+	})
 }
 
 // LackedBranches returns the error of a relay whose route for a topic lacks recorded branches.
@@ -153,12 +176,16 @@ func LackedBranches(topic string, holdsTopic bool, branches []string) error {
 	return errclass.Hint(errors.New(cause), hint)
 }
 
-// WhyHeld explains a nil result of [Fork.Under], and returns the branch that it names.
-func (f *Fork) WhyHeld(topic, record string) (branch string, why error) {
+// WhyHeld explains why a topic has no fork, and returns the branch that it names.
+func (f *Fork) WhyHeld(topic, record string, stored ability.Conditions) (branch string, why error) {
 	if lacked := f.Lacks(record); len(lacked) > 0 {
 		return lacked[0], LackedBranches(topic, true, lacked)
 	}
-	branch = f.Overruled(record)[0]
+	branch = f.Revived(record)[0]
+	if !branchrecord.Has(stored.Retired, branch) {
+		return branch, errclass.Hint(fmt.Errorf("topic %q waits until the relay has read whether an operator retired its branch %q", topic, branch),
+			"if that lasts, see the relay's log")
+	}
 	cause, hint := selfreport.ExplainOverruled(topic, branch)
 	return branch, errclass.Hint(errors.New(cause+", and no other branch is left"), hint)
 }

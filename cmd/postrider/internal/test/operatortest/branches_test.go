@@ -168,3 +168,34 @@ func retireAfterRollback(b branchedOutbox) {
 	b.run(clitest.ExitFine, write)
 	b.run(clitest.ExitFine, "relay --once", "delivered 1 event")
 }
+
+func TestRetire_HoldsAgainstARunningRelay(t *testing.T) {
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+		b := branchedOutbox{t: t, env: d.Env(), dir: t.TempDir()}
+		b.configure(threeBranches)
+		b.run(clitest.ExitFine, "migrate up")
+		clitest.StartRelay(t, b.env, "--config", b.dir+"/postrider.yaml")
+		await := func(command, want string) {
+			var shown string
+			clitest.Eventually(t, func() bool {
+				shown = clitest.Program(t, b.env, command, "--config", b.dir+"/postrider.yaml").Shown()
+				return strings.Contains(shown, want)
+			}, func() string { return shown })
+		}
+		reachesSearch := func() bool {
+			id := b.run(clitest.ExitFine, "write --topic orders --key k --payload {}")
+			await("events", "no pending events")
+			return strings.Contains(b.run(clitest.ExitFine, "events --state delivered --branch search --json"), id)
+		}
+		before := reachesSearch()
+		b.run(clitest.ExitFine, "retire --branch search")
+		b.run(clitest.ExitFine, "retire --branch eu")
+		b.run(clitest.ExitFine, "retire --branch eu --undo")
+		during := reachesSearch()
+		await("status", `An operator has retired the branch "search"`)
+		b.run(clitest.ExitFine, "retire --branch search --undo")
+		if after := reachesSearch(); !before || during || !after {
+			t.Errorf("the branch gets events before (%t), during (%t) and after (%t) its retirement", before, during, after)
+		}
+	})
+}

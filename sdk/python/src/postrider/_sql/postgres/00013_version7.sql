@@ -1,5 +1,6 @@
 -- Schema version 7: a table has the conditions of each topic's branches, so that a relay whose
--- routes lack a branch can still make its copies. No existing table is changed.
+-- routes lack a branch can still make its copies. It also lists the branches that an operator
+-- has retired against the routes. No existing table is changed.
 
 -- +goose Up
 SET LOCAL lock_timeout = '3s';
@@ -15,9 +16,10 @@ DECLARE
 BEGIN
     CREATE TABLE IF NOT EXISTS {{outbox_condition}} (
         topic    text PRIMARY KEY,
-        branches text NOT NULL
+        branches text NOT NULL,
+        retired  text NOT NULL
     );
-    PERFORM topic, branches FROM {{outbox_condition}}; -- This fails if the table is not ours.
+    PERFORM topic, branches, retired FROM {{outbox_condition}}; -- This fails if the table is not ours.
     FOR holder, rights IN SELECT CASE a.grantee WHEN 0 THEN 'PUBLIC' ELSE a.grantee::regrole::text END, a.privilege_type
         FROM pg_class c, aclexplode(c.relacl) a
         WHERE c.oid = model AND a.privilege_type IN ('SELECT', 'INSERT', 'UPDATE', 'DELETE')
