@@ -153,8 +153,8 @@ func TestOpen_ATableThatCompetingClaimsEmptiedIsServedAgain(t *testing.T) {
 		t.Fatalf("%+v, %v", report, err)
 	}
 	sess.table.Catalog.Inserts, sess.table.Catalog.Deletes = 3, 3 // as the server's statistics will say in a while
-	if findings, err := sess.emptiedFindings(t.Context()); err != nil || len(findings) > 0 {
-		t.Error(findings, err)
+	if err := sess.checkEmptied(t.Context()); err != nil {
+		t.Error(err)
 	}
 }
 

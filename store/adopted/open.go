@@ -90,7 +90,7 @@ func (sess *session) longestWait(ctx context.Context) time.Duration {
 }
 
 // Open implements relay.Store. What it refuses is [relay.Misconfigured]: a missing
-// table or column, ids that repeat, missing rights.
+// table or column, ids that repeat, missing rights, a table that is always empty.
 // It tries what settling will need, so that a relay does not publish what it could
 // not mark.
 func (s *Store) Open(ctx context.Context) (relay.Server, error) {
@@ -181,7 +181,7 @@ func (s *Store) inspect(ctx context.Context, schema int) (*session, error) {
 			return nil, err
 		}
 	}
-	return sess, nil
+	return sess, sess.checkEmptied(ctx)
 }
 
 // tryStatements runs what fetching and settling run, for no rows.
@@ -228,25 +228,30 @@ func (sess *session) tryStatements(ctx context.Context) error {
 	return nil
 }
 
-// emptiedFindings warns of a table whose rows may be deleted by the transaction that inserts them,
-// as applications of Debezium do: a relay would never see those events. The database has counted
-// inserts and as many deletes, and no relay was ever here. That is no proof, because an operator or
-// another program may have deleted them.
-func (sess *session) emptiedFindings(ctx context.Context) ([]relay.Finding, error) {
-	inserts, deletes := sess.table.Catalog.Inserts, sess.table.Catalog.Deletes
-	if sess.table.Mapping.Sent.As != mapping.SentDelete || inserts == 0 || deletes < inserts {
-		return nil, nil
+// checkEmptied refuses a table whose rows are deleted by the transaction that
+// inserts them, as applications of Debezium do: its events are in the transaction
+// log alone, and a relay would wait for ever. The database has counted inserts and
+// as many deletes, and neither a relay nor an operator's command was ever here to delete them.
+func (sess *session) checkEmptied(ctx context.Context) error {
+	if sess.table.Mapping.Sent.As != mapping.SentDelete || sess.table.Catalog.Inserts == 0 || sess.table.Catalog.Deletes < sess.table.Catalog.Inserts {
+		return nil
 	}
-	epoch, err := pool.First[int64](ctx, sess.pool.DB, sess.table.Expand(`SELECT max(epoch) FROM {{lane}} WHERE NOT EXISTS (SELECT 1 FROM {{dead}})`)+
-		" AND NOT EXISTS (SELECT 1 FROM "+sess.table.Name+")")
-	if err != nil || epoch == nil || *epoch > 0 {
-		return nil, err
+	rows, err := sqldialect.Collect(ctx, sess.pool.DB, sess.table.Expand(`SELECT max(epoch) FROM {{lane}}`)+
+		" WHERE NOT EXISTS (SELECT 1 FROM "+sess.table.Name+")", nil, sqldialect.Value[*int64])
+	if err != nil || len(rows) == 0 || rows[0] == nil || *rows[0] > 0 {
+		return err
 	}
-	return []relay.Finding{{
-		Problem: fmt.Sprintf("table %s is always empty: %d rows were inserted and %d deleted, and no relay was here; "+
-			"if the application deletes its events in the transaction that writes them, none is sent", sess.table.Source, inserts, deletes),
-		Hint: captureHint + ", or let the application keep the rows (Quarkus: quarkus.debezium-outbox.remove-after-insert=false), and the relay deletes them",
-	}}, nil
+	cancelled, err := pool.First[int64](ctx, sess.pool.DB, sess.table.Expand(`SELECT id FROM {{outbox_operation}} WHERE action = 'cancel' AND done > 0 LIMIT 1`))
+	if err != nil && !sess.table.Dialect.Refused(err) { // the first schema and its grants lack that table
+		return err
+	}
+	if cancelled != nil {
+		return nil
+	}
+	return mapping.Refuse(captureHint+", or let the application keep the rows (Quarkus: quarkus.debezium-outbox.remove-after-insert=false), and the relay deletes them; "+
+		"if the rows were deleted in another way, SELECT pg_stat_reset_single_table_counters('"+sess.table.Source+"'::regclass)",
+		"always empty: %d rows were inserted and %d deleted, and no relay was here: the application deletes its events in the transaction that writes them",
+		sess.table.Catalog.Inserts, sess.table.Catalog.Deletes)
 }
 
 // findings are what an operator should know about the table.
@@ -268,11 +273,7 @@ func (s *Store) findings(ctx context.Context, sess *session) (out []relay.Findin
 	if err != nil {
 		return nil, err
 	}
-	emptied, err := sess.emptiedFindings(ctx)
-	if err != nil {
-		return nil, err
-	}
-	out = slices.Concat(out, advice, emptied)
+	out = append(out, advice...)
 	if sess.cursor != nil && sess.cursor.Position.None() {
 		add("table "+s.source+" has no integer or time that orders its rows: each fetch reads all of it, and the record of sent rows never shrinks",
 			"map created_at or order_by")

@@ -115,12 +115,7 @@ func TestOpen_RefusesWhatCannotWork(t *testing.T) {
 	refused("rights", plain, "SELECT", nil, "permission denied", "SELECT, UPDATE")
 	refused("secured", plain+`; ALTER TABLE %s ENABLE ROW LEVEL SECURITY`, "SELECT, UPDATE", nil, "row-level security")
 	refused("filtered", plain, "SELECT, UPDATE", func(c *Config) { c.Where = "colour = 'red'" }, "colour")
-
-	d.create(t, "emptied", `CREATE TABLE %s (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), aggregatetype text, aggregateid text, type text, payload jsonb);
-		INSERT INTO %s (payload) VALUES ('{}'), ('{}'); DELETE FROM %s; SELECT pg_stat_force_next_flush()`, "SELECT, DELETE")
-	if server, err := d.store(t, Config{Table: "emptied", Mapping: Debezium()}).Open(t.Context()); err != nil || !strings.Contains(fmt.Sprint(server.Findings), "always empty") {
-		t.Errorf("a table that somebody else may have emptied: %v, %v", server.Findings, err)
-	}
+	refused("emptied", emptied, "SELECT, DELETE", func(c *Config) { c.Mapping = Debezium() }, "always empty", "remove-after-insert")
 
 	_, err := d.store(t, Config{Table: "nowhere", Mapping: plainMapping}).Open(t.Context())
 	if !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), "nowhere: not found") {
@@ -293,4 +288,22 @@ func TestKeep_NoticesRowLevelSecurityThatComesAfterOpen(t *testing.T) {
 	}
 	d.exec(t, "CREATE POLICY p ON "+d.table("events")+" USING (true)")
 	expect(t, "sent", payloads(deliver(t, s)), "[p1]")
+}
+
+const emptied = `CREATE TABLE %s (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), aggregatetype text, aggregateid text, type text, payload jsonb);
+	INSERT INTO %s (payload) VALUES ('{}'), ('{}'); DELETE FROM %s; SELECT pg_stat_force_next_flush()`
+
+// No dead letter is left, as after "dead discard" or "dead retry".
+func TestOpen_AcceptsAnEmptiedTableOnlyAfterACancellation(t *testing.T) {
+	t.Parallel()
+	d := migratedPostgres(t)
+	d.create(t, "emptied", emptied, "SELECT, DELETE")
+	for cancelled := range 2 {
+		d.exec(t, d.names.Expand(d.dialect, fmt.Sprintf(`INSERT INTO {{outbox_operation}} (action, state, selection, actor, reason, total, done, remainder, planned_at, updated_at)
+			VALUES ('cancel', 'done', '', '', '', 1, %d, '', now(), now())`, cancelled)))
+		_, err := d.store(t, Config{Table: "emptied", Mapping: Debezium()}).Open(t.Context())
+		if (err == nil) != (cancelled > 0) {
+			t.Errorf("%d rows were cancelled: %v", cancelled, err)
+		}
+	}
 }
