@@ -5,8 +5,7 @@ type PreviewOptions struct {
 	// Limit is the number of events to list for each database. Default 10.
 	Limit int
 	// Content shows the payloads and the values of the events' own headers. The values
-	// of a route's headers are never shown. The list then ends with a warning once it
-	// has 4 MiB, whatever Limit says. Default false.
+	// of a route's headers are never shown. Default false.
 	Content bool
 }
 

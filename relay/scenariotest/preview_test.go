@@ -140,3 +140,15 @@ func TestPreview_HidesKeysValuesAndCredentials(t *testing.T) {
 		}
 	}
 }
+
+func TestPreview_ListsItsLimitOfLargePayloads(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, memory.ServerConfig{})
+	for _, key := range keys(40) {
+		w.put("orders", key, strings.Repeat("x", 1<<20))
+	}
+	p := w.relay().Preview(t.Context(), relay.PreviewOptions{Limit: 40, Content: true})[0]
+	if len(p.Messages) != 40 || len(p.Findings) > 0 {
+		t.Errorf("%d messages, findings %v, error %v", len(p.Messages), p.Findings, p.Err)
+	}
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
@@ -93,7 +94,7 @@ func (c *dryRun) run(ctx context.Context, cfg *config.Config) error {
 
 	var results []dryRunResult
 	var errs []error
-	for i, p := range a.relay.Preview(ctx, relay.PreviewOptions{Limit: c.limit, Content: c.payload}) {
+	for i, p := range a.relay.Preview(ability.WithShortPreview(ctx), relay.PreviewOptions{Limit: c.limit, Content: c.payload}) {
 		r := newDryRunResult(cfg.Databases[i], p)
 		if noBroker {
 			r.Warnings = append(r.Warnings, dryRunWarning{

@@ -55,6 +55,7 @@ func Read(ctx context.Context, cfg Settings, store *adapter.Store, o spec.Previe
 		publisher: publish.NewPublisher(publish.Settings{Share: share, RowsLocked: cfg.Competes}, store, c, nil),
 		stopped:   map[driver.Key]bool{}, records: map[string]string{}, conditions: map[string]ability.Conditions{},
 	}
+	v.short = o.Content && ability.WantsShortPreview(ctx)
 	v.out.Database = cfg.Outbox.Database
 	v.out.Err = v.read(share.Limit(ctx))
 	if store.MultiSchema != nil {
@@ -71,6 +72,7 @@ type previewer struct {
 	screen     *buffer.Screen
 	router     *destinations.Router
 	publisher  *publish.Publisher
+	short      bool // the list ends after shownBytes
 
 	out spec.Preview
 	// seen are the rows that further fetches skip, and without are the topics.
@@ -89,11 +91,11 @@ type previewer struct {
 // a preview passes over.
 const previewPages = 20
 
-// shownBytes ends a list with payloads early, because its caller holds all of it several times over.
+// shownBytes bounds the payloads of a short preview.
 const shownBytes = 4 << 20
 
 func (v *previewer) room() int {
-	if v.shown > shownBytes {
+	if v.short && v.shown > shownBytes {
 		return 0
 	}
 	return v.Limit - v.events
@@ -130,7 +132,7 @@ func (v *previewer) read(ctx context.Context) error {
 // listed, so that the store shares the list between the topics.
 func (v *previewer) readPending(ctx context.Context) error {
 	rows, bytes := v.Limit, v.cfg.Plan.Share.Budget
-	if v.Content {
+	if v.short {
 		bytes = min(bytes, 2*shownBytes)
 	}
 	for range previewPages {
