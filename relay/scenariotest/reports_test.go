@@ -30,6 +30,8 @@ func TestReports_AServerThatAnswersIsNotUnreachable(t *testing.T) {
 		"Error 1205 (HY000): Lock wait timeout exceeded": "database: locked",
 		"Error 1265 (01000): Data truncated":             "database: statement refused",
 		"Error 1045 (28000): Access denied":              "database: login refused",
+		"Error 1927 (70100): Connection was killed":      "database: session ended or refused",
+		"Error 4031 (HY000): The client was idle":        "database: session ended or refused",
 		"connection refused":                             "database unreachable",
 	} {
 		if got := relay.TroubleOf(errors.New(text)); got != want {

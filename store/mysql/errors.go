@@ -33,7 +33,6 @@ var hints = map[sqlcode.Kind]string{
 	sqlcode.NoConnectionLeft: "raise max_connections or max_user_connections",
 	sqlcode.LockTimeout:      "look for a transaction that stays open, or for an ALTER TABLE, on the tables of the outbox",
 	sqlcode.Timeout:          "look for what is slow with SHOW PROCESSLIST",
-	sqlcode.Disconnected:     "check that the server runs, and the address in the URL",
 }
 
 // wrap says what the store was doing, what the error means and what to do next. An
@@ -55,15 +54,20 @@ func wrap(what string, err error) error {
 	case errors.Is(err, errResult):
 		return relay.Trouble(err, "database: unexpected answer")
 	case connecting, errors.Is(err, driver.ErrBadConn), errors.Is(err, mysql.ErrInvalidConn):
-		kind = sqlcode.Disconnected
+		return explain(err, "database unreachable", "check that the server runs, and the address in the URL")
 	default:
 		return err
 	}
 	category, hint := kind.Trouble()
-	if hint = cmp.Or(hint, hints[kind]); hint != "" && relay.HintOf(err) == "" {
+	return explain(err, cmp.Or(category, "database: statement refused"), cmp.Or(hint, hints[kind]))
+}
+
+// explain attaches a category to an error, and a hint unless it has one.
+func explain(err error, category, hint string) error {
+	if hint != "" && relay.HintOf(err) == "" {
 		err = relay.Hint(err, hint)
 	}
-	return relay.Trouble(err, cmp.Or(category, "database: statement refused"))
+	return relay.Trouble(err, category)
 }
 
 // plain removes quoted values, which may be parts of a payload, from the server's message.

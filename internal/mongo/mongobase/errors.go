@@ -72,7 +72,7 @@ type trouble struct{ what, hint string }
 
 var (
 	loginRefused = trouble{"database: login refused", "check the user, the password and authSource, which is the URL's database by default"}
-	noPrimary    = trouble{"database unreachable: no primary", "check that most members of the replica set run, and that the URL has no directConnection to a secondary"}
+	noPrimary    = trouble{"database: no primary", "check that most members of the replica set run, and that the URL has no directConnection to a secondary"}
 	unreachable  = trouble{"database unreachable", "check that the replica set has a primary, that the URL's replicaSet and tls are right, and that this host can reach the members under the names in rs.conf(); for one member behind a port mapping, add directConnection=true to the URL"}
 	notInitiated = trouble{noPrimary.what, "the server belongs to no replica set yet: if it is new, run rs.initiate() on it once"}
 	tooSlow      = trouble{"database: no answer in time", "check rs.status() for members that are down or behind, and db.currentOp() for what is slow"}

@@ -90,15 +90,22 @@ func (k Kind) Stale() bool { return ReadOnly <= k && k <= LostStatement }
 // both databases.
 func (k Kind) Trouble() (category, hint string) { return troubles[k][0], troubles[k][1] }
 
+// IsDelay reports whether a category says that a statement was only too slow, or had to wait for another session.
+func IsDelay(category string) bool {
+	return slices.ContainsFunc([]Kind{Timeout, LockTimeout, Deadlock}, func(k Kind) bool { return troubles[k][0] == category })
+}
+
+const sessionEnded = "database: session ended or refused"
+
 var troubles = map[Kind][2]string{
 	LoginRefused:      {"database: login refused"},
 	DatabaseDenied:    {"database: login refused", "grant the user rights in the database"},
 	NoDatabase:        {"database: no such database", "check the name of the database in the URL"},
 	NoConnectionLeft:  {"database: no connection left"},
 	Stopping:          {"database: starting, stopping or failing over"},
-	Disconnected:      {"database unreachable"},
-	ProtocolViolation: {"database unreachable"}, // how PgBouncer says that it reaches no server
-	IdleTimeout:       {"database unreachable: connection silent", "the server ended a transaction in which the relay was silent: check the network, and whether the relay was paused"},
+	Disconnected:      {sessionEnded, "see the server's log for the reason"},
+	ProtocolViolation: {sessionEnded, "if there is a pooler, see its log, and check that it reaches the server"},
+	IdleTimeout:       {sessionEnded, "the server ended a transaction in which the relay was silent: check the network, and whether the relay was paused"},
 	Denied:            {"database: missing right", `run "postrider grants"`},
 	NoTable:           {"database: missing table", `run "postrider migrate up"`},
 	NoSchema:          {"database: missing schema", `run "postrider migrate up"`},

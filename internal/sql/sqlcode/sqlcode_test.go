@@ -3,6 +3,7 @@ package sqlcode
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -40,5 +41,13 @@ func TestOf_BothDatabasesAgree(t *testing.T) {
 	}
 	if Of(nil) != None || Of(errors.New("EOF")) != None {
 		t.Error("an error that no server sent has a kind")
+	}
+}
+
+func TestTrouble_NoAnswerOfAServerIsUnreachable(t *testing.T) {
+	for kind := Other; kind <= Internal; kind++ {
+		if category, _ := kind.Trouble(); strings.Contains(category, "unreachable") {
+			t.Errorf("kind %d: %s", kind, category)
+		}
 	}
 }

@@ -135,6 +135,7 @@ type codedError interface {
 // refusedConnections are the categories of a server that answers, but gives no session.
 var refusedConnections = []string{
 	"database: login refused", "database: no such database", "database: no connection left", "database: starting, stopping or failing over",
+	"database: session ended or refused", "database: no primary",
 }
 
 // ConcernsConnection reports whether any success ends the errors of a category.
@@ -144,7 +145,7 @@ func ConcernsConnection(category string) bool {
 
 // IsDelay reports whether a statement was only too slow, or had to wait for another session.
 func IsDelay(err error) bool {
-	return err != nil && slices.Contains([]string{"database: no answer in time", "database: locked", "database: deadlock"}, TroubleOf(err))
+	return err != nil && sqlcode.IsDelay(TroubleOf(err))
 }
 
 // ConcernsCatalog reports whether a store's error may come from a changed privilege, type or object.
