@@ -325,7 +325,7 @@ func (mysql) AddLimits(l silence.Limits, begin []string) (limited []string, rest
 // the relay has given up.
 const (
 	limitLockWait = `, @postrider_lock = COALESCE(@postrider_lock, @@session.innodb_lock_wait_timeout),
-	SESSION innodb_lock_wait_timeout = CAST(LEAST(@@session.innodb_lock_wait_timeout, 3) AS UNSIGNED)`
+	SESSION innodb_lock_wait_timeout = CAST(LEAST(@@session.innodb_lock_wait_timeout, 2) AS UNSIGNED)`
 	restoreLockWait = `, SESSION innodb_lock_wait_timeout = CAST(COALESCE(@postrider_lock, @@session.innodb_lock_wait_timeout) AS UNSIGNED),
 	@postrider_lock = NULL`
 )
