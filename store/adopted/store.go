@@ -1,6 +1,7 @@
 package adopted
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -139,10 +141,16 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 		return relay.Kept{}, err
 	}
 	sess.recordLateGap(ctx)
-	kept, err := s.cfg.Own.Keep(ctx)
-	if err != nil {
-		return kept, err
+	kept, ownErr := s.cfg.Own.Keep(ctx)
+	if ownErr != nil && !sqlcode.IsDelay(relay.TroubleOf(ownErr)) {
+		return kept, ownErr
 	}
+	kept, err = keepTable(ctx, s, sess, kept) // a delay in our tables must not hide a fault of this one
+	return kept, cmp.Or(err, ownErr)
+}
+
+// keepTable adds the housekeeping of the adopted table to kept.
+func keepTable(ctx context.Context, s *Store, sess *session, kept relay.Kept) (_ relay.Kept, err error) {
 	// This comes before the sweep, which would take a hidden row for a deleted one.
 	if err := s.checkPolicies(ctx); err != nil {
 		return kept, err

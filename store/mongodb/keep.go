@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/retention"
+	"github.com/postrider/postrider/store/internal/rowlock"
 )
 
 // # Scheduled events
@@ -38,20 +39,19 @@ func parkedAndDue(now time.Time, limit int) query {
 
 // Promote implements relay.Store.
 func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
-	p := promotion{db: s.db, limit: max(limit, 1), keys: map[relay.RowID]relay.Key{}}
+	p := promotion{db: s.db, limit: max(limit, 1)}
 	return s.promotions.Promote(ctx, lockFinder{s.db},
-		func(locked []relay.RowID) ([]relay.Ref, error) { return p.due(ctx, locked) },
-		func(locked []relay.RowID) (int, error) { return p.promote(ctx, locked) })
+		func(locked rowlock.Locked) ([]rowlock.Row, error) { return p.due(ctx, locked) },
+		func(locked rowlock.Locked) (int, error) { return p.promote(ctx, locked) })
 }
 
 // promotion is one call of Promote.
 type promotion struct {
 	db    *client
 	limit int
-	keys  map[relay.RowID]relay.Key // of what due has returned
 }
 
-func (p promotion) due(ctx context.Context, locked []relay.RowID) (rows []relay.Ref, err error) {
+func (p promotion) due(ctx context.Context, locked rowlock.Locked) (rows []rowlock.Row, err error) {
 	err = p.db.run(ctx, "promote", func(ctx context.Context, db *mongobase.DB) error {
 		now, err := db.Now(ctx)
 		if err != nil {
@@ -59,28 +59,27 @@ func (p promotion) due(ctx context.Context, locked []relay.RowID) (rows []relay.
 		}
 		events, err := p.timedEvents(ctx, db, now, locked)
 		for _, e := range events {
-			rows, p.keys[e.ID] = append(rows, e.Ref), e.Key
+			rows = append(rows, rowlock.Row{Ref: e.Ref, Key: e.Key})
 		}
 		return err
 	})
 	return rows, err
 }
 
-// withoutKeysOf leaves some documents and their keys out of a filter.
-func (p promotion) withoutKeysOf(locked []relay.RowID, filter bson.M) bson.M {
-	if len(locked) == 0 {
+// withoutLocked leaves some documents and their keys or topics out of a filter.
+func withoutLocked(locked rowlock.Locked, filter bson.M) bson.M {
+	if !locked.Any() {
 		return filter
 	}
-	none := bson.A{bySeq(locked).filter}
-	for _, id := range locked {
-		if k := p.keys[id]; k.Key != "" {
-			none = append(none, bson.M{"topic": k.Topic, "key": k.Key})
-		}
+	ids, keys, topics := locked.Names()
+	none := bson.A{bySeq(ids).filter, bson.M{"topic": bson.M{"$in": topics}}}
+	for topic, names := range keys {
+		none = append(none, bson.M{"topic": topic, "key": bson.M{"$in": names}})
 	}
 	return bson.M{"$and": bson.A{filter, bson.M{"$nor": none}}}
 }
 
-func (p promotion) promote(ctx context.Context, locked []relay.RowID) (promoted int, err error) {
+func (p promotion) promote(ctx context.Context, locked rowlock.Locked) (promoted int, err error) {
 	err = p.db.run(ctx, "promote", func(ctx context.Context, db *mongobase.DB) error {
 		now, err := db.Now(ctx)
 		if err != nil {
@@ -128,10 +127,10 @@ type timedEvent struct {
 }
 
 // timedEvents returns the first events that are unsorted or due, in (available_at, seq) order.
-func (p promotion) timedEvents(ctx context.Context, db *mongobase.DB, now time.Time, locked []relay.RowID) (events []timedEvent, err error) {
+func (p promotion) timedEvents(ctx context.Context, db *mongobase.DB, now time.Time, locked rowlock.Locked) (events []timedEvent, err error) {
 	fields := mongobase.Ascending("scheduled", "available_at", "seq", "created_at", "event_id", "generation", "topic", "key")
 	read := func(ctx context.Context, q query) error {
-		cursor, err := db.Outbox.Find(ctx, p.withoutKeysOf(locked, q.filter), q.options().SetProjection(fields))
+		cursor, err := db.Outbox.Find(ctx, withoutLocked(locked, q.filter), q.options().SetProjection(fields))
 		return each(ctx, cursor, err, func(doc bson.Raw) bool {
 			events = append(events, timedEvent{mongobase.Decode(doc), slices.Clone(doc).Lookup("_id")})
 			return true
@@ -164,13 +163,13 @@ func (s *Store) Keep(ctx context.Context) (out relay.Kept, err error) {
 		// With NoRetention, this removes whatever an earlier configuration has kept.
 		err = prune(ctx, &out, &s.deliveredBatch, db.Delivered, "delivered_at", now.Add(-max(s.db.cfg.Retention, 0)))
 		if age := s.db.cfg.DeadRetention; age > 0 {
-			err = cmp.Or(err, prune(ctx, &out, &s.deadBatch, db.Dead, "died_at", now.Add(-age)))
+			err = retention.Failure(mongobase.Wrap, err, prune(ctx, &out, &s.deadBatch, db.Dead, "died_at", now.Add(-age)))
 		}
 		format, findings, unfit := db.Check(ctx)
 		if out.Findings = findings; unfit == nil && err == nil && !format.Fenced {
 			unfenced, err = anyRecord(ctx, db)
 		}
-		return cmp.Or(unfit, err, s.removeGone(ctx, db), db.PruneHeartbeats(ctx))
+		return retention.Failure(mongobase.Wrap, unfit, err, s.removeGone(ctx, db), db.PruneHeartbeats(ctx))
 	})
 	return out, cmp.Or(err, branches.RestoreFence(ctx, s, unfenced.Name, unfenced.Reason))
 }

@@ -2,13 +2,13 @@ package mysql
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/seeds"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/internal/retention"
 	"github.com/postrider/postrider/store/internal/rowlock"
 )
 
@@ -39,17 +39,17 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.db.cfg.StatementTimeout)
 	defer cancel()
-	listDue := func(locked []relay.RowID) string {
-		return bind(s.db.sql.scheduled, rawSQL(s.db.cfg.expand(rowlock.WithoutKeysOf(locked))), max(limit, 1))
+	listDue := func(locked rowlock.Locked) string {
+		return bind(s.db.sql.scheduled, withoutLocked(locked), max(limit, 1))
 	}
-	due := func(locked []relay.RowID) (rows []relay.Ref, err error) {
+	due := func(locked rowlock.Locked) (rows []rowlock.Row, err error) {
 		err = s.db.run(ctx, work, listDue(locked), func(v row) error {
-			rows = append(rows, relay.Ref{ID: relay.IntID(integer(v[0]))})
+			rows = append(rows, rowlock.Row{Ref: relay.Ref{ID: relay.IntID(integer(v[0]))}, Key: relay.Key{Topic: text(v[3]), Key: text(v[4])}})
 			return nil
 		})
 		return rows, wrap("promote", err)
 	}
-	return s.settler.promotions.Promote(ctx, s.settler, due, func(locked []relay.RowID) (int, error) { return s.settler.promote(ctx, listDue(locked)) })
+	return s.settler.promotions.Promote(ctx, s.settler, due, func(locked rowlock.Locked) (int, error) { return s.settler.promote(ctx, listDue(locked)) })
 }
 
 // promote moves the rows that a statement lists.
@@ -99,19 +99,19 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	// NoRetention: whatever an earlier configuration kept.
 	err := s.pruner.prune(ctx, &out, s.db.sql.oldDelivered, s.db.sql.pruneDelivered, max(s.db.cfg.Retention, 0))
 	if s.db.cfg.DeadRetention > 0 {
-		err = errors.Join(err, s.pruner.prune(ctx, &out, s.db.sql.oldDead, s.db.sql.pruneDead, s.db.cfg.DeadRetention))
+		err = retention.Failure(wrap, err, s.pruner.prune(ctx, &out, s.db.sql.oldDead, s.db.sql.pruneDead, s.db.cfg.DeadRetention))
 	}
 	lanesErr := s.db.run(ctx, work, s.db.sql.version, func(v row) error {
 		out.Findings = seeds.Lanes(s.db.cfg.expand("{{lane}}"), integer(v[1]), 256)
 		return nil
 	})
-	return out, wrap("keep", errors.Join(err, lanesErr, s.leaser.removeGone(ctx), restoreFence(ctx, s)))
+	return out, wrap("keep", retention.Failure(wrap, err, lanesErr, s.leaser.removeGone(ctx), restoreFence(ctx, s)))
 }
 
-// prune removes a batch of what is older than the retention.
-func (pr *pruner) prune(ctx context.Context, out *relay.Kept, look, remove string, retention time.Duration) error {
+// prune removes a batch of what is older than age.
+func (pr *pruner) prune(ctx context.Context, out *relay.Kept, look, remove string, age time.Duration) error {
 	old := false
-	err := pr.db.run(ctx, work, bind(look, micros(retention)), func(v row) error {
+	err := pr.db.run(ctx, work, bind(look, micros(age)), func(v row) error {
 		old = integer(v[0]) != 0
 		return nil
 	})
@@ -121,7 +121,7 @@ func (pr *pruner) prune(ctx context.Context, out *relay.Kept, look, remove strin
 	pr.batch.CompareAndSwap(0, firstBatch)
 	batch, begun := pr.batch.Load(), time.Now()
 	var removed int64
-	err = pr.db.run(ctx, work, beginWrite+bind(remove, micros(retention), batch)+commit, func(v row) error {
+	err = pr.db.run(ctx, work, beginWrite+bind(remove, micros(age), batch)+commit, func(v row) error {
 		removed = integer(v[0])
 		return nil
 	})

@@ -2,6 +2,8 @@ package mysql
 
 import (
 	"context"
+	"strconv"
+	"strings"
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
@@ -55,6 +57,21 @@ func (se *settler) lockFree(ctx context.Context, c *conn, rows []relay.Ref) (abi
 		{bind(se.db.cfg.expand(queryFree), ids), func(v row) error { delete(locks, relay.IntID(integer(v[0]))); return nil }},
 	})
 	return locks, err
+}
+
+// withoutLocked continues a condition on the rows o. It has only lists of values, and IS NOT TRUE keeps
+// MariaDB from turning those into subqueries, which it repeats for each row if its statistics are old.
+func withoutLocked(locked rowlock.Locked) rawSQL {
+	if !locked.Any() {
+		return ""
+	}
+	ids, keys, topics := locked.Names()
+	numbers := list(len(ids), func(b *strings.Builder, i int) { b.WriteString(strconv.FormatInt(ids[i].Int(), 10)) })
+	terms := []string{bind("o.id IN (?) OR o.topic IN (?)", numbers, bytesList(topics))}
+	for topic, names := range keys {
+		terms = append(terms, bind("o.topic = ? AND o.key IN (?)", bytesValue(topic), bytesList(names)))
+	}
+	return rawSQL("AND (" + strings.Join(terms, " OR ") + ") IS NOT TRUE")
 }
 
 func inLockOrder(rows []relay.Ref) []*relay.Ref {

@@ -1,8 +1,11 @@
 package mysql
 
 import (
+	"context"
+	"database/sql"
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -60,6 +63,48 @@ func TestPromote_KeepsEveryValue(t *testing.T) {
 			if got.ID, got.Queued = want.ID, want.Queued; !reflect.DeepEqual(got, want) {
 				t.Errorf("event %d changed in the promotion", i+1)
 			}
+		}
+	})
+}
+
+func TestPromote_PassesALockedSchedule(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{})
+		store := s.open(t)
+		s.Exec(t, "INSERT INTO {{outbox}} (topic, `key`, type, queued_at, available_at) "+
+			`WITH RECURSIVE r (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM r WHERE n < 160)
+			SELECT 'many', CONCAT(a.n, '-', b.n), 'edit', '2020-01-01', '2020-01-02' FROM r a, r b`)
+		s.Exec(t, "INSERT INTO {{outbox}} (topic, `key`, type, queued_at, available_at) "+
+			`VALUES ('t', 'k', 'edit', '2020-01-01', '2020-01-03'), ('t', 'k', '', '2020-01-01', '2020-01-04'),
+			('t', 'other', '', '2020-01-01', '2020-01-04'), ('t', '', '', '2020-01-01', '2020-01-04')`)
+		tx, err := s.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+		must(t, err)
+		defer tx.Rollback()
+		_, err = tx.Exec(store.db.cfg.expand("UPDATE {{outbox}} SET type = 'edited' WHERE type = 'edit'"))
+		must(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second) // the tests' lock timeout is long
+		defer cancel()
+		if _, err := store.Promote(ctx, 1000); err == nil {
+			t.Fatal("the first promotion has not met the lock")
+		}
+		if promoted, err := store.Promote(t.Context(), 1000); promoted != 2 || err != nil {
+			t.Errorf("%d promoted, %v; want the other key and the row without one", promoted, err)
+		}
+	})
+}
+
+func TestKeep_ADelayHidesNoOtherError(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{Prefix: "delayed"})
+		store := s.open(t)
+		store.db.sql.oldDelivered = "DO ?; SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1205"
+		if _, err := store.Keep(t.Context()); relay.TroubleOf(err) != "database: locked" {
+			t.Errorf("the delay alone: %v", err)
+		}
+		s.Exec(t, "RENAME TABLE {{lane}} TO elsewhere")
+		defer s.Exec(t, "RENAME TABLE elsewhere TO {{lane}}")
+		if _, err := store.Keep(t.Context()); relay.TroubleOf(err) != "database: missing table" {
+			t.Errorf("%s: %v", relay.TroubleOf(err), err)
 		}
 	})
 }

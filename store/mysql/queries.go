@@ -118,7 +118,7 @@ var probes = map[string]string{
 //
 // a further condition, limit.
 const queryScheduled = `
-SELECT o.id, o.event_id, o.generation FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
+SELECT o.id, o.event_id, o.generation, o.topic, o.key FROM {{outbox}} o FORCE INDEX ({{name:outbox_retry}})
 WHERE o.state = 1 AND o.due_at <= UTC_TIMESTAMP(6) ? ORDER BY o.due_at, o.id LIMIT ?`
 
 // queryLockDue locks the rows to promote, and lists those that are still there.

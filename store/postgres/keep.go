@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -42,12 +41,12 @@ func (s *Store) Promote(ctx context.Context, limit int) (int, error) {
 		return 0, wrap("promote", err)
 	}
 	rows := int32(min(max(limit, 1), 1<<20))
-	due := func(locked []relay.RowID) ([]relay.Ref, error) {
-		return s.settler.dueRows(ctx, rowlock.WithoutKeysOf(locked), rows)
+	due := func(locked rowlock.Locked) ([]rowlock.Row, error) {
+		return s.settler.dueRows(ctx, withoutLocked(locked), rows)
 	}
-	return s.settler.promotions.Promote(ctx, s.settler, due, func(locked []relay.RowID) (promoted int, err error) {
+	return s.settler.promotions.Promote(ctx, s.settler, due, func(locked rowlock.Locked) (promoted int, err error) {
 		move := s.fetcher.promotion(rows, added)
-		if len(locked) > 0 {
+		if locked.Any() {
 			move = statement{sql: s.db.cfg.expand(queryPromotePast(locked, added)), params: []param{int4Param(rows)}}
 		}
 		move.affected = &promoted
@@ -81,7 +80,7 @@ func (s *Store) Keep(ctx context.Context) (relay.Kept, error) {
 	lanes, lanesErr := s.leaser.missingLanes(ctx)
 	sequence, sequenceErr := s.catalog.sequenceFindings(ctx, s.fetcher.floorsRefused.Load())
 	out.Findings = slices.Concat(out.Findings, lanes, sequence)
-	return out, wrap("keep", errors.Join(err, deadErr, lanesErr, sequenceErr, s.leaser.removeGone(ctx), restoreFence(ctx, s)))
+	return out, wrap("keep", retention.Failure(wrap, err, deadErr, lanesErr, sequenceErr, s.leaser.removeGone(ctx), restoreFence(ctx, s)))
 }
 
 // pruneHistory removes some of the history that is past its retention.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
@@ -66,19 +68,40 @@ func (se *settler) historyAtFault(ctx context.Context, batch relay.Settlement, f
 }
 
 // queryPromotePast is queryPromote without the keys of some locked rows.
-func queryPromotePast(locked []relay.RowID, added string) string {
-	return "WITH " + promoteDue + rowlock.WithoutKeysOf(locked) + promoteMove(added)
+func queryPromotePast(locked rowlock.Locked, added string) string {
+	return "WITH " + promoteDue + withoutLocked(locked) + promoteMove(added)
 }
 
-// dueRows lists the ids that a promotion would take with a further condition.
+// withoutLocked continues a condition on the rows o. It needs only the ids of the locked rows.
+func withoutLocked(l rowlock.Locked) (text string) {
+	if len(l.Topics) > 0 {
+		text = " AND o.topic NOT IN (SELECT l.topic FROM {{outbox}} l WHERE l.id IN (" + lockedIDs(l.Topics) + "))"
+	}
+	if len(l.Keys) > 0 {
+		ids := lockedIDs(l.Keys)
+		text += " AND o.id NOT IN (" + ids + ")" +
+			" AND (o.topic, o.key) NOT IN (SELECT l.topic, l.key FROM {{outbox}} l WHERE l.id IN (" + ids + ") AND length(l.key) > 0)"
+	}
+	return text
+}
+
+func lockedIDs(rows []rowlock.Row) string {
+	ids := make([]string, len(rows))
+	for i, row := range rows {
+		ids[i] = strconv.FormatInt(row.ID.Int(), 10)
+	}
+	return strings.Join(ids, ", ")
+}
+
+// dueRows lists the rows that a promotion would take with a further condition.
 //
 // Index: outbox_scheduled. Locks: ACCESS SHARE.
-func (se *settler) dueRows(ctx context.Context, condition string, limit int32) (due []relay.Ref, err error) {
+func (se *settler) dueRows(ctx context.Context, condition string, limit int32) (due []rowlock.Row, err error) {
 	err = se.db.run(ctx, settleSettings, statement{
-		sql:    se.db.cfg.expand("WITH " + promoteDue + condition + " ORDER BY o.available_at, o.id LIMIT $1::int) SELECT id FROM due"),
+		sql:    se.db.cfg.expand("WITH " + promoteDue + condition + " ORDER BY o.available_at, o.id LIMIT $1::int) SELECT id, (SELECT o.topic::text FROM {{outbox}} o WHERE o.id = due.id) FROM due"),
 		params: []param{int4Param(limit)},
 		row: func(v [][]byte) error {
-			due = append(due, relay.Ref{ID: relay.IntID(int8Value(v[0]))})
+			due = append(due, rowlock.Row{Ref: relay.Ref{ID: relay.IntID(int8Value(v[0]))}, Key: relay.Key{Topic: string(v[1])}})
 			return nil
 		},
 	})

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
@@ -81,5 +82,24 @@ func TestLocks_ARowDoesNotTakeItsSchemaDown(t *testing.T) {
 	}
 	if deliver(t, s, rows[1:]); len(a.Look(t).Delivered) != 1 || troubleOf(s, a).Problem != "" {
 		t.Errorf("troubles %v", s.Troubles())
+	}
+}
+
+func TestPromote_PassesALockedSchedule(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	store := s.open(t)
+	s.Exec(t, "INSERT INTO {{outbox}} (topic, key, type, queued_at, available_at) "+
+		"SELECT 'many', n, 'edit', '2020-01-01', '2020-01-02' FROM generate_series(1, 25000) n")
+	s.Exec(t, "INSERT INTO {{outbox}} (topic, key, type, queued_at, available_at) "+
+		`VALUES ('t', 'k', 'edit', '2020-01-01', '2020-01-03'), ('t', 'k', '', '2020-01-01', '2020-01-04'),
+			('t', 'other', '', '2020-01-01', '2020-01-04'), ('t', '', '', '2020-01-01', '2020-01-04')`)
+	tx, err := s.DB.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	must(t, err)
+	defer tx.Rollback()
+	_, err = tx.Exec(s.names.Expand(outbox.Postgres, "UPDATE {{outbox}} SET type = 'edited' WHERE type = 'edit'"))
+	must(t, err)
+	if promoted, err := store.Promote(t.Context(), 1000); promoted != 2 || err != nil {
+		t.Errorf("%d promoted, %v; want the other key and the row without one", promoted, err)
 	}
 }

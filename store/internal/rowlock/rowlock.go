@@ -3,10 +3,7 @@ package rowlock
 
 import (
 	"context"
-	"maps"
 	"slices"
-	"strconv"
-	"strings"
 	"sync/atomic"
 
 	"github.com/postrider/postrider/internal/ability"
@@ -43,49 +40,100 @@ ORDER BY p.DB <=> DATABASE() DESC, t.trx_started LIMIT 1`
 // a promotion has failed, and for as long as it finds some. It is safe for concurrent use.
 type Promotions struct{ wary atomic.Bool }
 
-// searches bounds the pages of due rows in which one promotion looks for locks.
-const searches = 20
+// Row is a scheduled row that is due.
+type Row struct {
+	relay.Ref
+	relay.Key
+}
 
-// Promote calls promote with the locked rows, whose keys it must leave out. due returns the rows
-// that promote would take with the same argument.
+// Promote calls promote with what it must leave out. due returns the rows that promote would take
+// with the same argument.
 func (p *Promotions) Promote(ctx context.Context, finder ability.LockFinder,
-	due func(locked []relay.RowID) ([]relay.Ref, error), promote func(locked []relay.RowID) (int, error),
-) (int, error) {
+	due func(Locked) ([]Row, error), promote func(Locked) (int, error),
+) (promoted int, err error) {
 	wary := p.wary.Load()
-	var locked []relay.RowID
-	for i := 0; i < searches && wary; i++ {
-		rows, err := due(locked)
+	var locked Locked
+	if wary {
+		locked, err = search(ctx, finder, due)
 		if err != nil {
 			return 0, err
 		}
-		locks, err := finder.FindLocks(ctx, rows)
-		if err != nil {
-			return 0, err
-		}
-		if len(locks) == 0 {
-			break
-		}
-		ability.NoteLocks(ctx, locks)
-		locked = slices.AppendSeq(locked, maps.Keys(locks))
 	}
-	promoted, err := promote(locked)
-	p.wary.Store(err != nil || len(locked) > 0)
+	promoted, err = promote(locked)
+	p.wary.Store(err != nil || locked.Any())
 	if !wary && sqlcode.Of(err) == sqlcode.LockTimeout {
 		return p.Promote(ctx, finder, due, promote)
 	}
 	return promoted, err
 }
 
-// WithoutKeysOf returns SQL that continues a condition on the rows o, and leaves out some rows with their keys.
-func WithoutKeysOf(locked []relay.RowID) string {
-	if len(locked) == 0 {
-		return ""
+// search leaves out more and more, until a page of due rows has no further lock.
+func search(ctx context.Context, finder ability.LockFinder, due func(Locked) ([]Row, error)) (locked Locked, _ error) {
+	known := map[relay.RowID]bool{}
+	for {
+		rows, err := due(locked)
+		if err != nil {
+			return locked, err
+		}
+		refs := make([]relay.Ref, len(rows))
+		for i, row := range rows {
+			refs[i] = row.Ref
+		}
+		locks, err := finder.FindLocks(ctx, refs)
+		if err != nil {
+			return locked, err
+		}
+		ability.NoteLocks(ctx, locks)
+		before := len(known)
+		for _, row := range rows {
+			if _, found := locks[row.ID]; found {
+				known[row.ID] = true
+				locked.Keys = append(locked.Keys, row)
+			}
+		}
+		if len(known) == before {
+			return locked, nil
+		}
+		for len(locked.Keys) > mostKeys {
+			locked.widen()
+		}
 	}
-	ids := make([]string, len(locked))
-	for i, id := range locked {
-		ids[i] = strconv.FormatInt(id.Int(), 10)
+}
+
+// Locked is what a promotion leaves out: some rows with their keys, and the whole topics of others.
+type Locked struct{ Keys, Topics []Row }
+
+// mostKeys bounds the rows that each promotion must find and name again. Beyond it, as after an
+// UPDATE of a whole schedule, a topic waits as a whole.
+const mostKeys = 5000
+
+// Any reports whether something is left out.
+func (l *Locked) Any() bool { return len(l.Keys)+len(l.Topics) > 0 }
+
+// widen leaves out the topic with the most locked rows in place of their keys.
+func (l *Locked) widen() {
+	rows, worst := map[string]int{}, l.Keys[0]
+	for _, row := range l.Keys {
+		rows[row.Topic]++
+		if rows[row.Topic] > rows[worst.Topic] {
+			worst = row
+		}
 	}
-	list := strings.Join(ids, ", ")
-	return " AND o.id NOT IN (" + list + ")" +
-		" AND (o.topic, o.key) NOT IN (SELECT l.topic, l.key FROM {{outbox}} l WHERE l.id IN (" + list + ") AND length(l.key) > 0)"
+	l.Topics = append(l.Topics, worst)
+	l.Keys = slices.DeleteFunc(l.Keys, func(row Row) bool { return row.Topic == worst.Topic })
+}
+
+// Names lists the rows, the keys by topic, and the whole topics. No list is nil.
+func (l *Locked) Names() (ids []relay.RowID, keys map[string][]string, topics []string) {
+	ids, keys, topics = []relay.RowID{}, map[string][]string{}, []string{}
+	for _, row := range l.Topics {
+		topics = append(topics, row.Topic)
+	}
+	for _, row := range l.Keys {
+		ids = append(ids, row.ID)
+		if row.Key.Key != "" {
+			keys[row.Topic] = append(keys[row.Topic], row.Key.Key)
+		}
+	}
+	return ids, keys, topics
 }
