@@ -1,12 +1,15 @@
 package scenariotest
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/test/lockstore"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
@@ -150,10 +153,81 @@ func TestLockedRow_ThatNoBranchTakesIsNotOvertaken(t *testing.T) {
 		for _, typ := range []string{"untaken", "taken"} {
 			w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: "k"}, Type: typ, Payload: []byte(typ)})
 		}
-		first := w.node(nil, w.locking(w.db.Pending()[0]), branched(narrow))
+		first := w.node(nil, w.locking(w.db.Pending()[0]), routed(relay.Route{Branches: []relay.Branch{narrow}, Drop: true}))
 		time.Sleep(5 * lockstore.Wait)
 		first.stop()
 		w.drainWith(branched(branchTo("a")))
 		w.wantAt("a", "untaken", "taken")
 	})
+}
+
+// oneLockedLane is a store with row locks whose lanes move only together.
+type oneLockedLane struct {
+	oneLane
+	ability.RowLocks
+
+	locked relay.Store
+}
+
+func (s oneLockedLane) Settle(ctx context.Context, b relay.Settlement) (relay.Settled, error) {
+	return s.locked.Settle(ctx, b)
+}
+
+func TestLockedRow_KeepsTheOneLaneWithItsRelay(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w, locks := newWorld(t, memory.ServerConfig{}), &lockstore.Locks{}
+		one := func(c *relay.Config) {
+			s := w.db.Connect()
+			c.Databases[0].Store = oneLockedLane{oneLane{s}, ability.RowLocksBy(locks), locks.On(s)}
+		}
+		locks.Lock(2*time.Minute, w.put("orders", "k", "locked"))
+		var down atomic.Bool
+		first := w.node(cutOff(&down), one)
+		time.Sleep(5 * lockstore.Wait)
+		w.node(nil, one)
+		down.Store(true)
+		w.put("orders", "other", "other")
+		time.Sleep(time.Minute)
+		if first.lanes() != 256 {
+			t.Errorf("the relay with the unrecorded delivery has %d lanes", first.lanes())
+		}
+		w.drained(5 * time.Minute)
+	})
+}
+
+// The second relay joins after the first has found the locks, or while its settlement waits for them.
+func TestLockedRow_IsNotSentAgainByARelayThatJoins(t *testing.T) {
+	t.Parallel()
+	for _, joinsAfter := range []time.Duration{5 * lockstore.Wait, -time.Second, -time.Second / 4, 0} {
+		t.Run(joinsAfter.String(), func(t *testing.T) {
+			inBubble(t, func(t *testing.T) { joinBesideLocks(t, joinsAfter) })
+		})
+	}
+}
+
+func joinBesideLocks(t *testing.T, joinsAfter time.Duration) {
+	w, locks := newWorld(t, memory.ServerConfig{}), &lockstore.Locks{}
+	var sent atomic.Int64
+	setting := func(c *relay.Config) {
+		c.Databases[0].Store, c.Active = locks.On(w.db.Connect()), 2
+		c.Trace = func(events []relay.Event, _ []error, _ time.Time) { sent.Add(int64(len(events))) }
+	}
+	w.node(nil, setting)
+	time.Sleep(10 * time.Second)
+	for id := range int64(20) {
+		locks.Lock(time.Minute, relay.Row{Ref: relay.Ref{ID: relay.IntID(id + 1)}})
+	}
+	time.AfterFunc(time.Second, func() { w.write("orders", keys(20), 1) })
+	time.Sleep(time.Second + joinsAfter)
+	second := w.node(nil, setting)
+	time.Sleep(20 * time.Second)
+	w.write("others", keys(2000), 1)
+	time.Sleep(time.Second)
+	if pending, lanes := len(w.db.Pending()), second.status().Lanes; pending != 20 || lanes != 128 {
+		t.Errorf("%d rows are pending, and it has %d lanes", pending, lanes)
+	}
+	w.drained(time.Minute)
+	if sent.Load() != 2020 {
+		t.Errorf("2020 events were sent %d times", sent.Load())
+	}
 }

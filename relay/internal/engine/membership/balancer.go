@@ -195,7 +195,7 @@ func (b *Balancer) Others() []Peer { return b.live[min(1, len(b.live)):] }
 
 // laneState is who has which lanes, as a plan needs it.
 type laneState struct {
-	free, owned, releasing driver.Lanes
+	free, owned, releasing, pinned driver.Lanes
 	// failing are lanes whose events wait for a destination that this relay lists as unreachable.
 	failing driver.Lanes
 	shared  bool // other relays have a lease, live or not
@@ -224,7 +224,7 @@ func (b *Balancer) plan(s laneState, now time.Time) (claim, giveUp driver.Lanes,
 		Members: b.sharing, Free: s.free.Len(), Releasing: s.releasing.Len(),
 		Indivisible: !b.connection.Server().Lanes, Inherits: b.detector.TakeInheritance(),
 	}, now)
-	from := s.owned.Minus(s.releasing)
+	from := s.owned.Minus(s.releasing).Minus(s.pinned)
 	if plan.Trial {
 		from = from.Minus(driver.AllLanes.Minus(s.failing))
 	}

@@ -94,6 +94,8 @@ type Events interface {
 	LeaseRevived()
 	// IdleLanes returns those of the lanes that have no row whose outcome is worth waiting for.
 	IdleLanes(lanes driver.Lanes, now time.Time) driver.Lanes
+	// LockedLanes returns those with a key that waits for a locked row.
+	LockedLanes() driver.Lanes
 	// Renewal returns the lines for [driver.Leaser].Renew, or false if the lease must not be renewed.
 	Renewal(now time.Time) (lines []string, ok bool)
 	// Heard follows each renewal, and each statement about the lease that failed. It reports whether
@@ -269,7 +271,7 @@ func (m *Membership) renewed(members []driver.Member, now time.Time) {
 		return
 	}
 	claim, giveUp, next := m.balancer.plan(laneState{
-		free: m.unowned(), owned: m.owned, releasing: m.releasing, failing: m.events.FailingLanes(), shared: len(members) > 1,
+		free: m.unowned(), owned: m.owned, releasing: m.releasing, pinned: m.pinned(), failing: m.events.FailingLanes(), shared: len(members) > 1,
 	}, now)
 	m.nextRenew = instant.Earlier(m.nextRenew, now.Add(next))
 	m.giveUp(giveUp)
@@ -388,14 +390,31 @@ func (m *Membership) claim(lanes driver.Lanes) {
 	})
 }
 
+// pinned returns the lanes that must stay with this relay, because a lock keeps it from recording
+// deliveries there, and another relay would send those events again.
+func (m *Membership) pinned() driver.Lanes {
+	lanes := m.events.LockedLanes()
+	if lanes != (driver.Lanes{}) && !m.connection.Server().Lanes {
+		return driver.AllLanes
+	}
+	return lanes
+}
+
 // releaseIdle releases those of the lanes to be given up that are idle.
 func (m *Membership) releaseIdle(now time.Time) {
 	if m.releasing == (driver.Lanes{}) || !m.Loop.Reached(m.nextRelease, now) {
 		return
 	}
 	m.nextRelease = now.Add(releaseEvery)
-	idle := m.events.IdleLanes(m.releasing, now)
-	if idle == (driver.Lanes{}) {
+	movable := m.releasing.Minus(m.pinned())
+	mayDeliver := !m.Loop.Stopping() && !m.balancer.StandsBy()
+	if movable != m.releasing && mayDeliver { // their other keys must not wait for the lock
+		m.releasing = movable
+		m.events.LanesGained(false, false)
+	}
+	idle := m.events.IdleLanes(movable, now)
+	mustWaitForAll := !m.connection.Server().Lanes && idle != m.releasing
+	if idle == (driver.Lanes{}) || mustWaitForAll {
 		m.Loop.WakeBy(m.nextRelease)
 		return
 	}

@@ -23,8 +23,9 @@ import (
 //
 // After a failure or a crash, and while any key waits, the settler asks the store for locked rows before it
 // writes. It sets all outcomes of their keys aside, so that a crash leaves no row behind a settled
-// one, and writes the others. The rows leave the buffer, and so hold up no fetch, lane or stop.
-// Instead, [buffer.Locked] keeps their keys from being read until those outcomes have committed.
+// one, and writes the others. The rows leave the buffer, and so hold up no fetch or stop.
+// Instead, [buffer.Locked] keeps their keys from being read until those outcomes have committed,
+// and their lanes stay with this relay.
 //
 //	a locked row ──► its key waits ── the row is free ──► a settlement of its own ──► the key is read again
 //	                      ▲                                        │
