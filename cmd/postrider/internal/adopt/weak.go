@@ -56,7 +56,9 @@ func (t *Table) Weaknesses(m adopted.Mapping) []Weakness {
 
 func newWeak(t *Table, m adopted.Mapping) *weak {
 	w := &weak{Table: t, m: m, id: t.column(cmp.Or(m.ID, first(m.IDOf)))}
-	w.time = m.Order == adopted.OrderCreated || m.Order == "" && m.OrderBy == "" && !w.integerID() && m.CreatedAt != ""
+	orderUnset := m.Order == "" && m.OrderBy == ""
+	timeByDefault := orderUnset && !w.integerID() && m.CreatedAt != ""
+	w.time = m.Order == adopted.OrderCreated || timeByDefault
 	return w
 }
 
