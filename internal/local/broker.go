@@ -117,5 +117,5 @@ func (b *Broker[T]) transact(ctx context.Context, e consumer.Event) error {
 	if b.turns == nil {
 		return b.direct.Try(ctx, e)
 	}
-	return b.turns.run(func() error { return b.direct.Try(ctx, e) })
+	return b.turns.run(ctx, func() error { return b.direct.Try(ctx, e) })
 }

@@ -108,7 +108,7 @@ func TestTurns_OnlyABacklogPausesForOtherWriters(t *testing.T) {
 			for range 100 {
 				time.Sleep(idle)
 				asked := time.Now()
-				_ = lock.run(func() error {
+				_ = lock.run(t.Context(), func() error {
 					paused += time.Since(asked)
 					time.Sleep(longestTurn / 10)
 					return nil
@@ -119,6 +119,17 @@ func TestTurns_OnlyABacklogPausesForOtherWriters(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTurns_APauseEndsWithItsContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lock := turns{ended: time.Now()}
+		ctx, cancel := context.WithTimeout(t.Context(), othersTurn/2)
+		defer cancel()
+		if err := lock.run(ctx, func() error { return nil }); !cutShort(ctx, err) {
+			t.Errorf("got %v, want an error that uses no attempt", err)
+		}
+	})
 }
 
 func TestCompleteRoutes(t *testing.T) {

@@ -1,8 +1,11 @@
 package local
 
 import (
+	"context"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay"
 )
 
 // SQLite has one write lock and no queue for it: a writer that finds it taken tries again, at last
@@ -19,11 +22,15 @@ type turns struct {
 	began, ended time.Time // of the transactions since the last pause
 }
 
-func (t *turns) run(transaction func() error) error {
+func (t *turns) run(ctx context.Context, transaction func() error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if idle := time.Since(t.ended); idle >= othersTurn || t.ended.Sub(t.began) >= longestTurn {
-		time.Sleep(othersTurn - idle)
+		select {
+		case <-time.After(othersTurn - idle):
+		case <-ctx.Done():
+			return relay.Unavailable(context.Cause(ctx))
+		}
 		t.began = time.Now()
 	}
 	defer func() { t.ended = time.Now() }()
