@@ -107,3 +107,52 @@ func TestHeldKeys_TakesNoRowOfAReadDuringWhichALockHasEnded(t *testing.T) {
 	finish(p)
 	want(t, "buffered from the next read", p.buffer.Len(), 1)
 }
+
+// The lane's owner in between may have delivered that event.
+func TestSettler_ForgetsAWaitingDeadLetterWithItsLane(t *testing.T) {
+	t.Parallel()
+	for key, outcomes := range map[string]string{"a": "1 0", "b": "1 1"} {
+		var w written
+		var lost driver.Lanes
+		p := wired(t, &stubStore{settle: w.settle})
+		waitForLock(p, queueOutcomes(p))
+		lost.Add(driver.LaneOf(key, [16]byte{}))
+		events{p}.LanesLost(lost)
+		endWaits(t, p)
+		want(t, "delivered and dead rows without the lane of "+key, fmt.Sprint(w.delivered, w.dead), outcomes)
+	}
+}
+
+// The other server may have given those row numbers to other events.
+func TestSettler_ForgetsWaitingOutcomesWithItsServer(t *testing.T) {
+	t.Parallel()
+	var w written
+	p := wired(t, &stubStore{settle: w.settle})
+	waitForLock(p, queueOutcomes(p))
+	p.settler.Reset()
+	p.buffer.Reset()
+	endWaits(t, p)
+	want(t, "outcomes", w, written{})
+}
+
+func TestReader_TakesNoRowOfAKeyThatWaitsForALock(t *testing.T) {
+	t.Parallel()
+	p := wired(t, &stubStore{fetched: &driver.Fetched{Rows: []driver.Row{testRow(2, "a"), testRow(3, "b")}}})
+	p.buffer.Locked.Begin([]*buffer.Item{{Row: testRow(1, "a")}})
+	p.reader.Step(time.Now())
+	finish(p)
+	want(t, "buffered", p.buffer.Len(), 1)
+}
+
+func TestHeldKeys_TakesNoLockedRowWithoutAKey(t *testing.T) {
+	t.Parallel()
+	rows := []driver.Row{testRow(1, ""), testRow(2, "")}
+	p := wired(t, &stubStore{readKeys: func([]driver.Key) []driver.KeyRead { return []driver.KeyRead{{Rows: rows}} }})
+	p.registry.Check().BeginFetch()
+	p.registry.Check().Fetched()
+	p.buffer.Locked.Begin([]*buffer.Item{{Row: rows[0]}})
+	p.heldKeys.RequestRead(rows[0].Key)
+	p.heldKeys.Step(time.Now())
+	finish(p)
+	want(t, "buffered", p.buffer.Len(), 1)
+}

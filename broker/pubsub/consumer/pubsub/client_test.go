@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -187,6 +188,24 @@ func TestNew_ReportsEveryMistake(t *testing.T) {
 	for _, field := range []string{"url:", "subscription", "lease:"} {
 		if err == nil || !strings.Contains(err.Error(), field) {
 			t.Errorf("no %q in %v", field, err)
+		}
+	}
+}
+
+func TestReceipt_ReportsAFailure(t *testing.T) {
+	server := newServer(t, pstest.WithErrorInjection("Acknowledge", codes.Internal, "no"), pstest.WithErrorInjection("ModifyAckDeadline", codes.Internal, "no"))
+	subscribe(t, server, &pubsubpb.Subscription{EnableMessageOrdering: true})
+	for _, closed := range []bool{false, true} {
+		server.Publish(topic, []byte("a"), nil)
+		c := open(t, server.Addr)
+		deliveries, err := c.Receive(t.Context(), 1)
+		testutil.Must(t, err)
+		if closed {
+			testutil.Must(t, c.Close(t.Context()))
+		}
+		r := deliveries[0].Receipt
+		if errs := []error{c.Extend(t.Context(), []consumer.Receipt{r}), r.Ack(t.Context()), r.Return(t.Context())}; slices.Contains(errs, nil) {
+			t.Errorf("closed %t: Extend, Ack and Return gave %v", closed, errs)
 		}
 	}
 }
