@@ -129,6 +129,43 @@ func TestDrain_EndsAlthoughWorkKeepsComing(t *testing.T) {
 	})
 }
 
+func TestDrain_NamesTheFailureOfAnEventThatIsStillHeld(t *testing.T) {
+	t.Parallel()
+	for _, last := range []error{nil, relay.Declined(errors.New("GoneError"))} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memory.ServerConfig{})
+			w.write("orders", []string{"blocked", "recovers"}, 1)
+			w.write("orders", []string{"long"}, 30)
+			var tries atomic.Int32
+			answer := func(key string) error {
+				if key == "blocked" {
+					return relay.Permanent(errors.New("OrderError"))
+				}
+				time.Sleep(time.Second)
+				switch {
+				case key == "long":
+					return nil
+				case tries.Add(1) == 1:
+					return relay.Rejected(errors.New("PassingError"))
+				}
+				return last
+			}
+			said := w.drain(time.Minute, func(c *relay.Config) { c.Brokers["default"] = singleCalls{answersByKey(answer)} })
+			w.says(said, "1 held event")
+			w.says(said, "OrderError")
+		})
+	}
+}
+
+// answersByKey is a broker for one event at a time.
+type answersByKey func(key string) error
+
+func (f answersByKey) Publish(_ context.Context, events []relay.Event) []error {
+	return []error{f(events[0].Key)}
+}
+
+func (answersByKey) Close(context.Context) error { return nil }
+
 // undated is a store whose times are wrong, as in another time zone.
 type undated struct{ *memory.Store }
 

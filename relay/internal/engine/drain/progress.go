@@ -38,14 +38,21 @@ type Progress struct {
 	futile  bool
 	err     error
 	refused map[destinations.EventRef]struct{}
-	heldFor string // the cause for which this run has last held an event
-	undated bool   // an event without a usable time was delivered since the last count
+	undated bool // an event without a usable time was delivered since the last count
+
+	held     map[destinations.EventRef]failure // by this run, and neither delivered nor dead since
+	failures int
 
 	counting  bool
 	nextCount time.Time
 	least     int64 // the fewest pending events that were counted; -1 before the first count
 	finished  int64 // the events that had been delivered or dead-lettered then
 	empty     bool
+}
+
+type failure struct {
+	number int
+	cause  string
 }
 
 const (
@@ -61,6 +68,7 @@ func New(c *storeconn.Connection, reporter driver.Reporter, lease, publishTimeou
 	return &Progress{
 		Env: c.Env, connection: c, reporter: reporter, patience: max(2*lease, 4*publishTimeout, 10*time.Second),
 		progressed: time.Now(), least: -1, refused: map[destinations.EventRef]struct{}{},
+		held: map[destinations.EventRef]failure{},
 	}
 }
 
@@ -84,6 +92,7 @@ func (p *Progress) Published(items []*buffer.Item, errs []error) {
 			continue
 		}
 		p.futile = true
+		delete(p.held, it.EventRef()) // Failed follows if it is held again
 		switch row := &it.Row; {
 		case row.Created.IsZero() || row.Queued.After(now.Add(time.Minute)):
 			p.undated = p.undated || errs[i] == nil
@@ -100,8 +109,15 @@ func (p *Progress) Published(items []*buffer.Item, errs []error) {
 	}
 }
 
-// Held is told the cause for which an event waits for a retry, or blocks its key.
-func (p *Progress) Held(cause string) { p.heldFor = cause }
+// Failed is told what has become of an event that was not accepted.
+func (p *Progress) Failed(it *buffer.Item, v buffer.Verdict, err error) {
+	if !p.Loop.IsDrain() || v.Mark.Held == "" {
+		delete(p.held, it.EventRef())
+		return
+	}
+	p.failures++
+	p.held[it.EventRef()] = failure{p.failures, errclass.CauseOf(err)}
+}
 
 // AwaitOthers is told that only other relays can deliver what may be left.
 func (p *Progress) AwaitOthers(now time.Time) {
@@ -170,8 +186,14 @@ const (
 func (p *Progress) LeftInStore(report driver.Report) (left []spec.Leftover) {
 	if report.HeldEvents > 0 {
 		why := naming.Plural(report.BlockedKeys, "key", "keys") + " blocked, the others wait for a retry"
-		if p.heldFor != "" {
-			why += "; the last failure: " + p.heldFor
+		var last failure
+		for _, f := range p.held {
+			if f.number > last.number {
+				last = f
+			}
+		}
+		if last.cause != "" {
+			why += "; the last failure: " + last.cause
 		}
 		left = append(left, spec.Leftover{What: naming.Plural(report.HeldEvents, "held event", "held events"), Why: why})
 	}

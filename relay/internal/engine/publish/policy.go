@@ -151,9 +151,7 @@ func resultOf(it *buffer.Item, err error) judge.Result[destinations.EventRef] {
 // holds nothing and need not be written. moreProbes says that other events are ready for the destination.
 func (p *Policy) Fail(b *Batch, it *buffer.Item, err error, moreProbes bool) (buffer.Verdict, judge.Fault) {
 	v, fault := p.decide(b, it, err, moreProbes)
-	if v.Mark.Held != "" {
-		p.progress.Held(errclass.CauseOf(err))
-	}
+	p.progress.Failed(it, v, err)
 	return v, fault
 }
 
