@@ -20,6 +20,8 @@ const (
 	// The wait for one more request is at least overtakeAfter, and overtakeSilent before the first answer.
 	overtakeAfter  = 250 * time.Millisecond
 	overtakeSilent = time.Second
+
+	quickAnswer = 100 * time.Millisecond
 )
 
 // NextStart returns from when another request may start, beside those in flight. single shrinks
@@ -33,6 +35,9 @@ func (w *Window) NextStart(inFlight int, single bool) time.Time {
 	}
 	return w.started.Add(max(overtakeAfter, 2*w.latency))
 }
+
+// Quick reports whether answers come so soon that a request which waits for one delays no pause or handoff.
+func (w *Window) Quick() bool { return w.latency > 0 && w.latency < quickAnswer }
 
 // Start is told that a request begins.
 func (w *Window) Start(now time.Time) { w.started = now }

@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/excerpt"
 	"github.com/postrider/postrider/relay"
@@ -32,6 +33,7 @@ var (
 	_ relay.Destinationer = (*Stream)(nil)
 	_ relay.Addresser     = (*Stream)(nil)
 	_ relay.Queuer        = (*Stream)(nil)
+	_ ability.Lookahead   = (*Stream)(nil)
 	_ relay.Checker       = (*Stream)(nil)
 )
 
@@ -57,15 +59,16 @@ func (s *Stream) deliver(ctx context.Context, e *relay.Event) error {
 		return err
 	}
 	timeout := cmp.Or(relay.RequestTimeout(ctx), defaultTimeout)
-	c, hung := s.calls.join(r, e.Destination)
+	cs := s.callsOf(r.name)
+	c, hung := cs.join(r, e.Destination)
 	if err := s.awaitPlace(ctx, c, timeout); err != nil {
 		return err
 	}
 	err = s.awaitEnd(ctx, c, timeout)
-	if outcome := s.calls.leave(c); outcome != nil {
+	if outcome := cs.leave(c); outcome != nil {
 		return resultOf(outcome, e)
 	}
-	if hung && s.calls.allHung() { // no other event could have passed, so this one is not at fault
+	if hung && cs.allHung() { // no other event could have passed, so this one is not at fault
 		return errHung
 	}
 	return err
@@ -88,10 +91,10 @@ func (s *Stream) awaitPlace(ctx context.Context, c *call, timeout time.Duration)
 	case <-ctx.Done():
 	case <-s.ended:
 	}
-	switch {
-	case !s.calls.withdraw(c):
+	switch cs := s.callsOf(c.name); {
+	case !cs.withdraw(c):
 		return nil
-	case s.calls.allHung():
+	case cs.allHung():
 		return errHung
 	}
 	return relay.ErrNotSent
@@ -121,7 +124,7 @@ func resultOf(outcome *message, e *relay.Event) error {
 	switch outcome.Kind {
 	case kindDelivered:
 		return nil
-	case kindAborted: // it has only obeyed an earlier timeout, so the event needs a new call
+	case kindAborted: // it has not begun, or has obeyed an earlier timeout, so the event needs a new call
 		return relay.ErrNotSent
 	case kindUnforwarded:
 		return errUnforwarded
@@ -146,6 +149,15 @@ func causeOf(outcome *message, e *relay.Event) error {
 
 // Concurrency implements [relay.Queuer].
 func (s *Stream) Concurrency() int { return s.calls.concurrency }
+
+// MostInFlight implements [ability.Lookahead] with one waiting event for each place. A single place
+// gets none, so that its events come in the relay's order.
+func (s *Stream) MostInFlight() int {
+	if places := max(s.calls.concurrency, s.jobs.concurrency); places > 1 {
+		return 2 * places
+	}
+	return 1
+}
 
 // Destination implements [relay.Destinationer]. The names are those of a webhook, through which
 // earlier libraries call their handlers, so that a pause holds for both.

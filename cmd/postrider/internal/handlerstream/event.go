@@ -19,6 +19,9 @@ import (
 // timeLayout is the one form of RFC 3339 that the standard library of each language reads.
 const timeLayout = "2006-01-02T15:04:05.000000+00:00"
 
+// jobPrefix begins the name of a call for a job of BullMQ or a task of Celery.
+const jobPrefix = "job-"
+
 // request is the frame that starts a call.
 type request struct {
 	// name is the same whenever a relay repeats this delivery. It differs for a replay, and for each branch.
@@ -47,6 +50,9 @@ func newRequest(e *relay.Event) (request, error) {
 	// The remaining fields can change between two tries, for example with a resolved payload.
 	sum := sha256.Sum256(append(head, e.Database+"\x00"+e.Branch...))
 	name := hex.EncodeToString(sum[:16])
+	if got.Type == "bullmq.job" || strings.HasPrefix(got.ContentType, "application/vnd.celery.") {
+		name = jobPrefix + name
+	}
 	head = appendText(head, "call", name)
 	head = appendText(head, "content_type", got.ContentType)
 	head = strconv.AppendInt(append(head, `,"schema_version":`...), int64(got.SchemaVersion), 10)

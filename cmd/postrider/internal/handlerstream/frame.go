@@ -39,6 +39,8 @@ type message struct {
 
 	// The fields of a start.
 	Concurrency    int      `json:"concurrency"`
+	JobConcurrency int      `json:"job_concurrency"`
+	Ahead          bool     `json:"ahead"`
 	DefaultRetries bool     `json:"default_retries"`
 	Running        []string `json:"running"`
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay"
@@ -19,7 +20,7 @@ type Stream struct {
 
 	in             *reader
 	out            *writer
-	calls          *calls
+	calls, jobs    *calls // the same, unless jobs have places of their own
 	defaultRetries bool
 
 	ended chan struct{}
@@ -37,9 +38,24 @@ func Open(in io.Reader, out io.Writer) (*Stream, error) {
 		return nil, fmt.Errorf("open the handler's stream: %w: it is not a start", errBroken)
 	}
 	s.Hosts = destination.NewHosts(func(relay.Event) string { return "" }, false)
-	s.calls = newCalls(start.Concurrency, start.Running, s.out)
+	s.calls = newCalls(start.Concurrency, s.out)
+	s.calls.sendsAhead = start.Ahead && start.JobConcurrency <= 0
+	s.jobs = s.calls
+	if start.JobConcurrency > 0 {
+		s.jobs = newCalls(start.JobConcurrency, s.out)
+	}
+	for _, name := range start.Running {
+		s.callsOf(name).adopt(name)
+	}
 	s.defaultRetries = start.DefaultRetries
 	return s, nil
+}
+
+func (s *Stream) callsOf(name string) *calls {
+	if strings.HasPrefix(name, jobPrefix) {
+		return s.jobs
+	}
+	return s.calls
 }
 
 // WantsDefaultRetries reports whether the application leaves the attempts and the waits to the relay.
@@ -73,7 +89,7 @@ func (s *Stream) read(stop func()) error {
 		case kindStop:
 			stop()
 		default:
-			if err := s.calls.end(m); err != nil {
+			if err := s.callsOf(m.Call).end(m); err != nil {
 				return err
 			}
 		}

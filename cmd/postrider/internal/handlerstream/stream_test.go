@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -26,12 +27,17 @@ type application struct {
 	toRelay *io.PipeWriter
 	writes  chan []byte // the relay's, which block until the application reads
 	stopped chan struct{}
+	notices []string // the kind and the call of each frame that was no event
 }
 
 func start(t *testing.T, concurrency int, running ...string) *application {
+	return startWith(t, message{Kind: kindStart, Concurrency: concurrency, Running: running})
+}
+
+func startWith(t *testing.T, first message) *application {
 	in, out := io.Pipe()
 	a := &application{t: t, toRelay: out, writes: make(chan []byte), stopped: make(chan struct{})}
-	go a.send(message{Kind: kindStart, Concurrency: concurrency, Running: running})
+	go a.send(first)
 	var err error
 	a.stream, err = Open(in, a)
 	testutil.Must(t, err)
@@ -72,6 +78,8 @@ func (a *application) calls() (names []string) {
 				testutil.Must(a.t, json.Unmarshal(frames[sizesBytes:bodyAt], &m))
 				if m.Kind == "event" {
 					names = append(names, m.Call)
+				} else {
+					a.notices = append(a.notices, m.Kind+" "+m.Call)
 				}
 				frames = frames[bodyAt+binary.BigEndian.Uint32(frames[4:]):]
 			}
@@ -212,6 +220,103 @@ func TestASlowTopic_LeavesAPlaceWhileOthersAreInUse(t *testing.T) {
 			a.expectCalls(places)
 			a.publish(event("quick", 1))
 			a.expectCalls(8 - places)
+		})
+	}
+}
+
+func TestJobs_HaveTheirOwnPlacesOnlyIfAsked(t *testing.T) {
+	for _, places := range []int{0, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			first := message{Kind: kindStart, Concurrency: 2, JobConcurrency: places}
+			fill := func(a *application) {
+				for id := range 30 {
+					e := event("a", id)
+					switch id {
+					case 10, 11:
+						e.Headers["ce-type"] = "bullmq.job"
+					case 20, 21:
+						e.ContentType = "application/vnd.celery.signature+json"
+					}
+					a.publish(e)
+				}
+			}
+			a := startWith(t, first)
+			fill(a)
+			first.Running = a.expectCalls(2 + places)
+			next := startWith(t, first)
+			fill(next)
+			next.expectCalls(0)
+			next.send(message{Kind: kindDelivered, Call: first.Running[1+places]})
+			next.expectCalls(1)
+		})
+	}
+}
+
+func TestADelay_ReturnsTheWaitingEventsOfItsTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := start(t, 1)
+		a.publish(event("a", 1))
+		same, other := a.publish(event("a", 2)), a.publish(event("b", 3))
+		a.send(message{Kind: kindRetryLater, DelaySeconds: 5, Call: a.expectCalls(1)[0]})
+		a.send(message{Kind: kindDelivered, Call: a.expectCalls(1)[0]})
+		expect(t, same, relay.ErrNotSent)
+		expect(t, other, nil)
+	})
+}
+
+func TestACallThatIsSentAhead(t *testing.T) {
+	type scene struct {
+		*application
+		running, ahead string
+		result         <-chan error // of the call ahead
+	}
+	told := func(s scene, kind string) {
+		s.t.Helper()
+		if s.expectCalls(0); !slices.Contains(s.notices, kind+" "+s.ahead) {
+			s.t.Fatalf("no %s among %q", kind, s.notices)
+		}
+	}
+	for name, play := range map[string]func(scene){
+		"has a whole timeout from its start": func(s scene) {
+			time.Sleep(timeout / 3)
+			s.send(message{Kind: kindDelivered, Call: s.running})
+			time.Sleep(timeout - time.Second)
+			s.send(message{Kind: kindDelivered, Call: s.ahead})
+			expect(s.t, s.result, nil)
+		},
+		"is recalled for another topic, and frees no place": func(s scene) {
+			s.publish(event("b", 3))
+			told(s, "recall")
+			s.send(message{Kind: kindAborted, Call: s.ahead})
+			expect(s.t, s.result, relay.ErrNotSent)
+			s.expectCalls(0)
+		},
+		"is awaited if it has begun before its recall": func(s scene) {
+			time.Sleep(timeout / 2)
+			told(s, "recall")
+			s.send(message{Kind: kindDelivered, Call: s.running}, message{Kind: kindDelivered, Call: s.ahead})
+			expect(s.t, s.result, nil)
+		},
+		"is hung if it begins after its try": func(s scene) {
+			expect(s.t, s.result, relay.ErrNotSent)
+			s.send(message{Kind: kindDelivered, Call: s.running})
+			told(s, "timeout")
+			expect(s.t, s.publish(event("a", 3)), errHung)
+			s.expectCalls(0)
+		},
+		"is not blamed for a crash": func(s scene) {
+			testutil.Must(s.t, s.toRelay.Close())
+			expect(s.t, s.result, relay.ErrNotSent)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				a := startWith(t, message{Kind: kindStart, Concurrency: 1, Ahead: true})
+				a.publish(event("a", 1))
+				result := a.publish(event("a", 2))
+				names := a.expectCalls(2)
+				play(scene{a, names[0], names[1], result})
+			})
 		})
 	}
 }

@@ -167,7 +167,7 @@ func (d *Destination) WorthSearching() bool {
 // NextRequest returns from when a [driver.Queuer] may get another request. It reports false if one must
 // return first. single says that requests should go one at a time, unless they are slow.
 func (d *Destination) NextRequest(single bool) (at time.Time, ok bool) {
-	limit, others := d.Outlet.Concurrency, d.Outlet.brokerLoad.Batches-d.Load.Batches
+	limit, others := d.Outlet.mostInFlight(d.Window.Quick()), d.Outlet.brokerLoad.Batches-d.Load.Batches
 	if others >= mostRequests || others >= manyRequests && d.Unproven() {
 		limit = 1
 	}
@@ -193,7 +193,7 @@ func (d *Destination) LearnRequest(err error, retry bool, took time.Duration) {
 		return
 	}
 	if err == nil || errclass.Refused(err) || d.Judge.FailuresLast() {
-		d.Window.Answered(took, d.Outlet.Concurrency)
+		d.Window.Answered(took, d.Outlet.mostInFlight(d.Window.Quick()))
 	} else if !retry || !d.Load.Contended(time.Now()) {
 		d.Window.Failed()
 	}

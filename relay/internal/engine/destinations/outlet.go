@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/admit"
@@ -27,6 +28,14 @@ type Outlet struct {
 
 // PerEvent reports whether each batch holds one event, so that its result waits for no other.
 func (o *Outlet) PerEvent() bool { return o.Concurrency > 0 }
+
+// mostInFlight limits the requests to one destination of a [driver.Queuer].
+func (o *Outlet) mostInFlight(quick bool) int {
+	if ahead, ok := o.Broker.(ability.Lookahead); ok && quick {
+		return ahead.MostInFlight()
+	}
+	return o.Concurrency
+}
 
 // IsWebhook reports whether its broker posts to URLs.
 func (o *Outlet) IsWebhook() bool {

@@ -87,3 +87,25 @@ func TestDestination_FailingRetriesDoNotKeepTheWindowSmall(t *testing.T) {
 		t.Error("a ninth request starts at once, although a first try has failed")
 	}
 }
+
+type lookingAhead struct{ driver.Broker }
+
+func (lookingAhead) MostInFlight() int { return 8 }
+
+func TestDestination_GetsEventsAheadOnlyWhileItIsQuick(t *testing.T) {
+	t.Parallel()
+	d := &Destination{Outlet: &Outlet{Broker: lookingAhead{}, Concurrency: 4}}
+	d.Outlet.brokerLoad = &d.Load
+	for range 7 {
+		d.Start(false, time.Now())
+	}
+	for _, took := range []time.Duration{10 * time.Millisecond, time.Second, 10 * time.Millisecond} {
+		for range 30 {
+			d.LearnRequest(nil, false, took)
+		}
+		at, ok := d.NextRequest(false)
+		if starts := ok && at.IsZero(); starts != (took < time.Second) {
+			t.Errorf("with answers after %v, an eighth request starts: %v", took, starts)
+		}
+	}
+}
