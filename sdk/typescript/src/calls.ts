@@ -1,15 +1,20 @@
 // Calls a handler for the events that its relay sends, and tells the relay how each call has ended.
 //
 // The relay limits the calls and watches their time. A call can outlive its relay, so the next relay
-// learns which ones still run, and gets their outcomes.
+// learns which ones still run, and gets their outcomes. The relay also sends calls ahead, which begin
+// in their order, each after the outcome that frees its place has been written.
+//
+// While the event loop is blocked, a call can time out or lose its relay, and its key can move on. So
+// calls begin, and outcomes leave, only in a turn that follows the loop's reading of the pipe.
 import { performance } from "node:perf_hooks";
-import { setImmediate } from "node:timers/promises";
+import type { Readable } from "node:stream";
+import { setImmediate } from "node:timers";
 import { inspect, types } from "node:util";
 import { longestDelaySeconds } from "./answer.js";
 import type { ReceivedEvent, RelayedEvent } from "./cloudevent.js";
 import { NeverRetryError } from "./errors.js";
 import { verdictOf } from "./failure.js";
-import { FrameReader, type FrameWriter, type Outcome } from "./frames.js";
+import { type Frame, FrameReader, type FrameWriter, type Outcome } from "./frames.js";
 import { type Progress, requestProgress } from "./progress.js";
 import { hasMethod } from "./session.js";
 import { NotForwardedError, requireForwarding } from "./tasks.js";
@@ -30,6 +35,7 @@ export type RelayHandler = (event: RelayedEvent, delivery: Delivery) => unknown;
 
 interface Settings {
   concurrency: number;
+  jobConcurrency?: number | undefined;
   timeout: number;
   defaultRetries: boolean;
   log: (line: string) => void;
@@ -38,6 +44,8 @@ interface Settings {
 // After handlers have blocked the event loop for so many milliseconds, their outcomes and the
 // application's own work come before the next call.
 const longestTurn = 10;
+// A call that has waited so many milliseconds for a place goes back to the relay, which may have lost its key.
+const longestWait = 1000;
 const nextTurn = setImmediate; // A test's fake timers may replace the module's function later.
 
 class Call {
@@ -83,41 +91,87 @@ class CallDelivery implements Delivery {
 /** The running calls of one handler. */
 export class Calls {
   readonly #running = new Map<string, Call>();
-  #relay: FrameWriter | undefined;
+  readonly #arrived = new Map<string, { event: RelayedEvent; at: number }>(); // They have not begun.
+  readonly #outcomes: (Outcome & { call: string })[] = []; // They have not been sent.
+  #relay: { writer: FrameWriter; reader: FrameReader } | undefined;
+  #awaitsTurn = false;
 
   constructor(private readonly handler: RelayHandler, private readonly settings: Settings) {}
 
   /** Serves one relay until its output ends, and passes on what it prints. It rejects for a broken frame. */
-  async serve(relay: FrameWriter, output: AsyncIterable<Buffer>, print: (text: Buffer) => void): Promise<void> {
-    const { concurrency, defaultRetries } = this.settings;
-    relay.send({ kind: "start", concurrency, default_retries: defaultRetries, running: [...this.#running.keys()] });
-    this.#relay = relay;
+  serve(writer: FrameWriter, output: Readable, print: (text: Buffer) => void): Promise<void> {
+    const { concurrency, jobConcurrency, defaultRetries } = this.settings;
+    const running = [...this.#running.keys(), ...this.#outcomes.map(({ call }) => call)];
+    writer.send({ kind: "start", concurrency, job_concurrency: jobConcurrency, ahead: true, default_retries: defaultRetries, running });
     const reader = new FrameReader();
-    try {
-      for await (const chunk of output) {
-        let turnBegan = performance.now();
-        const frames = [...reader.read(chunk)];
-        // A call can time out in the pipe, while the event loop is blocked. Its key may have moved on since.
-        const givenUp = new Set(frames.filter((frame) => frame.kind === "timeout").map((frame) => frame.call));
-        for (const frame of frames) {
-          if (frame.kind === "output") print(frame.text);
-          else if (frame.kind === "timeout") this.#running.get(frame.call)?.giveUp();
-          else if (givenUp.has(frame.call)) relay.send({ kind: "aborted", call: frame.call });
-          else void this.#run(frame.call, frame.event);
-          if (performance.now() - turnBegan < longestTurn) continue;
-          await nextTurn();
-          turnBegan = performance.now();
+    this.#relay = { writer, reader };
+    this.#requestTurn();
+    return new Promise<void>((resolve, reject) => {
+      output.on("end", resolve).on("close", resolve).on("error", reject).on("data", (chunk: Buffer) => {
+        try {
+          for (const frame of reader.read(chunk)) this.#take(frame, print);
+          this.#requestTurn();
+        } catch (error) {
+          output.destroy(error as Error);
         }
-      }
-    } finally {
+      });
+    }).finally(() => {
       this.#relay = undefined;
+      this.#arrived.clear();
       for (const call of this.#running.values()) call.giveUp();
-    }
+    });
   }
 
   /** Reports whether the caller is part of a call of the handler that has not ended. */
   isInHandler(): boolean {
     return [...this.#running.values()].some((call) => call.progress === requestProgress.getStore());
+  }
+
+  #take(frame: Frame, print: (text: Buffer) => void): void {
+    if (frame.kind === "output") print(frame.text);
+    else if (frame.kind === "event") this.#arrived.set(frame.call, { event: frame.event, at: performance.now() });
+    else if (this.#arrived.has(frame.call)) this.#abort(frame.call);
+    else if (frame.kind === "timeout") this.#running.get(frame.call)?.giveUp();
+  }
+
+  #abort(name: string): void {
+    this.#arrived.delete(name);
+    this.#outcomes.push({ kind: "aborted", call: name });
+  }
+
+  #abortArrivedBefore(time: number): void {
+    for (const [name, { at }] of this.#arrived) {
+      if (at >= time) return;
+      this.#abort(name);
+    }
+  }
+
+  get #freePlaces(): number {
+    return this.settings.concurrency + (this.settings.jobConcurrency ?? 0) - this.#running.size;
+  }
+
+  #requestTurn(): void {
+    if (this.#awaitsTurn) return;
+    this.#awaitsTurn = true;
+    const requested = performance.now();
+    // If other work has blocked the loop meanwhile, it reads the pipe again. Only once, since it may always be busy.
+    nextTurn(() => (performance.now() - requested < longestTurn ? this.#turn() : nextTurn(() => this.#turn())));
+  }
+
+  #turn(): void {
+    this.#awaitsTurn = false;
+    if (!this.#relay) return;
+    const { writer, reader } = this.#relay;
+    for (const outcome of this.#outcomes.splice(0)) writer.send(outcome);
+    writer.flush();
+    if (reader.inFrame) return; // A timeout may follow it.
+    const began = performance.now();
+    for (const [name, { event }] of this.#arrived) {
+      if (this.#freePlaces <= 0) return;
+      this.#arrived.delete(name);
+      void this.#run(name, event);
+      if (performance.now() - began >= longestTurn) return this.#requestTurn();
+    }
   }
 
   async #run(name: string, event: RelayedEvent): Promise<void> {
@@ -131,8 +185,11 @@ export class Calls {
     } catch (error) {
       outcome = this.#failed(error, event, call);
     }
+    const othersWait = this.#arrived.size > this.#freePlaces;
     this.#running.delete(name);
-    this.#relay?.send({ call: name, ...outcome });
+    this.#outcomes.push({ call: name, ...outcome });
+    if (othersWait) this.#abortArrivedBefore(outcome.delay ? Infinity : performance.now() - longestWait);
+    this.#requestTurn();
   }
 
   #failed(error: unknown, event: RelayedEvent, call: Call): Outcome {

@@ -4,7 +4,7 @@ import type { RelayedEvent } from "./cloudevent.js";
 /** A frame from the relay. */
 export type Frame =
   | { kind: "event"; call: string; event: RelayedEvent }
-  | { kind: "timeout"; call: string }
+  | { kind: "timeout" | "recall"; call: string }
   | { kind: "output"; text: Buffer };
 
 /** How a call has ended. The delay is in seconds. */
@@ -16,7 +16,7 @@ export interface Outcome {
 
 /** A frame for the relay. */
 export type Message =
-  | { kind: "start"; concurrency: number; default_retries: boolean; running: string[] }
+  | { kind: "start"; concurrency: number; job_concurrency?: number | undefined; ahead: boolean; default_retries: boolean; running: string[] }
   | { kind: "stop" }
   | (Outcome & { call: string });
 
@@ -37,6 +37,11 @@ export class FrameReader {
   // The chunks of a large frame are joined only once.
   #chunks: Buffer[] = [];
   #missing = sizesBytes;
+
+  /** Reports whether a frame has arrived only in part. */
+  get inFrame(): boolean {
+    return this.#chunks.length > 0;
+  }
 
   /** Yields the frames that a chunk completes. */
   *read(chunk: Buffer): Generator<Frame> {
@@ -73,7 +78,7 @@ function frameOf(text: string, body: Buffer): Frame {
   try {
     const head = JSON.parse(text) as Head;
     if (head.kind === "event") return { kind: "event", call: as("string", head.call), event: eventOf(head, body) };
-    if (head.kind === "timeout") return { kind: "timeout", call: as("string", head.call) };
+    if (head.kind === "timeout" || head.kind === "recall") return { kind: head.kind, call: as("string", head.call) };
     if (head.kind === "output") return { kind: "output", text: body };
   } catch {
     // The parser's error is dropped, because it quotes the event.
@@ -124,11 +129,12 @@ export class FrameWriter {
   send(message: Message): void {
     this.#heads.push(JSON.stringify(message));
     // A test's fake timers replace setImmediate and nextTick, but not promises.
-    if (this.#heads.length === 1) void Promise.resolve().then(() => this.#flush());
+    if (this.#heads.length === 1) void Promise.resolve().then(() => this.flush());
   }
 
-  #flush(): void {
+  flush(): void {
     const heads = this.#heads;
+    if (heads.length === 0) return;
     this.#heads = [];
     const frames = Buffer.allocUnsafe(heads.reduce((sum, head) => sum + sizesBytes + Buffer.byteLength(head), 0));
     let at = 0;

@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import { PassThrough } from "node:stream";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { NeverRetryError, RetryLaterError } from "postrider";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { Calls, type Handler } from "../src/calls.js";
@@ -54,10 +55,9 @@ test.each(vectors("frames").filter(({ heads }) => heads?.length))("frames share 
 });
 
 /** Plays the relay of a handler. */
-function serve(handler: Handler, log = vi.fn()) {
+function serve(handler: Handler, log = vi.fn(), calls = new Calls(handler, { concurrency: 2, timeout: 600_000, defaultRetries: false, log })) {
   const [pipe, sent] = [new PassThrough(), new Feed<Message>()];
-  const calls = new Calls(handler, { concurrency: 2, timeout: 600_000, defaultRetries: false, log });
-  void calls.serve({ send: sent.push } as unknown as FrameWriter, pipe, () => {});
+  const ended = calls.serve({ send: sent.push, flush() {} } as unknown as FrameWriter, pipe, () => {});
   const writer = new FrameWriter((frames) => pipe.write(frames));
   const send = (head: object) => writer.send(head as Message);
   async function call(fields: object = {}) {
@@ -65,8 +65,10 @@ function serve(handler: Handler, log = vi.fn()) {
     send({ ...JSON.parse(fromRelay[0]!.bytes[1]), call: "c", ...fields });
     return (await sent.until((all) => all.length > before))[before]!;
   }
-  return { call, send, sent, log };
+  return { call, send, sent, log, pipe, ended, restart: () => serve(handler, log, calls) };
 }
+
+const blockTheLoop = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
 
 test.each<[string, Handler, string, string, number?]>([
   ["a bug", () => Promise.reject(new RangeError("private")), "failed", "RangeError"],
@@ -101,7 +103,7 @@ test("the outcome of a call that blocks the event loop does not wait for the nex
   const outcomesBefore = new Feed<number>();
   const { call, sent } = serve(() => {
     outcomesBefore.push(sent.all.filter(({ kind }) => kind === "delivered").length);
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+    blockTheLoop();
   });
   await Promise.all([call(), call({ call: "next" })]);
   expect(await outcomesBefore.until((all) => all.length === 2)).toEqual([0, 1]);
@@ -132,4 +134,53 @@ test("a call that timed out while it waited in the pipe does not begin", async (
   send({ kind: "timeout", call: "c" });
   expect(await outcome).toEqual({ kind: "aborted", call: "c" });
   expect(handler).not.toHaveBeenCalled();
+});
+
+test("a call that timed out while an earlier one blocked the event loop does not begin", async () => {
+  const handler = vi.fn(() => (blockTheLoop(), send({ kind: "timeout", call: "next" })));
+  const { call, send, sent } = serve(handler as Handler);
+  await Promise.all([call(), call({ call: "next" })]);
+  expect(await sent.until((all) => all.length === 3)).toContainEqual({ kind: "aborted", call: "next" });
+  expect(handler).toHaveBeenCalledOnce();
+});
+
+test("a call whose timeout is behind a large frame does not begin", async () => {
+  const handler = vi.fn();
+  const { pipe, sent } = serve(handler);
+  const writes = new Feed<Buffer>();
+  const writer = new FrameWriter(writes.push);
+  for (const head of [{ ...JSON.parse(fromRelay[0]!.bytes[1]), call: "c" }, { kind: "output", pad: "x".repeat(1 << 20) }, { kind: "timeout", call: "c" }]) writer.send(head);
+  const [frames] = await writes.until((all) => all.length);
+  for (let at = 0; at < frames!.length; at += 1 << 16) await nextTurn(pipe.write(frames!.subarray(at, at + (1 << 16))));
+  expect((await sent.until((all) => all.length === 2))[1]).toEqual({ kind: "aborted", call: "c" });
+  expect(handler).not.toHaveBeenCalled();
+});
+
+test("if the relay dies while the event loop is blocked, no call begins, and the next relay gets the outcome", async () => {
+  const handler = vi.fn(() => void (blockTheLoop(), pipe.end()));
+  const { call, pipe, ended, restart } = serve(handler as Handler);
+  void Promise.all([call(), call({ call: "next" })]);
+  await ended;
+  await nextTurn();
+  expect(handler).toHaveBeenCalledOnce();
+  expect(await restart().sent.until((all) => all.length === 2)).toMatchObject([{ running: ["c"] }, { kind: "delivered", call: "c" }]);
+});
+
+test.each(["begins after an outcome", "is recalled", "is returned after a delay", "is returned after a long wait"])("a call that is sent ahead %s", async (fate) => {
+  const begun = new Feed<{ end: (result?: unknown) => void; signal: AbortSignal; sentBefore: number }>();
+  const { call, send, sent } = serve((_, { signal }) => new Promise((end) => begun.push({ end, signal, sentBefore: sent.all.length })));
+  for (const name of ["first", "second", "ahead"]) void call({ call: name });
+  const [first] = await begun.until((all) => all.length >= 2);
+  send({ kind: "recall", call: "first" });
+  if (fate === "is recalled") send({ kind: "recall", call: "ahead" });
+  if (fate.endsWith("wait")) {
+    const clock = vi.spyOn(performance, "now").mockReturnValue(performance.now() + 10_000);
+    onTestFinished(() => clock.mockRestore());
+  }
+  first!.end(fate.endsWith("delay") && Promise.reject(new RetryLaterError("busy", { delay: 2000 })));
+  await sent.until((all) => all.length > 1);
+  const begins = fate.startsWith("begins");
+  expect(begun.all.map(({ sentBefore }) => sentBefore)).toEqual(begins ? [1, 1, 2] : [1, 1]);
+  expect(sent.all.filter(({ kind }) => kind === "aborted")).toEqual(begins ? [] : [{ kind: "aborted", call: "ahead" }]);
+  expect(first!.signal.aborted).toBe(false);
 });

@@ -287,11 +287,12 @@ test("a pass delivers under fake timers", async () => {
 
 test("by default, only a pure forwarder makes more calls than a small pool has connections", async () => {
   const command = join(scratch(), "postrider");
-  writeFileSync(command, `#!/bin/sh\necho "error: $(head -c 42 | tail -c 34)" >&2\n`, { mode: 0o700 }); // It quotes the start of the stream.
+  writeFileSync(command, `#!/bin/sh\necho "error: $(head -c 64 | tail -c 56)" >&2\n`, { mode: 0o700 }); // It quotes the start of the stream.
   const queues = [queueOf("mail", () => {})];
   for (const [handler, calls] of [[() => {}, 4], [forward(queues, { otherwise() {} }), 4], [forward(queues), 32]] as const) {
-    await expect(start({ command, database: "sqlite:shop.db", handler })).rejects.toThrow(`"concurrency":${calls},`);
+    await expect(start({ command, database: "sqlite:shop.db", handler })).rejects.toThrow(`"concurrency":${calls},"job_concurrency":32,`);
   }
+  await expect(start({ command, database: "sqlite:shop.db", handler() {}, concurrency: 2 })).rejects.toThrow(`"concurrency":2,"ahead"`);
 });
 
 for (const trouble of ["is slow", "is down"]) {
