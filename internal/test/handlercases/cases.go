@@ -190,6 +190,9 @@ func (w *world) handle(answer http.ResponseWriter, r *http.Request) {
 		for r.Context().Err() == nil && strings.Count(w.app.latestOutput(), "relay started") < 2 {
 			time.Sleep(10 * time.Millisecond)
 		}
+	case "miss_relay":
+		w.app.killRelay()
+		time.Sleep(100 * time.Millisecond) // within the pause before a restart, whose beginning Java does not log
 	case "kill", "kill_both":
 		w.app.kill(action == "kill_both")
 	default:

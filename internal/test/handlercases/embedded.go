@@ -18,7 +18,9 @@ func RunEmbedded(t *testing.T, commandLine ...string) {
 // a file with more than routes.
 func needsChild(c testCase) bool {
 	onlyStarts := len(c.Events) == 0 && len(c.Passes) == 0
-	killsRelay := slices.ContainsFunc(c.Events, func(s script) bool { return slices.Contains(s.Calls, "kill_relay") })
+	killsRelay := slices.ContainsFunc(c.Events, func(s script) bool {
+		return slices.Contains(s.Calls, "kill_relay") || slices.Contains(s.Calls, "miss_relay")
+	})
 	needsFile := strings.Contains(c.Config, "brokers:") || strings.Contains(c.Config, "relay:")
 	return c.Options["command"] != "" || onlyStarts || killsRelay || needsFile
 }

@@ -3,6 +3,7 @@
 import re
 import signal
 import socket
+import sys
 from contextlib import suppress
 from queue import SimpleQueue
 from subprocess import PIPE, STDOUT
@@ -133,9 +134,10 @@ def test_the_command_starts_whatever_the_projects_checks_do(databases, monkeypat
     [(False, 8), (True, 3), ({"min_size": 1}, 1), ({"max_size": 6}, 5), ({"max_size": 80}, 8)],
 )
 def test_the_handler_leaves_a_connection_of_the_pool(databases, monkeypatch, pool, calls):
+    monkeypatch.delitem(sys.modules, "psycopg_pool", raising=False)
     monkeypatch.setitem(connection.settings_dict, "OPTIONS", {"pool": pool})
-    assert create_relay(database="sqlite:shop.db", handler=print)._concurrency == calls
-    assert create_relay(database="sqlite:shop.db", handler=print, concurrency=20)._concurrency == 20
+    assert create_relay(database="sqlite:shop.db", handler=print)._places()[0] == calls
+    assert create_relay(database="sqlite:shop.db", handler=print, concurrency=20)._places() == (20, 0)
 
 
 def test_the_settings_combine_tasks_and_an_asynchronous_handler(databases, shop):

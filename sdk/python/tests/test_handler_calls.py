@@ -1,5 +1,6 @@
 """What sdk/vectors/handlers.json cannot show: wrapped forwarders and gevent."""
 
+import sys
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -8,7 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from postrider import Event, Inbox, NeverRetryError, Outbox, Received
+from postrider import Event, Inbox, NeverRetryError, Outbox, Received, Relay, RelayError
 from postrider._tasks import NotForwardedError, note_forwarded, note_forwarder, require_forwarding
 from postrider.webhooks import flask_view
 from processes import PATIENCE, python
@@ -28,6 +29,25 @@ def test_a_forwarder_counts_in_any_thread_and_keeps_its_errors():
         raise KeyError(pool.submit(note_forwarded, replace(TASK)).result())
     with pytest.raises(NeverRetryError), require_forwarding(TASK):
         raise NeverRetryError
+
+
+def test_the_default_leaves_a_connection_of_psycopgs_pool_and_slows_no_forwarder(tmp_path, monkeypatch):
+    command = tmp_path / "postrider"
+    command.write_text('#!/bin/sh\nhead -c 60 | tail -c 52 >"$0.start"\n')
+    command.chmod(0o700)
+
+    def start_frame(**options):
+        with pytest.raises(RelayError):
+            Relay("sqlite:shop.db", print, command=command, **options).start()
+        return command.with_suffix(".start").read_text()
+
+    monkeypatch.setitem(sys.modules, "psycopg_pool", Mock())
+    assert '"concurrency":3,"job_concurrency":0' in start_frame()
+    note_forwarder("shop", pytest.fail)
+    assert '"concurrency":3,"job_concurrency":8' in start_frame()
+    assert '"concurrency":5,"job_concurrency":0' in start_frame(concurrency=5)
+    monkeypatch.delitem(sys.modules, "psycopg_pool")
+    assert '"concurrency":8,"job_concurrency":0' in start_frame()
 
 
 def through_inbox(shop, handler):

@@ -24,20 +24,33 @@ class Calls:
     """Has a thread for each call that has run at the same time, until `close`."""
 
     def __init__(
-        self, handler: Callable[[Received], object], concurrency: int, default_retries: bool
+        self,
+        handler: Callable[[Received], object],
+        concurrency: int,
+        job_concurrency: int,
+        default_retries: bool,
     ) -> None:
         self._handler = handler
-        self._start = {"kind": "start", "concurrency": concurrency, "default_retries": default_retries}
+        self._start = {
+            "kind": "start",
+            "concurrency": concurrency,
+            "job_concurrency": job_concurrency,
+            "default_retries": default_retries,
+        }
         self._waiting: queue.SimpleQueue[tuple[str, Received] | None] = queue.SimpleQueue()
         self._lock = threading.Lock()
         self._relay: FrameWriter | None = None
         self._running: set[str] = set()
+        self._unsent: dict[str, Head] = {}  # the outcomes of calls that have ended between two relays
         self._threads = 0
 
     def attach(self, relay: FrameWriter) -> None:
         """Begin the stream of a new relay, which takes the place of the last."""
         with self._lock:
-            relay.queue({**self._start, "running": list(self._running)})
+            relay.queue({**self._start, "running": [*self._running, *self._unsent]})
+            for call, outcome in self._unsent.items():
+                relay.queue({"call": call, **outcome})
+            self._unsent.clear()
             self._relay = relay
         relay.flush()
 
@@ -48,6 +61,12 @@ class Calls:
                 self._begin(relay, head["call"], event_of(head, body))
             elif head["kind"] == "output":
                 yield body
+
+    def detach(self, relay: FrameWriter) -> None:
+        """Keep further outcomes for the next relay, because the output of this one has ended."""
+        with self._lock:
+            if relay is self._relay:
+                self._relay = None
 
     def close(self) -> None:
         with self._lock:
@@ -89,6 +108,8 @@ class Calls:
         with self._lock:
             self._running.discard(call)
             relay = self._relay
+            if not relay:
+                self._unsent[call] = outcome
         if relay:
             relay.send({"call": call, **outcome})
 

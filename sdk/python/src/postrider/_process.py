@@ -163,8 +163,9 @@ class _Process:
             _log.error("%s", self.broken)
         finally:
             pipe.close()
-            if self._calls:  # a relay that nobody reads must end
-                self._stdin.close()
+            if self._calls:
+                self._calls.detach(self._stdin)
+                self._stdin.close()  # a relay that nobody reads must end
             self._reports.put("")
 
     def _pass_on(self, printed: Iterable[bytes]) -> None:

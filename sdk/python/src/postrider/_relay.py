@@ -7,6 +7,7 @@ import math
 import os
 import queue
 import signal
+import sys
 import threading
 from collections.abc import Awaitable, Callable, Iterator
 from concurrent.futures import Future
@@ -25,12 +26,14 @@ from ._names import Names
 from ._process import Command, Supervisor, find_command
 from ._queues import routes
 from ._schema import writer_arguments
+from ._tasks import has_forwarder
 from ._wire import Received
 
 Handler = Callable[[Received], object]
 _Child = TypeVar("_Child", Supervisor, Pass)
 
-DEFAULT_CONCURRENCY = 8  # the pools of SQLAlchemy and asyncpg have 15 and 10 connections
+_DEFAULT_CONCURRENCY = 8  # the pools of SQLAlchemy and asyncpg have 15 and 10 connections
+PSYCOPG_POOL_SIZE = 4  # by default
 
 _NAMES = "schema", "prefix", "table"
 _STOP_MARGIN = 5  # seconds in which a relay records its last results
@@ -49,6 +52,7 @@ class Relay:
     The handler gets each event at least once, in order for each key. It runs in up to
     `concurrency` threads, or on the event loop if it is an `async def`. A call that exceeds
     `timeout` seconds (30 by default) keeps its thread, and its outcome still counts.
+    The default `concurrency` is 8, or 3 if psycopg_pool has been imported, whose pools have 4 connections.
 
     An exception uses one of `max_attempts` (0 for no limit), unless it is an outage or a
     RetryLaterError. By default, an event is retried for about a day. After the last attempt or a
@@ -71,7 +75,7 @@ class Relay:
         config: str | os.PathLike[str] | None = None,
         names: Names | None = None,
         timeout: float | timedelta | None = None,
-        concurrency: int = DEFAULT_CONCURRENCY,
+        concurrency: int | None = None,
         max_attempts: int | None = None,
         on_failure: Literal["dead_letter", "block"] | None = None,
         handler_name: str | None = None,
@@ -91,12 +95,13 @@ class Relay:
         self._sets_timeout = handler is not None or timeout is not None  # a broker has the relay's default
         timeout = 30 if timeout is None else timeout
         self._timeout = timeout.total_seconds() if isinstance(timeout, timedelta) else timeout
-        if not 0 < self._timeout < math.inf or concurrency < 1:
+        if not 0 < self._timeout < math.inf or (concurrency is not None and concurrency < 1):
             raise ValueError("timeout and concurrency must be positive")
 
         self._database, self._handler, self._broker, self._config = database, handler, broker, config
         self._names, self._handler_name, self._command = names, handler_name, command
         self._concurrency, self._max_attempts, self._on_failure = concurrency, max_attempts, on_failure
+        self._pool_size: int | None = None  # if a framework's settings tell it
         self._run: _Run | None = None
 
     @property
@@ -217,7 +222,7 @@ class Relay:
                     loop = undo.enter_context(_own_loop())
                 handle = partial(run.call, _finishing(self._handler, loop))
                 default_retries = self._max_attempts is None and not self._config
-                calls = Calls(handle, self._concurrency, default_retries)
+                calls = Calls(handle, *self._places(), default_retries)
                 undo.callback(calls.close)  # last, because a stopping relay waits for the outcomes
             command = Command(self._arguments(flags), self._environment(), calls)
             child = spawn(command, self._timeout + _STOP_MARGIN)
@@ -227,6 +232,15 @@ class Relay:
             undo.callback(atexit.unregister, run.close)
             run.undo = undo.pop_all()
         return run, child
+
+    def _places(self) -> tuple[int, int]:
+        """Return the concurrency, and that of Celery's tasks if they are counted apart, or else 0."""
+        if self._concurrency:
+            return self._concurrency, 0
+        pool = self._pool_size or (PSYCOPG_POOL_SIZE if "psycopg_pool" in sys.modules else None)
+        if pool is None or pool > _DEFAULT_CONCURRENCY:
+            return _DEFAULT_CONCURRENCY, 0
+        return max(pool - 1, 1), _DEFAULT_CONCURRENCY if has_forwarder() else 0  # it needs no connection
 
     def _arguments(self, flags: list[str]) -> list[str]:
         args = [os.fspath(self._command or find_command()), "relay", "--until-stdin-closes", *flags]

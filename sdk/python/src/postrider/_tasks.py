@@ -59,6 +59,10 @@ def note_forwarder(targets: object, send: Callable[[Received], object]) -> None:
         _Process.send = None
 
 
+def has_forwarder() -> bool:
+    return _Process.targets is not None
+
+
 def note_forwarded(event: Received) -> None:
     """Record that a forwarder has got a task. Its outcome then counts, whatever it is."""
     for task in _tasks_of(event):

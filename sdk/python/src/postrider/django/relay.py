@@ -8,7 +8,7 @@ from django.conf import settings
 from django.db import close_old_connections, connections, reset_queries
 from django.utils.module_loading import import_string
 
-from .._relay import DEFAULT_CONCURRENCY, Handler, Relay, is_asynchronous
+from .._relay import PSYCOPG_POOL_SIZE, Handler, Relay, is_asynchronous
 from .._wire import Received
 from ._url import database_url
 
@@ -36,24 +36,25 @@ def create_relay(**overrides: Any) -> Relay:
     connection = connections[alias or "default"]
     if not options.get("database") and (alias or not options.get("config")):
         options["database"] = database_url(connection.vendor, connection.settings_dict)
-    if handler is not None and (size := _pool_size(connection.settings_dict)):
-        options.setdefault("concurrency", max(min(size - 1, DEFAULT_CONCURRENCY), 1))
     if is_asynchronous(handler):  # the ORM's calls then run in this thread, with its connections
         handler = update_wrapper(async_to_sync(handler), handler, updated=())
     if app is not None:
         from ..celery import forward
 
         handler = forward(app, otherwise=handler)
-    return Relay(handler=_like_a_request(handler) if callable(handler) else handler, **options)
+    relay = Relay(handler=_like_a_request(handler) if callable(handler) else handler, **options)
+    if size := _pool_size(connection.settings_dict):
+        relay._pool_size = size
+    return relay
 
 
 def _pool_size(database: dict[str, Any]) -> int | None:
-    """Return the most connections of psycopg's pool, which has only four by default."""
+    """Return the most connections of psycopg's pool."""
     pool = database.get("OPTIONS", {}).get("pool")
     if not pool:
         return None
     sizes = pool if isinstance(pool, dict) else {}
-    return int(sizes.get("max_size") or sizes.get("min_size", 4))
+    return int(sizes.get("max_size") or sizes.get("min_size", PSYCOPG_POOL_SIZE))
 
 
 def _imported(value: Any) -> Any:

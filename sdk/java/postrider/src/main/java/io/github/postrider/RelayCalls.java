@@ -6,7 +6,9 @@ import io.github.postrider.RelayFrames.Sender;
 import java.io.IOException;
 import java.io.InputStream;
 import java.lang.System.Logger.Level;
+import java.util.HashMap;
 import java.util.HashSet;
+import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
@@ -27,6 +29,7 @@ final class RelayCalls implements AutoCloseable {
   private final ExecutorService threads = Executors.newCachedThreadPool(task -> Relay.daemon("postrider-handler", task));
   private final Set<Thread> inHandler = ConcurrentHashMap.newKeySet();
   private final Set<String> running = new HashSet<>();
+  private final Map<String, Outcome> unsent = new HashMap<>(); // Their calls have ended between two relays.
   private @Nullable Sender relay;
 
   RelayCalls(Relay.Handler handler, int concurrency, boolean defaultRetries) {
@@ -51,7 +54,15 @@ final class RelayCalls implements AutoCloseable {
   synchronized void attach(Sender next) {
     next.send("{\"kind\":\"start\",\"concurrency\":" + concurrency + ",\"default_retries\":" + defaultRetries
         + ",\"running\":" + running.stream().map(Json::quote).collect(joining(",", "[", "]")) + "}");
+    unsent.forEach((call, outcome) -> next.send(outcome.head(call)));
+    running.removeAll(unsent.keySet());
+    unsent.clear();
     relay = next;
+  }
+
+  /** Keeps further outcomes for the next relay, because the output of this one has ended. */
+  synchronized void detach() {
+    relay = null;
   }
 
   /** Begins a call for each event in a relay's output, and passes on the lines that the relay prints. */
@@ -88,16 +99,20 @@ final class RelayCalls implements AutoCloseable {
     try {
       outcome = handle(call.event());
     } finally {
-      Sender current = end(call.name());
+      Sender current = end(call.name(), outcome);
       if (current != null) {
         current.send(outcome.head(call.name()));
       }
     }
   }
 
-  /** Returns the relay that awaits the call's outcome. */
-  private synchronized @Nullable Sender end(String call) {
-    running.remove(call);
+  /** Returns the relay that awaits the call's outcome, or keeps that for the next relay. */
+  private synchronized @Nullable Sender end(String call, Outcome outcome) {
+    if (relay == null) {
+      unsent.put(call, outcome);
+    } else {
+      running.remove(call);
+    }
     return relay;
   }
 

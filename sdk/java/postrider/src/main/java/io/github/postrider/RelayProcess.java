@@ -149,6 +149,7 @@ final class RelayProcess {
     } catch (OutOfMemoryError e) { // The supervisor must outlive it.
       broken = "the relay was stopped, because a call could not begin: " + e;
     } finally {
+      calls.detach();
       closeInput(); // A relay that nobody reads must end.
     }
   }
