@@ -8,7 +8,7 @@
 // calls begin, and outcomes leave, only in a turn that follows the loop's reading of the pipe.
 import { performance } from "node:perf_hooks";
 import type { Readable } from "node:stream";
-import { setImmediate } from "node:timers";
+import { scheduler } from "node:timers/promises";
 import { inspect, types } from "node:util";
 import { longestDelaySeconds } from "./answer.js";
 import type { ReceivedEvent, RelayedEvent } from "./cloudevent.js";
@@ -46,7 +46,6 @@ interface Settings {
 const longestTurn = 10;
 // A call that has waited so many milliseconds for a place goes back to the relay, which may have lost its key.
 const longestWait = 1000;
-const nextTurn = setImmediate; // A test's fake timers may replace the module's function later.
 
 class Call {
   readonly progress: Progress = {};
@@ -153,13 +152,19 @@ export class Calls {
   #requestTurn(): void {
     if (this.#awaitsTurn) return;
     this.#awaitsTurn = true;
+    void this.#awaitTurn();
+  }
+
+  async #awaitTurn(): Promise<void> {
     const requested = performance.now();
+    await scheduler.yield(); // A test's fake timers would replace setImmediate.
     // If other work has blocked the loop meanwhile, it reads the pipe again. Only once, since it may always be busy.
-    nextTurn(() => (performance.now() - requested < longestTurn ? this.#turn() : nextTurn(() => this.#turn())));
+    if (performance.now() - requested >= longestTurn) await scheduler.yield();
+    this.#awaitsTurn = false;
+    this.#turn();
   }
 
   #turn(): void {
-    this.#awaitsTurn = false;
     if (!this.#relay) return;
     const { writer, reader } = this.#relay;
     for (const outcome of this.#outcomes.splice(0)) writer.send(outcome);

@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { PassThrough } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -183,4 +184,15 @@ test.each(["begins after an outcome", "is recalled", "is returned after a delay"
   expect(begun.all.map(({ sentBefore }) => sentBefore)).toEqual(begins ? [1, 1, 2] : [1, 1]);
   expect(sent.all.filter(({ kind }) => kind === "aborted")).toEqual(begins ? [] : [{ kind: "aborted", call: "ahead" }]);
   expect(first!.signal.aborted).toBe(false);
+});
+
+test("calls run if a test has faked the timers before it imports the library", () => {
+  const script = `require("node:test").mock.timers.enable();
+    const { Calls } = require("./dist/calls.js");
+    const calls = new Calls(() => {}, { concurrency: 1 });
+    const pipe = new (require("node:stream").PassThrough)();
+    calls.serve({ send: ({ kind }) => console.log(kind), flush() {} }, pipe);
+    pipe.write(require("node:fs").readFileSync(0));`;
+  const printed = execFileSync(process.execPath, ["--no-warnings", "--input-type=commonjs", "-e", script], { input: bytes(fromRelay[0]!.bytes) });
+  expect(printed.toString()).toBe("start\ndelivered\n");
 });
