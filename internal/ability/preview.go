@@ -4,8 +4,8 @@ import "context"
 
 type shortPreviewKey struct{}
 
-// WithShortPreview returns a context in which a preview with payloads ends early. It is for a
-// caller that holds the whole list several times over, and has little memory.
+// WithShortPreview returns a context in which a preview reads few payloads at a time, and ends early
+// if it shows them. It is for a caller that has little memory, and holds the list several times over.
 func WithShortPreview(ctx context.Context) context.Context {
 	return context.WithValue(ctx, shortPreviewKey{}, true)
 }

@@ -1,12 +1,15 @@
 package scenariotest
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 	"github.com/postrider/postrider/wire"
@@ -150,5 +153,35 @@ func TestPreview_ListsItsLimitOfLargePayloads(t *testing.T) {
 	p := w.relay().Preview(t.Context(), relay.PreviewOptions{Limit: 40, Content: true})[0]
 	if len(p.Messages) != 40 || len(p.Findings) > 0 {
 		t.Errorf("%d messages, findings %v, error %v", len(p.Messages), p.Findings, p.Err)
+	}
+}
+
+// fetchSizes notes the most rows that a fetch has returned.
+type fetchSizes struct {
+	*memory.Store
+
+	most int
+}
+
+func (s *fetchSizes) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+	f, err := s.Store.Fetch(ctx, q)
+	s.most = max(s.most, len(f.Rows))
+	return f, err
+}
+
+func TestPreview_AShortOneHoldsFewPayloads(t *testing.T) {
+	tier.CI(t)
+	t.Parallel()
+	w := newWorld(t, memory.ServerConfig{})
+	for _, key := range keys(200) {
+		w.put("orders", key, strings.Repeat("x", 1<<20))
+	}
+	for content, want := range map[bool]int{false: 200, true: 5} {
+		store := &fetchSizes{Store: w.db.Connect()}
+		r := w.relay(func(c *relay.Config) { c.Databases[0].Store = store })
+		p := r.Preview(ability.WithShortPreview(t.Context()), relay.PreviewOptions{Limit: 200, Content: content})[0]
+		if len(p.Messages) != want || store.most > 9 {
+			t.Errorf("content %t: %d messages from fetches of up to %d rows, error %v", content, len(p.Messages), store.most, p.Err)
+		}
 	}
 }

@@ -55,7 +55,7 @@ func Read(ctx context.Context, cfg Settings, store *adapter.Store, o spec.Previe
 		publisher: publish.NewPublisher(publish.Settings{Share: share, RowsLocked: cfg.Competes}, store, c, nil),
 		stopped:   map[driver.Key]bool{}, records: map[string]string{}, conditions: map[string]ability.Conditions{},
 	}
-	v.short = o.Content && ability.WantsShortPreview(ctx)
+	v.short = ability.WantsShortPreview(ctx)
 	v.out.Database = cfg.Outbox.Database
 	v.out.Err = v.read(share.Limit(ctx))
 	if store.MultiSchema != nil {
@@ -72,7 +72,7 @@ type previewer struct {
 	screen     *buffer.Screen
 	router     *destinations.Router
 	publisher  *publish.Publisher
-	short      bool // the list ends after shownBytes
+	short      bool // fetches are small, and the list ends after shownBytes
 
 	out spec.Preview
 	// seen are the rows that further fetches skip, and without are the topics.
@@ -135,7 +135,7 @@ func (v *previewer) readPending(ctx context.Context) error {
 	if v.short {
 		bytes = min(bytes, 2*shownBytes)
 	}
-	for range previewPages {
+	for pages := 0; pages < previewPages; {
 		slices.SortFunc(v.seen, adapter.CompareIDs)
 		// A full fetch of a MultiSchema also maintains its change markers, and a peek does not.
 		f, err := v.store.Fetch(ctx, driver.FetchQuery{Skip: v.seen, Without: v.without, Rows: rows, Bytes: bytes, Peek: v.cfg.Outbox.HasSchemas})
@@ -145,7 +145,11 @@ func (v *previewer) readPending(ctx context.Context) error {
 		v.router.Pauses().Replace(f.Paused)
 		maps.Copy(v.records, branches.RecordsOf(f.Paused))
 		v.connection.NoteClock(f.Now, time.Now())
+		before := v.events
 		v.list(ctx, f.Rows)
+		if !v.short || v.events == before { // small fetches may need more pages to reach the limit
+			pages++
+		}
 		for _, row := range slices.Concat(f.Rows, f.Closed) {
 			v.seen = append(v.seen, row.ID)
 		}
