@@ -121,7 +121,7 @@ func (p events) IdleLanes(lanes driver.Lanes, now time.Time) driver.Lanes {
 	return p.buffer.IdleLanes(lanes, p.dispatcher.Hanging(now))
 }
 
-func (p events) LockedLanes() driver.Lanes { return p.buffer.Locked.Lanes() }
+func (p events) LockedLanes() driver.Lanes { return p.settler.Locks().Lanes() }
 
 func (p events) Renewal(now time.Time) (lines []string, ok bool) {
 	if p.dispatcher.Overdue(now) {

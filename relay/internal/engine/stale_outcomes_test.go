@@ -156,3 +156,21 @@ func TestHeldKeys_TakesNoLockedRowWithoutAKey(t *testing.T) {
 	finish(p)
 	want(t, "buffered", p.buffer.Len(), 1)
 }
+
+func TestSettler_KeepsALaneOnlyForAnUnrecordedDelivery(t *testing.T) {
+	t.Parallel()
+	var w written
+	p := wired(t, &stubStore{settle: w.settle})
+	items := queueOutcomes(p)
+	unsent := &buffer.Item{Row: testRow(9, "b")}
+	p.settler.Locks().Begin([]*buffer.Item{unsent}, ability.Locks{unsent.Row.ID: ""})
+	waitForLock(p, items)
+	want(t, "lanes during the locks", events{p}.LockedLanes().Len(), 1)
+	w.err = errDown
+	commit(p)
+	commit(p)
+	want(t, "lanes until the commit", events{p}.LockedLanes().Len(), 1)
+	w.err = nil
+	endWaits(t, p)
+	want(t, "lanes after it", events{p}.LockedLanes().Len(), 0)
+}

@@ -3,7 +3,6 @@ package buffer
 import (
 	"strings"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -51,17 +50,6 @@ func (l *Locked) Any() bool { return len(l.bytes) > 0 }
 
 // HasKey reports whether a key waits.
 func (l *Locked) HasKey(k driver.Key) bool { return l.keys[k] }
-
-// Lanes returns those in which something waits.
-func (l *Locked) Lanes() (lanes driver.Lanes) {
-	for k := range l.keys {
-		lanes.Add(driver.LaneOf(k.Key, outbox.ID{}))
-	}
-	for _, it := range l.keyless {
-		lanes.Add(driver.LaneOf("", it.Row.EventID))
-	}
-	return lanes
-}
 
 // KeysAmong returns the keys of some items that wait.
 func (l *Locked) KeysAmong(items []*Item) map[driver.Key]bool {

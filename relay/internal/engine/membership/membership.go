@@ -94,7 +94,7 @@ type Events interface {
 	LeaseRevived()
 	// IdleLanes returns those of the lanes that have no row whose outcome is worth waiting for.
 	IdleLanes(lanes driver.Lanes, now time.Time) driver.Lanes
-	// LockedLanes returns those with a key that waits for a locked row.
+	// LockedLanes returns those with a delivery whose record waits for a locked row.
 	LockedLanes() driver.Lanes
 	// Renewal returns the lines for [driver.Leaser].Renew, or false if the lease must not be renewed.
 	Renewal(now time.Time) (lines []string, ok bool)

@@ -25,7 +25,7 @@ import (
 // writes. It sets all outcomes of their keys aside, so that a crash leaves no row behind a settled
 // one, and writes the others. The rows leave the buffer, and so hold up no fetch or stop.
 // Instead, [buffer.Locked] keeps their keys from being read until those outcomes have committed,
-// and their lanes stay with this relay.
+// and the lanes of their deliveries stay with this relay.
 //
 //	a locked row ──► its key waits ── the row is free ──► a settlement of its own ──► the key is read again
 //	                      ▲                                        │
@@ -38,6 +38,7 @@ type LockWaits struct {
 
 	waits     map[buffer.LockName]*lockWait
 	free      []buffer.LockName // by the last check
+	recording driver.Lanes      // of the deliveries that takeFree has returned, until they commit
 	checking  bool
 	nextCheck time.Time
 }
@@ -49,11 +50,25 @@ type lockWait struct {
 	holder string
 }
 
+func (w *lockWait) lane() uint8 { return driver.LaneOf(w.locked.Row.Key.Key, w.locked.Row.EventID) }
+
 // checkEvery is the time between two checks of the locked rows.
 const checkEvery = 500 * time.Millisecond
 
 func (l *LockWaits) reset() {
 	l.waits, l.free, l.checking = map[buffer.LockName]*lockWait{}, nil, false
+	l.recording = driver.Lanes{}
+}
+
+// Lanes returns those with a delivery that was set aside and has not committed.
+func (l *LockWaits) Lanes() driver.Lanes {
+	lanes := l.recording
+	for _, w := range l.waits {
+		if len(w.delivered) > 0 {
+			lanes.Add(w.lane())
+		}
+	}
+	return lanes
 }
 
 // Begin makes the keys of those items wait that are locked.
@@ -152,11 +167,15 @@ func (l *LockWaits) takeFree() *pending {
 		w := l.waits[name]
 		l.free = l.free[1:]
 		delete(l.waits, name)
+		if len(w.delivered) > 0 {
+			l.recording.Add(w.lane())
+		}
 		p.delivered, p.untaken = append(p.delivered, w.delivered...), append(p.untaken, w.untaken...)
 		if l.lease.OwnsRow(&w.locked.Row) { // otherwise the lane's new owner decides about failed events
 			p.others, p.marks, p.dead = append(p.others, w.others...), append(p.marks, w.marks...), append(p.dead, w.dead...)
 		}
 		p.then = append(p.then, func() {
+			l.recording = driver.Lanes{}
 			if l.waits[name] == nil {
 				l.buffer.Locked.End(name)
 			}
@@ -169,7 +188,7 @@ func (l *LockWaits) takeFree() *pending {
 // may have delivered them.
 func (l *LockWaits) LoseLanes(lanes driver.Lanes) {
 	for _, w := range l.waits {
-		if row := &w.locked.Row; lanes.Has(driver.LaneOf(row.Key.Key, row.EventID)) {
+		if lanes.Has(w.lane()) {
 			w.others, w.marks, w.dead = nil, nil, nil
 		}
 	}
