@@ -37,9 +37,9 @@ func handlerRoute(maxAttempts int) func(*relay.Config) {
 	}
 }
 
-func (w *world) application(container bool, maxAttempts int) *application {
+func (w *world) application(container bool, route func(*relay.Config)) *application {
 	a := &application{Broker: w.broker.Connect(), container: container, started: make(chan struct{}), dead: make(chan struct{})}
-	a.child = w.node(nil, handlerRoute(maxAttempts), func(c *relay.Config) { c.Brokers["default"] = a })
+	a.child = w.node(nil, route, func(c *relay.Config) { c.Brokers["default"] = a })
 	close(a.started)
 	synctest.Wait()
 	return a
@@ -83,7 +83,7 @@ func (a *application) isDead() bool {
 }
 
 // supervise keeps some instances of the application running for a while, and counts their crashes.
-func (w *world) supervise(instances int, container bool, maxAttempts int) (crashes int) {
+func (w *world) supervise(instances int, container bool, route func(*relay.Config)) (crashes int) {
 	running := make([]*application, instances)
 	for range 300 {
 		for i, a := range running {
@@ -91,7 +91,7 @@ func (w *world) supervise(instances int, container bool, maxAttempts int) (crash
 				crashes++
 			}
 			if a == nil || a.isDead() {
-				running[i] = w.application(container, maxAttempts)
+				running[i] = w.application(container, route)
 			}
 		}
 		time.Sleep(3 * time.Second)
@@ -130,7 +130,7 @@ func TestHandlerCrash_UsesTheAttemptsOfItsEventOnly(t *testing.T) {
 				}
 				w.put("orders", "bad", "behind")
 				w.write("mail", keys(20), 2)
-				crashes := w.supervise(c.instances, container, c.attempts)
+				crashes := w.supervise(c.instances, container, handlerRoute(c.attempts))
 				if most := len(c.poison) * (c.attempts + 3); crashes > most {
 					t.Errorf("%d crashes, want at most %d", crashes, most)
 				}
@@ -156,8 +156,22 @@ func TestHandlerCrash_DoesNotGoOnForTheDayOfTheDefaultRetries(t *testing.T) {
 	t.Parallel()
 	inAndOutOfContainers(t, func(t *testing.T, w *world, container bool) {
 		w.put("orders", "bad", "!kills")
-		crashes := w.supervise(1, container, handlerretry.MaxAttempts)
+		crashes := w.supervise(1, container, func(c *relay.Config) {
+			handlerRoute(handlerretry.MaxAttempts)(c)
+			c.Routes[0].Retry.Longest = handlerretry.LongestWait
+		})
 		if dead := w.db.Dead(); crashes > 13 || len(dead) != 1 || dead[0].Attempts != 10 {
+			t.Errorf("after %d crashes: %+v", crashes, dead)
+		}
+	})
+}
+
+func TestHandlerCrash_UsesAllAttemptsThatTheUserHasSet(t *testing.T) {
+	t.Parallel()
+	inAndOutOfContainers(t, func(t *testing.T, w *world, container bool) {
+		w.put("orders", "bad", "!kills")
+		crashes := w.supervise(1, container, handlerRoute(handlerretry.MaxAttempts))
+		if dead := w.db.Dead(); crashes <= 13 || len(dead) != 0 {
 			t.Errorf("after %d crashes: %+v", crashes, dead)
 		}
 	})
@@ -167,7 +181,7 @@ func TestHandlerCrash_BlocksItsEventWithoutALimitOfAttempts(t *testing.T) {
 	t.Parallel()
 	inAndOutOfContainers(t, func(t *testing.T, w *world, container bool) {
 		w.put("orders", "bad", "!kills")
-		crashes := w.supervise(1, container, 0)
+		crashes := w.supervise(1, container, handlerRoute(0))
 		if held := w.db.Held(); crashes > 4 || len(held) != 1 || held[0].State != relay.HeldBlocked {
 			t.Errorf("after %d crashes: %+v", crashes, held)
 		}
@@ -179,7 +193,7 @@ func TestHandlerCrash_AKillDuringAStopUsesNoAttempt(t *testing.T) {
 	inAndOutOfContainers(t, func(t *testing.T, w *world, container bool) {
 		w.put("orders", "k", "slow")
 		for range 30 {
-			a := w.application(container, 1)
+			a := w.application(container, handlerRoute(1))
 			w.until(time.Minute, "the lanes", func() bool { return a.child.lanes() > 0 })
 			time.Sleep(time.Second)
 			a.child.cancel()
@@ -189,7 +203,7 @@ func TestHandlerCrash_AKillDuringAStopUsesNoAttempt(t *testing.T) {
 		if len(w.db.Pending()) != 1 {
 			t.Fatalf("dead letters: %+v", w.db.Dead())
 		}
-		w.application(container, 1)
+		w.application(container, handlerRoute(1))
 		w.until(time.Hour, "the delivery", func() bool { return w.has("slow") })
 	})
 }

@@ -68,7 +68,8 @@ func (s *slowStart) owesAttempt(it *buffer.Item) bool {
 // crashFailure is the result of that attempt. The default retries outlast an outage, but must not
 // let one event crash the application for a day.
 func crashFailure(it *buffer.Item) error {
-	hasDefaults := it.Queue.Topic.Route.MaxAttempts == handlerretry.MaxAttempts
+	route := it.Queue.Topic.Route
+	hasDefaults := route.MaxAttempts == handlerretry.MaxAttempts && route.LongestRetry() == handlerretry.LongestWait
 	if hasDefaults && it.Row.Attempts+1 >= handlerretry.ShortAttempts {
 		return errclass.Permanent(errclass.ErrCrashed)
 	}
