@@ -63,3 +63,25 @@ func TestTimeout_AStopLeavesIdleLanesToOtherRelays(t *testing.T) {
 		}
 	})
 }
+
+func TestTimeout_AStopWaitsForACustomerThatHasTimedOutBefore(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		takes := time.Hour
+		w, stop := start(t, forCustomers, threeDays, func(r *request) int {
+			r.takes, takes = takes, 6*time.Second
+			return 200
+		})
+		w.writeTo("slow", 1)
+		time.Sleep(time.Second)
+		w.join(forCustomers, threeDays)
+		time.Sleep(20 * time.Second)
+		w.writeTo("slow", 1)
+		w.until(time.Minute, "the second event", func() bool { return len(w.far.all(every)) == 2 })
+		stop()
+		time.Sleep(time.Minute)
+		if n := len(w.far.all(every)); n != 2 {
+			t.Errorf("%d requests for 2 events", n)
+		}
+	})
+}

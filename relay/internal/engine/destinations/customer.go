@@ -31,6 +31,11 @@ func (d *Destination) IsCustomer() bool { return destination.ServesCustomers(d.O
 // about this relay.
 func (d *Destination) CustomerFails() bool { return destination.IsCustomerError(d.Judge.Cause()) }
 
+// CustomerGetsRequests reports whether that server fails after it has got a request.
+func (d *Destination) CustomerGetsRequests() bool {
+	return destination.ReachedCustomer(d.Judge.Cause())
+}
+
 func (d *Destination) isQuietCustomer() bool {
 	unused := d.Load.Batches == 0 && d.queued == 0
 	return unused && d.IsCustomer() && time.Since(d.Judge.Until()) > quietCustomer

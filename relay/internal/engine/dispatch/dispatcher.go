@@ -296,7 +296,8 @@ func (p *Dispatcher) AwaitsBroker(broker string, latest time.Time) bool {
 }
 
 // Hanging returns the rows of calls that are silent at a destination whose calls time out. Waiting
-// for them would avoid no duplicate, because the next timeout leaves their outcome open too.
+// for them would avoid no duplicate, because the next timeout leaves their outcome open too. A customer
+// who gets the requests is an exception, because only the recorded attempt keeps a retry on its schedule.
 func (p *Dispatcher) Hanging(now time.Time) map[*buffer.Item]bool {
 	rows := map[*buffer.Item]bool{}
 	for b, sent := range p.inFlight {
@@ -304,7 +305,7 @@ func (p *Dispatcher) Hanging(now time.Time) map[*buffer.Item]bool {
 			continue
 		}
 		for _, it := range b.Items {
-			rows[it] = !it.Dest.IsClosed() && it.Dest.Hangs()
+			rows[it] = !it.Dest.IsClosed() && it.Dest.Hangs() && !it.Dest.CustomerGetsRequests()
 		}
 	}
 	return rows
