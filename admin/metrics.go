@@ -158,6 +158,7 @@ var metrics = []metric{
 	total("outbox_attempts_total", "Sends of an event, whatever their outcome.", func(c relay.Counts) int64 { return c.Attempts }),
 	total("outbox_failed_total", "Sends of an event that failed, for any reason.", func(c relay.Counts) int64 { return c.Failed }),
 	total("outbox_dead_total", "Events that became dead letters.", func(c relay.Counts) int64 { return c.Dead }),
+	total("outbox_unsendable_total", "Events for customers that became dead letters because no request could be made of them.", func(c relay.Counts) int64 { return c.Unsendable }),
 	total("outbox_held_total", "Failures after which a key, or an event without one, had to wait.", func(c relay.Counts) int64 { return c.Held }),
 	total("outbox_missed_total", "Outcomes that were not recorded because another relay or an operator had changed the row first.", func(c relay.Counts) int64 { return c.Missed }),
 	total("outbox_fetches_total", "Queries that read events from the outbox.", func(c relay.Counts) int64 { return c.Fetches }),

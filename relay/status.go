@@ -196,6 +196,8 @@ type Counts struct {
 	// Dropped events are not among Delivered. Split counts the events that were replaced by copies.
 	Dropped int64 `json:"dropped,omitempty"`
 	Split   int64 `json:"split,omitempty"`
+	// Unsendable counts the dead letters for customers that were never sent, as for a missing header.
+	Unsendable int64 `json:"unsendable,omitempty"`
 }
 
 // TypeCount is how many events of a topic and type were delivered.

@@ -33,7 +33,7 @@ type Config struct {
 	EventURLs bool
 	// Customers says that the URLs belong to customers. Each request that was sent and failed then counts
 	// as an attempt and follows the route's retry schedule, and a customer's failure raises no alert.
-	// Default false.
+	// After its last attempt, the event is a dead letter unless the route says otherwise. Default false.
 	Customers bool
 
 	// Secret is the Standard Webhooks signing secret: "whsec_" and 24 to 64 bytes in base64.

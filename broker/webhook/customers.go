@@ -37,19 +37,24 @@ func (c *call) blame(ctx context.Context, t *target, e *relay.Event, came progre
 
 // network tells a customer that cannot be reached from a relay that can reach no customer.
 //
-// On a quiet night only dead customers are tried, so failures without any answer prove nothing. A host
-// that failed before another answered is always at fault itself. For other hosts, the network is if
+// On a quiet night only dead customers are tried, so failures without any answer prove nothing. The
+// network is at fault for a host if
 //
-//   - the broker's own URL has failed its check since the last answer, or
-//   - enough hosts have failed for events that were written since then. That is a majority of the hosts
-//     that have ever answered, but from fewestSuspects to mostSuspects.
+//   - the broker's own URL fails its check, and no new connection has had an answer since the host
+//     began to fail, or
+//   - no customer has answered since then, and enough hosts have failed for events that were written
+//     after the last answer. That is a majority of the hosts that have ever answered, but from
+//     fewestSuspects to mostSuspects.
 type network struct {
 	mu sync.Mutex
-	// lastAnswer is at first a little before the start, so that the backlog of dead customers is older.
+	// Before any answer, lastAnswer is a little before the first failure, so that the backlog of dead
+	// customers is older, however long the relay has stood by.
 	lastAnswer time.Time
-	known      map[string]bool      // the first hosts that have answered
-	failing    map[string]time.Time // since when each host could not be reached
-	suspects   map[string]bool
+	// lastOpening is the last answer on a new connection. An old one outlives a broken name server.
+	lastOpening time.Time
+	known       map[string]bool      // the first hosts that have answered
+	failing     map[string]time.Time // since when each host could not be reached
+	suspects    map[string]bool
 	// failedCheck is the host of the broker's own URL while that fails, and otherwise "".
 	failedCheck string
 }
@@ -61,18 +66,19 @@ const (
 	manyFailingHosts = 50_000
 )
 
-func newNetwork(now time.Time) *network {
-	return &network{lastAnswer: now.Add(-time.Minute), known: map[string]bool{}, failing: map[string]time.Time{}, suspects: map[string]bool{}}
+func newNetwork() *network {
+	return &network{known: map[string]bool{}, failing: map[string]time.Time{}, suspects: map[string]bool{}}
 }
 
 // answered is told of any answer of a customer.
 func (n *network) answered(host string, reused bool, now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !reused || n.failedCheck == "" { // an old connection outlives a broken name server
-		n.lastAnswer, n.failedCheck = now, ""
-		clear(n.suspects)
+	if !reused {
+		n.lastOpening, n.failedCheck = now, ""
 	}
+	n.lastAnswer = now
+	clear(n.suspects)
 	delete(n.failing, host)
 	if len(n.known) < 2*mostSuspects {
 		n.known[host] = true
@@ -99,13 +105,19 @@ func (n *network) failed(host string, due, now time.Time) bool {
 	if n.failing[host].IsZero() {
 		n.failing[host] = now
 	}
+	if n.lastAnswer.IsZero() {
+		n.lastAnswer = now.Add(-time.Minute)
+	}
+	_, checksCustomer := n.failing[n.failedCheck]
+	ownURLFails := n.failedCheck != "" && !checksCustomer
+	if ownURLFails && n.failing[host].After(n.lastOpening) {
+		return true
+	}
 	if !n.failing[host].After(n.lastAnswer) {
 		return false
 	}
 	if due.After(n.lastAnswer) && len(n.suspects) < mostSuspects {
 		n.suspects[host] = true
 	}
-	_, checksCustomer := n.failing[n.failedCheck]
-	ownURLFails := n.failedCheck != "" && !checksCustomer
-	return ownURLFails || len(n.suspects) >= min(max(len(n.known)/2+1, fewestSuspects), mostSuspects)
+	return len(n.suspects) >= min(max(len(n.known)/2+1, fewestSuspects), mostSuspects)
 }

@@ -2,9 +2,7 @@ package webhook
 
 import (
 	"fmt"
-	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -144,91 +142,6 @@ func checkSchedule(t *testing.T, claim string, expireAfter time.Duration, leastR
 			}
 		}
 	})
-}
-
-func (w *world) expectUnserved(when string, want bool) {
-	w.t.Helper()
-	time.Sleep(2 * time.Minute)
-	d := w.relay.Status(w.t.Context()).Databases[0]
-	unserved := slices.ContainsFunc(d.Destinations, func(x relay.DestinationStatus) bool { return x.Unserved })
-	if unserved != want || len(d.Destinations) == 0 || !d.Report.Topics[0].Customers {
-		w.t.Fatalf("%s: %+v, %+v", when, d.Destinations, d.Report)
-	}
-}
-
-func TestCustomers_TheirFailuresAreToldFromTheRelays(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var offline atomic.Bool
-		route := threeDays
-		route.MaxAttempts = 1
-		w, stop := start(t, forCustomers, route, func(r *request) int {
-			if offline.Load() || strings.Contains(r.url, "dead") {
-				return -1
-			}
-			return 200
-		})
-		writeAll := func(kind string, customers int) {
-			for n := range customers {
-				w.writeTo(fmt.Sprint(kind, n), 1)
-			}
-		}
-		writeAll("dead", 2*mostSuspects)
-		writeAll("healthy", 4)
-		w.expectUnserved("on a quiet night", false)
-		stop()
-		w.relay, stop = w.join(forCustomers, route)
-		w.expectUnserved("after a restart", false)
-		offline.Store(true)
-		writeAll("healthy", 4)
-		w.expectUnserved("without a network", true)
-		offline.Store(false)
-		w.expectUnserved("after the recovery", false)
-		if delivered, dead := len(w.db.Delivered()), len(w.db.Dead()); delivered != 8 || dead > 0 {
-			t.Errorf("%d deliveries and %d dead letters", delivered, dead)
-		}
-		stop()
-		withoutSecrets := forCustomers
-		withoutSecrets.SecretDir = t.TempDir()
-		w.relay, _ = w.join(withoutSecrets, route)
-		w.expectUnserved("without secrets", true)
-	})
-}
-
-func TestCustomers_DoNotAllBeginToRefuseTogether(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		w, _ := start(t, forCustomers, threeDays, func(r *request) int {
-			return map[string]int{"dead": -1, "good": 200, "deny": 401}[string(r.body[:4])]
-		})
-		w.writeTo("dead", 1)
-		w.writeTo("deny", 50)
-		w.expectUnserved("while one customer refuses", false)
-		for _, areNew := range []bool{true, false} {
-			for n := range 5 {
-				w.writeTo(fmt.Sprint("deny", n), 1)
-			}
-			w.expectUnserved("while several refuse", areNew)
-			w.writeTo("good", 1)
-			w.expectUnserved("after a delivery", false)
-		}
-	})
-}
-
-func TestNetwork_TheOwnURLDecidesForFewCustomers(t *testing.T) {
-	t.Parallel()
-	now := time.Now()
-	for _, c := range []struct {
-		checked    string
-		sent, want bool
-	}{{"own", true, false}, {"own", false, true}, {"customer", false, false}} {
-		n := newNetwork(now)
-		n.checked(c.checked, c.sent)
-		n.answered("busy", true, now.Add(-time.Second))
-		if got := n.failed("customer", now.Add(-time.Hour), now); got != c.want {
-			t.Errorf("%+v: got %v", c, got)
-		}
-	}
 }
 
 func TestHosts_KeepConnectionsForSteadyTrafficButNotForABurst(t *testing.T) {

@@ -213,6 +213,7 @@ groups:
                     > (sum by (job, database) (outbox_dead_events{customers=""} offset 15m) or 0 * sum by (job, database) (outbox_dead_total))
                 )
             )
+            or sum by (job, database) (increase(outbox_unsendable_total[15m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "A relay has given up on events of {{ $labels.database }} in the last 15 minutes."

@@ -450,6 +450,21 @@ tests:
           - {labels: '{alertname="OutboxDeadLetters"}', value: 1}
           - {labels: '{alertname="OutboxNewDeadLetters"}', value: 1}
 
+  - name: an event for a customer that cannot be sent is our failure
+    interval: 1m
+    input_series:
+      - {series: 'outbox_dead_events{database="shop", topic="webhooks", customers="true"}', values: 1+1x30}
+      - {series: 'outbox_dead_total{database="shop"}', values: 1+1x30}
+      - {series: 'outbox_unsendable_total{database="shop"}', values: 0+0x20 1+0x10}
+    promql_expr_test:
+      - eval_time: 19m
+        expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~".*DeadLetters"})
+        exp_samples: []
+      - eval_time: 23m
+        expr: count by (alertname) (ALERTS{alertstate="firing", alertname=~".*DeadLetters"})
+        exp_samples:
+          - {labels: '{alertname="OutboxNewDeadLetters"}', value: 1}
+
   - name: a relay falls behind its customers
     interval: 1m
     input_series:

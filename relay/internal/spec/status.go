@@ -113,6 +113,7 @@ type Counts struct {
 	HistoryLost int64
 	Dropped     int64
 	Split       int64
+	Unsendable  int64
 }
 
 // TypeCount is a copy of relay.TypeCount.

@@ -1,10 +1,10 @@
 package destinations
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/judge"
 	"github.com/postrider/postrider/relay/internal/spec"
@@ -12,12 +12,12 @@ import (
 
 // refusalRun is what a broker's customers have refused since one of them last accepted an event.
 //
-// Wrong secrets, a wrong clock, or an application that has forgotten its endpoints open no circuit. But
-// customers do not begin to refuse together, so refusingHosts of them show a failure on the relay's side.
-// That changes only what operators are told.
+// Wrong secrets, a wrong clock, an expired client certificate, or an application that has forgotten its
+// endpoints look like a failure of each customer. But customers do not begin to refuse together, so
+// refusingHosts of them show a failure on the relay's side. That changes only what operators are told.
 type refusalRun struct {
 	accepted    uint64          // as [judge.Call].Ended
-	hosts       map[string]bool // an event without a host counts as one
+	hosts       map[string]bool // an event for which no URL could be made counts as one
 	since, last time.Time
 	cause       error
 }
@@ -33,15 +33,21 @@ func (r *refusalRun) observe(d *Destination, result *judge.Result[EventRef], cal
 	if result.Kind == judge.Accepted {
 		*r = refusalRun{accepted: call.Ended}
 	}
-	if result.Kind != judge.Refused || result.Attempted || call.Began < r.accepted {
+	reached := destination.ReachedCustomer(result.Err)
+	refused := result.Kind == judge.Refused || reached
+	if !refused || result.Attempted || call.Began < r.accepted {
 		return
 	}
 	if call.Now.Sub(r.last) > refusalLife {
 		r.hosts, r.since = map[string]bool{}, call.Now
 	}
 	r.last, r.cause = call.Now, result.Err
-	if isNew := d.failure == nil || d.host == ""; isNew && len(r.hosts) < refusingHosts {
-		r.hosts[cmp.Or(d.host, string(result.ID.EventID[:]))] = true
+	switch {
+	case len(r.hosts) >= refusingHosts:
+	case d.host == "" && !reached:
+		r.hosts[string(result.ID.EventID[:])] = true
+	case d.failure == nil:
+		r.hosts[d.host] = true
 	}
 }
 

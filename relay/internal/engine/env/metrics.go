@@ -16,6 +16,7 @@ type Metrics struct {
 	Tailed, TailStarts      atomic.Int64
 	OnOldServer             atomic.Int64 // the last count of the events that a switchover has left behind
 	InboxGaps               atomic.Int64 // the sum of the gaps that the resenders have last read
+	Unsendable              atomic.Int64
 	CommitToAck             driver.Histogram
 	Drains                  DrainClock
 
@@ -96,6 +97,7 @@ func (m *Metrics) Describe(d *spec.DatabaseStatus) {
 		Wakeups: m.Wakeups.Load(), Kept: m.Kept.Load(), LanesMoved: m.LanesMoved.Load(),
 		LeaseLosses: m.LeaseLosses.Load(), HistoryLost: m.historyLost.Load(), Attempts: m.attempts.Load(),
 		Tailed: m.Tailed.Load(), TailStarts: m.TailStarts.Load(), Dropped: m.dropped.Load(), Split: m.Split.Load(),
+		Unsendable: m.Unsendable.Load(),
 	}
 	d.Delivered = m.tally.counts()
 	for _, c := range m.drops.counts() {

@@ -215,7 +215,12 @@ func (p *Policy) count(it *buffer.Item, err error) buffer.Verdict {
 		return buffer.Verdict{Mark: m}
 	}
 	attrs := []any{naming.TopicAttr(row.Topic), "key", p.Redact.Key(row.Key.Key), "event", row.EventID, "attempts", m.Attempts, "error", m.Error}
-	if rt.DeadLetters(row.Key.Key) || errclass.IsDeclined(err) && rt.OnFailure == "" {
+	// A blocked key pages an operator, who could do nothing about these failures.
+	receiversChoice := errclass.IsDeclined(err) || destination.IsCustomerError(err)
+	if rt.DeadLetters(row.Key.Key) || receiversChoice && rt.OnFailure == "" {
+		if it.Dest.IsCustomer() && !receiversChoice {
+			p.Metrics.Unsendable.Add(1)
+		}
 		p.Log.Warn("dead letter", attrs...)
 		return buffer.Verdict{Death: &driver.Death{Ref: row.Ref, Attempts: m.Attempts, Class: string(errclass.ClassOf(err)), Cause: m.Error}}
 	}
