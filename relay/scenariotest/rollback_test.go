@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -321,6 +323,44 @@ func TestRollback_ToAPlainRouteEachMessageHasTheWholeCommand(t *testing.T) {
 		old.wantUnready("so the topic's events wait")
 		if whole, all := strings.Count(log.String(), command), strings.Count(log.String(), "postrider retire"); whole != all || all == 0 {
 			t.Errorf("%d of %d commands name all branches:\n%s", whole, all, log.String())
+		}
+	})
+}
+
+// deployToSilentTopics records the branches a and b for ten times as many topics as a fetch carries.
+func (w *world) deployToSilentTopics() {
+	for _, name := range keys(320) {
+		w.put("silent."+name, "k", "1")
+	}
+	w.drainWith(toAAndB)
+}
+
+func TestRollback_ARetirementReachesSilentTopics(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.deployToSilentTopics()
+		old := w.node(nil, onlyToA)
+		time.Sleep(2 * time.Minute)
+		old.wantUnready("postrider retire")
+		w.retireByCommand(operate.Retirement{Branches: []string{"b"}})
+		w.until(3*defaultLease, "readiness", old.ready)
+	})
+}
+
+func TestRollback_AReloadUndoesNoRetirementOfASilentTopic(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.deployToSilentTopics()
+		n := w.reloading(fault.Random(1, fault.Rates{Delay: 1, MaxDelay: 40 * time.Millisecond}), toAAndB)
+		time.Sleep(2 * time.Minute)
+		w.retireByCommand(operate.Retirement{Branches: []string{"b"}, Overrule: func(_, _ string) bool { return true }})
+		time.Sleep(time.Second)
+		n.reload(withTypeAtB("b*"))
+		time.Sleep(time.Minute)
+		for _, c := range w.db.Controls() {
+			if !branchrecord.Has(c.Reason, branchrecord.Retired("b")) {
+				t.Fatalf("the record of %s is %q", c.Name, c.Reason)
+			}
 		}
 	})
 }

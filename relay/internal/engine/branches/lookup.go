@@ -22,9 +22,10 @@ type RecordRead struct {
 	found  []driver.Control
 }
 
-// beginLookUp returns a read that also asks for the topics that wait, and for the given ones.
+// beginLookUp returns a read that asks for the given topics, and for those that wait or lack a branch.
 func (r *Registry) beginLookUp(topics []string) *RecordRead {
-	return &RecordRead{lookUp: r.bulk.Records, topics: append(slices.Collect(maps.Keys(r.changes)), topics...)}
+	watched := slices.AppendSeq(slices.Collect(maps.Keys(r.changes)), maps.Keys(r.lacking))
+	return &RecordRead{lookUp: r.bulk.Records, topics: append(watched, topics...)}
 }
 
 // Context returns the context for the read itself.

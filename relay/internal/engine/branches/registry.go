@@ -63,7 +63,7 @@ type Registry struct {
 	many    bool                      // the last whole list had more than fewRecords, and no new one is wanted
 	running bool
 	failing bool
-	current bool // a read has listed the records since this relay last gained lanes
+	current bool // a read has listed the records since this relay last gained lanes or doubted them
 
 	amended     forks               // those that are not the route's own
 	lacking     map[string][]string // by topic, the recorded branches that its route lacks
@@ -216,6 +216,10 @@ func (r *Registry) Rerouted(now time.Time) {
 		c.restart(now)
 	}
 	r.next = now
+	if r.many { // the records of silent topics may be outdated, so none is written before the next list
+		r.current = false
+		r.poller.ReadAgain(cadence.Unblocked)
+	}
 	r.listAgain()
 	r.review(slices.AppendSeq(slices.Collect(maps.Keys(r.listed)), maps.Keys(r.changes)))
 	r.surveyAgain(now)
