@@ -108,7 +108,7 @@ func (c *retireCommand) retire(ctx context.Context, o operate.Outbox, d config.D
 // checkLasts fails if a relay would undo the retirement at once.
 func (c *retireCommand) checkLasts(ctx context.Context, o operate.Outbox, relays []inspect.Relay) error {
 	trial := c.retirement
-	if trial.Undo || trial.DryRun {
+	if trial.Undo {
 		return nil
 	}
 	trial.DryRun = true
