@@ -28,7 +28,7 @@ import (
 //	ready    A bad relay that has been found out is never ready again, and a good one becomes ready.
 //	status   While only bad relays run and events wait, "status" fails.
 //	bound    After a rollback to routes that lack a branch, the other branches and topics are not delayed.
-//	hole     In the end, each place has every event, in the order of its key.
+//	hole     In the end, each place has exactly the events of its condition, in the order of their keys.
 //	attempt  No event has used an attempt.
 //
 // Only the record of branches tells a relay that starts alone of its mistake. With other mistakes, a
@@ -63,8 +63,10 @@ var mistakes = []mistake{plainRoute, missingBranch, mistypedTopic, wrongSecret, 
 func (m mistake) contradictsRecord() bool { return m == plainRoute || m == missingBranch }
 
 // routes sends "orders" to the places x and y, and "audit" to z. A mistake in them concerns only "orders".
-func (m mistake) routes() []relay.Route {
-	x, y := relay.Branch{Name: "x", Route: relay.Route{Destination: "x"}}, relay.Branch{Name: "y", Route: relay.Route{Destination: "y"}}
+// The branch y takes only the type typeOfY, unless that is empty.
+func (m mistake) routes(typeOfY string) []relay.Route {
+	x := relay.Branch{Name: "x", Route: relay.Route{Destination: "x"}}
+	y := relay.Branch{Name: "y", Type: typeOfY, Route: relay.Route{Destination: "y"}}
 	orders := relay.Route{Topic: "orders", Branches: []relay.Branch{x, y}}
 	switch m {
 	case plainRoute:
@@ -86,6 +88,7 @@ type badRollout struct {
 	random  *rand.Rand
 	mistake mistake
 	active  int
+	typeOfY string
 	db      *memory.Store
 	broker  *memory.Broker
 
@@ -109,11 +112,19 @@ const (
 
 func newBadRollout(t *testing.T, seed uint64) *badRollout {
 	r := rand.New(rand.NewPCG(seed, 84))
-	return &badRollout{
+	b := &badRollout{
 		t: t, random: r, mistake: mistakes[seed%uint64(len(mistakes))], active: oneOf(r, 0, 256),
 		db: memory.New(memory.Config{Name: "db", Sessions: r.IntN(2) == 0}), broker: memory.NewBroker(memory.ServerConfig{}),
 	}
+	// A trial finds the other mistakes only if its few events reach y.
+	if evenRound := seed/uint64(len(mistakes))%2 == 0; evenRound && b.mistake.contradictsRecord() {
+		b.typeOfY = typeOfRound(0)
+	}
+	return b
 }
+
+// typeOfRound gives each key two types in turn.
+func typeOfRound(round int) string { return fmt.Sprint("type", round%2) }
 
 func (b *badRollout) run() {
 	defer b.running.Wait()
@@ -215,7 +226,7 @@ func (b *badRollout) start(m mistake) *replica {
 	cfg := relay.Config{
 		Databases: []relay.Database{{Name: "db", Store: fault.NewStore(session, in)}},
 		Brokers:   map[string]relay.Broker{"default": fault.NewBroker(b.broker.Connect(), in)},
-		Routes:    m.routes(), Active: b.active,
+		Routes:    m.routes(b.typeOfY), Active: b.active,
 	}
 	if *fleetLog {
 		cfg.Logger = slog.New(slog.NewTextHandler(b.t.Output(), nil)).With("mistake", m, "started", time.Now().Format(time.TimeOnly))
@@ -238,7 +249,8 @@ func (b *badRollout) pass(lasts time.Duration, traffic bool) {
 	for range lasts / rolloutTick {
 		if traffic {
 			for _, topic := range []string{"orders", "audit"} {
-				b.db.Insert(relay.Row{Key: relay.Key{Topic: topic, Key: fmt.Sprint(topic, b.rounds%rolloutKeys)}, Payload: []byte(strconv.Itoa(b.rounds))})
+				key := relay.Key{Topic: topic, Key: fmt.Sprint(topic, b.rounds%rolloutKeys)}
+				b.db.Insert(relay.Row{Key: key, Type: typeOfRound(b.rounds), Payload: []byte(strconv.Itoa(b.rounds))})
 			}
 			b.rounds++
 		}
@@ -251,17 +263,23 @@ func (b *badRollout) pass(lasts time.Duration, traffic bool) {
 
 func (b *badRollout) check() {
 	for _, place := range places {
-		has := map[int]bool{}
+		has, every := map[int]bool{}, 1
+		if place == "y" && b.typeOfY != "" {
+			every = 2
+		}
 		for _, a := range b.broker.At(place) {
 			n, err := strconv.Atoi(string(a.Payload))
 			testutil.Must(b.t, err)
-			if n >= rolloutKeys && !has[n-rolloutKeys] {
+			if n%every != 0 {
+				b.t.Fatalf("hole: %s has event %d, which its condition excludes", place, n)
+			}
+			if before := n - every*rolloutKeys; before >= 0 && !has[before] {
 				b.t.Fatalf("hole: %s has event %d, and lacks the one before it", place, n)
 			}
 			has[n] = true
 		}
-		if len(has) != b.rounds {
-			b.t.Errorf("hole: %s has %d of %d events", place, len(has), b.rounds)
+		if want := (b.rounds + every - 1) / every; len(has) != want {
+			b.t.Errorf("hole: %s has %d of %d events", place, len(has), want)
 		}
 	}
 	rows := b.db.Pending()

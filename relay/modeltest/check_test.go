@@ -51,15 +51,15 @@ func drawLeaseless(rt *rapid.T) history {
 	return h
 }
 
-// A lock is no fault. Only a relay that takes the lane over during the lock sends its key's events again.
+// A lock is no fault, so it causes no duplicate, also while relays join.
 func TestModel_LockedRowsKeepTheGuarantees(t *testing.T) {
 	t.Parallel()
 	locking := []string{"lock", "lock", "lock", "lock"}
 	rapid.Check(t, func(rt *rapid.T) {
 		var h history
 		if rapid.Bool().Draw(rt, "faultless") {
-			h = drawHistory(rt, writing, locking, failing)
-			h.relays, h.leases = 1, true
+			h = drawHistory(rt, writing, locking, []string{"start"}, failing)
+			h.leases = true
 		} else {
 			h = drawHistory(rt, writing, locking, joining, failing, breaking)
 			h.leases = true

@@ -167,8 +167,7 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 	var slowSent time.Time
 	seen := map[string]bool{}
 	for _, a := range b.server.Log() {
-		movedWhileLocked := string(a.Payload) == "locked" && s.relays > 1
-		if seen[a.Identity] && s.life == 0 && !s.poison && !movedWhileLocked {
+		if seen[a.Identity] && s.life == 0 && !s.poison {
 			t.Errorf("%+v: duplicate without a fault: %s", s, a.Payload)
 		}
 		if string(a.Payload) == "slow" && !seen[a.Identity] {
