@@ -74,7 +74,7 @@ func TestSchemas_ARetirementReachesIdleSchemas(t *testing.T) {
 	keepRunning(t, r)
 	for _, tenant := range tenants {
 		eventually(t, "the retirement in "+tenant.names.Schema, func() bool {
-			return tenant.Count(t, `SELECT count(*) FROM {{control}} WHERE reason = 'a,b,b:retired'`) == 1
+			return tenant.Count(t, `SELECT count(*) FROM {{control}} WHERE reason ~ '^a,(a:[0-9a-f]+:retired,)?b,b:retired$'`) == 1
 		})
 	}
 }
