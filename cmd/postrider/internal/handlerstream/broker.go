@@ -147,16 +147,17 @@ func causeOf(outcome *message, e *relay.Event) error {
 	return relay.Hint(errors.New("the handler raised "+class), "see the application's log")
 }
 
-// Concurrency implements [relay.Queuer].
-func (s *Stream) Concurrency() int { return s.calls.concurrency }
+// Concurrency implements [relay.Queuer]. The relay does not know which destinations get jobs, so it
+// may fill the larger set of places, and other events wait here.
+func (s *Stream) Concurrency() int { return max(s.calls.concurrency, s.jobs.concurrency) }
 
-// MostInFlight implements [ability.Lookahead] with one waiting event for each place. A single place
-// gets none, so that its events come in the relay's order.
+// MostInFlight implements [ability.Lookahead] with one waiting event for each of the handler's places.
+// A single place gets none, so that its events come in the relay's order.
 func (s *Stream) MostInFlight() int {
-	if places := max(s.calls.concurrency, s.jobs.concurrency); places > 1 {
-		return 2 * places
+	if s.calls.concurrency == 1 {
+		return s.Concurrency()
 	}
-	return 1
+	return s.Concurrency() + s.calls.concurrency
 }
 
 // Destination implements [relay.Destinationer]. The names are those of a webhook, through which

@@ -252,6 +252,15 @@ func TestJobs_HaveTheirOwnPlacesOnlyIfAsked(t *testing.T) {
 	}
 }
 
+func TestJobs_GetAllTheirPlacesAlsoFromASlowQueue(t *testing.T) {
+	for _, c := range []struct{ calls, jobs, slow, quick int }{{1, 0, 1, 1}, {4, 0, 4, 8}, {4, 32, 32, 36}} {
+		s := &Stream{calls: newCalls(c.calls, nil), jobs: newCalls(c.jobs, nil)}
+		if s.Concurrency() != c.slow || s.MostInFlight() != c.quick {
+			t.Errorf("%+v: the relay may send %d events, or %d if they are quick", c, s.Concurrency(), s.MostInFlight())
+		}
+	}
+}
+
 func TestADelay_ReturnsTheWaitingEventsOfItsTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := start(t, 1)
