@@ -4,13 +4,16 @@ import sys
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import wraps
 from subprocess import PIPE
 from unittest.mock import Mock
 
 import pytest
+from celery import Celery
 
 from postrider import Event, Inbox, NeverRetryError, Outbox, Received, Relay, RelayError
 from postrider._tasks import NotForwardedError, note_forwarded, note_forwarder, require_forwarding
+from postrider.celery import forward
 from postrider.webhooks import flask_view
 from processes import PATIENCE, python
 
@@ -36,16 +39,18 @@ def test_the_default_leaves_a_connection_of_psycopgs_pool_and_slows_no_forwarder
     command.write_text('#!/bin/sh\nhead -c 60 | tail -c 52 >"$0.start"\n')
     command.chmod(0o700)
 
-    def start_frame(**options):
+    def start_frame(handler=print, **options):
         with pytest.raises(RelayError):
-            Relay("sqlite:shop.db", print, command=command, **options).start()
+            Relay("sqlite:shop.db", handler, command=command, **options).start()
         return command.with_suffix(".start").read_text()
 
     monkeypatch.setitem(sys.modules, "psycopg_pool", Mock())
     assert '"concurrency":3,"job_concurrency":0' in start_frame()
-    note_forwarder("shop", pytest.fail)
-    assert '"concurrency":3,"job_concurrency":8' in start_frame()
-    assert '"concurrency":5,"job_concurrency":0' in start_frame(concurrency=5)
+    forwarder = forward(Celery("shop", broker="memory://", set_as_current=False))
+    wrapper = wraps(forwarder)(lambda event: forwarder(event))  # it may open a transaction
+    assert '"concurrency":3,"job_concurrency":8' in start_frame(forwarder)
+    assert '"concurrency":3,"job_concurrency":0' in start_frame(wrapper)
+    assert '"concurrency":5,"job_concurrency":0' in start_frame(forwarder, concurrency=5)
     monkeypatch.delitem(sys.modules, "psycopg_pool")
     assert '"concurrency":8,"job_concurrency":0' in start_frame()
 

@@ -9,7 +9,7 @@ import { endLapsedWindow, keyOf } from "./job-deduplication.js";
 import { inWritersTrace, telemetryOf } from "./job-trace.js";
 import { kindOf } from "./rules.js";
 import { hasMethod } from "./session.js";
-import { noteForwarded, noteForwarder, pureForwarders } from "./tasks.js";
+import { forwarders, noteForwarded, noteForwarder } from "./tasks.js";
 
 /** A `Queue` of BullMQ. */
 export interface Queue {
@@ -105,7 +105,7 @@ export function forward<Result = true, Event extends ReceivedEvent = ReceivedEve
     return true;
   };
   noteForwarder(queues, (event) => handle(event as Event)); // Only `otherwise` needs more than a ReceivedEvent.
-  if (!otherwise) pureForwarders.add(handle);
+  forwarders.set(handle, { onlyJobs: !otherwise });
   return handle;
 }
 

@@ -6,7 +6,7 @@ import { findCommand } from "./command.js";
 import { type DrainReport, runPass } from "./drain.js";
 import { jobTopic, queueHeader } from "./job.js";
 import { type Command, Supervisor } from "./supervisor.js";
-import { hasForwarder, pureForwarders } from "./tasks.js";
+import { forwarders, hasForwarder } from "./tasks.js";
 import { unknownNames } from "./warnings.js";
 import { writerArguments } from "./writers.js";
 
@@ -38,7 +38,7 @@ export interface RelayOptions {
   prefix?: string | undefined;
   /** How many milliseconds a delivery may take, and `stop` waits for it. Default 30,000 for a handler. */
   timeout?: number | undefined;
-  /** How many calls of the handler may run at once. Default 4, and up to 32 more for the jobs of BullMQ. */
+  /** How many calls of the handler may run at once. Default 4. If the handler is the result of `forward`, jobs get 32. */
   concurrency?: number | undefined;
   /** How often an event may fail, or 0 for no limit. By default, a handler's event is retried for about a day. */
   maxAttempts?: number | undefined;
@@ -119,9 +119,9 @@ const logToConsole = (line: string): void => console.error(line);
 
 function callsOf({ handler, concurrency, timeout = defaultTimeout, maxAttempts, config, log = logToConsole }: RelayOptions): Calls | undefined {
   if (!handler) return undefined;
-  // No handler shows whether it wraps a forwarder, so the relay counts the jobs apart.
-  const jobConcurrency = concurrency === undefined && hasForwarder() ? forwarderConcurrency : undefined;
-  concurrency ??= pureForwarders.has(handler) ? forwarderConcurrency : defaultConcurrency;
+  const forwarder = concurrency === undefined ? forwarders.get(handler) : undefined;
+  const jobConcurrency = forwarder && !forwarder.onlyJobs ? forwarderConcurrency : undefined;
+  concurrency ??= forwarder?.onlyJobs ? forwarderConcurrency : defaultConcurrency;
   return new Calls(handler, { concurrency, jobConcurrency, timeout, defaultRetries: maxAttempts === undefined && !config, log });
 }
 

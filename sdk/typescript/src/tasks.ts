@@ -31,8 +31,8 @@ let forwarder: { queues: readonly unknown[]; send?: Send } | undefined;
 const acknowledged: string[] = [];
 const mostAcknowledged = 1000;
 
-/** The handlers that only forward jobs, and so need no connection to the database. */
-export const pureForwarders = new WeakSet<object>();
+/** The results of `forward`. Unlike a handler that wraps them, they take no database connection for a job. */
+export const forwarders = new WeakMap<object, { onlyJobs: boolean }>();
 
 const tasksOf = (id: string): Task[] => [...inHandlers].filter((task) => task.id === id);
 

@@ -285,12 +285,17 @@ test("a pass delivers under fake timers", async () => {
   expect(await drainRelay({ database, binary: setting("BINARY"), log: () => {}, handler() {} })).toMatchObject({ delivered: 1 });
 });
 
-test("by default, only a pure forwarder makes more calls than a small pool has connections", async () => {
+test("by default, only a forwarder that nothing wraps makes more calls than a small pool has connections", async () => {
   const command = join(scratch(), "postrider");
   writeFileSync(command, `#!/bin/sh\necho "error: $(head -c 64 | tail -c 56)" >&2\n`, { mode: 0o700 }); // It quotes the start of the stream.
   const queues = [queueOf("mail", () => {})];
-  for (const [handler, calls] of [[() => {}, 4], [forward(queues, { otherwise() {} }), 4], [forward(queues), 32]] as const) {
-    await expect(start({ command, database: "sqlite:shop.db", handler })).rejects.toThrow(`"concurrency":${calls},"job_concurrency":32,`);
+  const forwarder = forward(queues);
+  for (const [handler, places] of [
+    [(event: ReceivedEvent) => forwarder(event), `4,"ahead"`],
+    [forward(queues, { otherwise() {} }), `4,"job_concurrency":32,`],
+    [forwarder, `32,"ahead"`],
+  ] as const) {
+    await expect(start({ command, database: "sqlite:shop.db", handler })).rejects.toThrow(`"concurrency":${places}`);
   }
   await expect(start({ command, database: "sqlite:shop.db", handler() {}, concurrency: 2 })).rejects.toThrow(`"concurrency":2,"ahead"`);
 });

@@ -26,7 +26,7 @@ from ._names import Names
 from ._process import Command, Supervisor, find_command
 from ._queues import routes
 from ._schema import writer_arguments
-from ._tasks import has_forwarder
+from ._tasks import is_forwarder
 from ._wire import Received
 
 Handler = Callable[[Received], object]
@@ -240,7 +240,7 @@ class Relay:
         pool = self._pool_size or (PSYCOPG_POOL_SIZE if "psycopg_pool" in sys.modules else None)
         if pool is None or pool > _DEFAULT_CONCURRENCY:
             return _DEFAULT_CONCURRENCY, 0
-        return max(pool - 1, 1), _DEFAULT_CONCURRENCY if has_forwarder() else 0  # it needs no connection
+        return max(pool - 1, 1), _DEFAULT_CONCURRENCY if is_forwarder(self._handler) else 0
 
     def _arguments(self, flags: list[str]) -> list[str]:
         args = [os.fspath(self._command or find_command()), "relay", "--until-stdin-closes", *flags]

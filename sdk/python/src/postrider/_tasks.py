@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from typing import Any
 
 from ._errors import RetryLaterError
 from ._failure import causes, verdict
@@ -59,8 +60,13 @@ def note_forwarder(targets: object, send: Callable[[Received], object]) -> None:
         _Process.send = None
 
 
-def has_forwarder() -> bool:
-    return _Process.targets is not None
+def mark_forwarder(handler: Any) -> None:
+    """Record that a handler takes no database connection for a task."""
+    handler._postrider_forwarder = handler  # a wrapper that copies the attribute does not count
+
+
+def is_forwarder(handler: object) -> bool:
+    return handler is not None and getattr(handler, "_postrider_forwarder", None) is handler
 
 
 def note_forwarded(event: Received) -> None:

@@ -27,7 +27,7 @@ from ._celery.transactions import never, watch
 from ._event import Event
 from ._handler_name import name_of
 from ._relay import Handler, is_asynchronous
-from ._tasks import note_forwarded, note_forwarder
+from ._tasks import mark_forwarder, note_forwarded, note_forwarder
 from ._wire import Received
 
 __all__ = ["aenqueue", "ausing", "direct", "enqueue", "forward", "install", "using"]
@@ -184,4 +184,6 @@ def forward(app: Any, *others: Any, otherwise: Handler | None = None) -> Handler
     note_forwarder((app, *others), lambda event: event.content_type == CONTENT_TYPE and handle(event))
     targets = app.main, None if otherwise is None else name_of(otherwise)
     handle.__qualname__ = ahandle.__qualname__ = f"forward({', '.join(filter(None, targets))})"  # for name_of
-    return ahandle if is_asynchronous(otherwise) else handle
+    handler = ahandle if is_asynchronous(otherwise) else handle
+    mark_forwarder(handler)
+    return handler

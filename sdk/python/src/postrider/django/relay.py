@@ -9,6 +9,7 @@ from django.db import close_old_connections, connections, reset_queries
 from django.utils.module_loading import import_string
 
 from .._relay import PSYCOPG_POOL_SIZE, Handler, Relay, is_asynchronous
+from .._tasks import is_forwarder, mark_forwarder
 from .._wire import Received
 from ._url import database_url
 
@@ -73,4 +74,6 @@ def _like_a_request(handler: Handler) -> Handler:
         finally:
             close_old_connections()
 
+    if is_forwarder(handler):
+        mark_forwarder(handle)
     return handle
