@@ -23,7 +23,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20270103050156-cda6da26e86e
 	github.com/postrider/postrider/broker/aws v0.0.0-20270103050157-05de657a5e76
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270103050157-05de657a5e76
-	github.com/postrider/postrider/outbox v0.0.0-20270103050024-f8ed3c2d0651
+	github.com/postrider/postrider/outbox v0.0.0-20270103085920-c350931c7b88
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.72.0
