@@ -123,22 +123,38 @@ func TestNetwork_AKeptConnectionHidesNoBrokenNameServer(t *testing.T) {
 
 func TestCustomers_AStandbyDoesNotTakeTheirBacklogForItsOwnFailure(t *testing.T) {
 	t.Parallel()
+	for name, status := range map[string]int{"no connection": -1, "a cut connection": -2, "silence": 0, "an answer": 503} {
+		t.Run(name, func(t *testing.T) { checkTakeover(t, status) })
+	}
+}
+
+func checkTakeover(t *testing.T, status int) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		w, stop := start(t, forCustomers, threeDays, func(r *request) int {
-			return map[string]int{"dead": -1, "good": 200}[string(r.body[:4])]
+			return map[string]int{"dead": status, "good": 200}[string(r.body[:4])]
 		})
 		time.Sleep(time.Second)
 		standby, _ := w.join(forCustomers, threeDays, func(c *relay.Config) { c.Active = 1 })
-		for n := range fewestSuspects {
-			w.writeTo(fmt.Sprint("dead", n), 1)
+		for n := range mostSuspects {
+			w.writeTo(fmt.Sprint("dead", n), 100)
 			time.Sleep(time.Second)
 			w.writeTo("good", 1)
 			time.Sleep(time.Second)
 		}
-		w.expectUnserved("before the takeover", false)
+		time.Sleep(2 * time.Minute)
 		stop()
-		w.relay = standby
-		w.expectUnserved("after the takeover", false)
+		for range 10 {
+			time.Sleep(30 * time.Second)
+			for _, d := range standby.Status(t.Context()).Databases[0].Destinations {
+				if d.Unserved {
+					t.Fatalf("%+v", d)
+				}
+			}
+		}
+		if n := standby.Status(t.Context()).Databases[0].Counts.Failed; n < mostSuspects {
+			t.Errorf("the standby has met %d failures", n)
+		}
 	})
 }
 

@@ -88,13 +88,14 @@ func (b *Breaker) Calls() uint64 { return b.calls }
 func (b *Breaker) CountCall() { b.calls++ }
 
 // Observe shows one result of a batch to a destination's judge. A failure must then go to Decide.
-func (b *Breaker) Observe(d *Destination, r *judge.Result[EventRef], call judge.Call) {
+// age is how long the event has been in the outbox.
+func (b *Breaker) Observe(d *Destination, r *judge.Result[EventRef], age time.Duration, call judge.Call) {
 	if r.Err == nil {
 		d.accepted = call.Now
 	}
 	if d.IsCustomer() {
 		run := b.refusals[d.BrokerName]
-		run.observe(d, r, call)
+		run.observe(d, r, age, call)
 		b.refusals[d.BrokerName] = run
 	}
 	if r.Kind != judge.Behind {

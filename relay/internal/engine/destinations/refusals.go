@@ -26,15 +26,18 @@ const (
 	refusingHosts = 5
 	// refusalLife is how long after the refusal of a new event a run ends.
 	refusalLife = time.Hour
+	// newEvent is the age up to which an unanswered request counts. The open circuit of a dead customer
+	// holds older events without an attempt, and a relay that takes over does not know that customer.
+	newEvent = time.Minute
 )
 
-// observe takes a customer's result, before the destination has noted it.
-func (r *refusalRun) observe(d *Destination, result *judge.Result[EventRef], call judge.Call) {
+// observe takes a customer's result for an event of some age, before the destination has noted it.
+func (r *refusalRun) observe(d *Destination, result *judge.Result[EventRef], age time.Duration, call judge.Call) {
 	if result.Kind == judge.Accepted {
 		*r = refusalRun{accepted: call.Ended}
 	}
 	reached := destination.ReachedCustomer(result.Err)
-	refused := result.Kind == judge.Refused || reached
+	refused := result.Kind == judge.Refused || reached && age < newEvent
 	if !refused || result.Attempted || call.Began < r.accepted {
 		return
 	}

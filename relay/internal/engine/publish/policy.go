@@ -101,7 +101,7 @@ func (p *Policy) countResults(b *Batch, errs []error, took time.Duration) {
 // observe shows the results of a batch to the judges of its destinations.
 func (p *Policy) observe(b *Batch, errs []error) {
 	p.breaker.CountCall()
-	call := p.call(b)
+	call, now := p.call(b), p.connection.Now()
 	var failed map[*buffer.Queue]bool
 	for i, it := range b.Items {
 		err := errs[i]
@@ -120,7 +120,7 @@ func (p *Policy) observe(b *Batch, errs []error) {
 			}
 			failed[it.Queue] = true
 		}
-		p.breaker.Observe(it.Dest, &r, call)
+		p.breaker.Observe(it.Dest, &r, now.Sub(it.Row.Queued), call)
 	}
 }
 
