@@ -3,6 +3,6 @@ package ability
 // Lookahead is implemented by a Queuer that keeps events ready for its next free places. A place
 // would otherwise be idle while the relay takes one result and encodes the next event.
 type Lookahead interface {
-	// MostInFlight replaces the concurrency for the first attempts of a destination that answers quickly.
-	MostInFlight() int
+	// Places replaces the concurrency for one destination.
+	Places(destination string) int
 }

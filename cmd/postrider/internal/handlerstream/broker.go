@@ -60,6 +60,9 @@ func (s *Stream) deliver(ctx context.Context, e *relay.Event) error {
 	}
 	timeout := cmp.Or(relay.RequestTimeout(ctx), defaultTimeout)
 	cs := s.callsOf(r.name)
+	if cs != s.calls {
+		s.withJobs.LoadOrStore(s.Destination(*e), true)
+	}
 	c, hung := cs.join(r, e.Destination)
 	if err := s.awaitPlace(ctx, c, timeout); err != nil {
 		return err
@@ -147,17 +150,15 @@ func causeOf(outcome *message, e *relay.Event) error {
 	return relay.Hint(errors.New("the handler raised "+class), "see the application's log")
 }
 
-// Concurrency implements [relay.Queuer]. The relay does not know which destinations get jobs, so it
-// may fill the larger set of places, and other events wait here.
-func (s *Stream) Concurrency() int { return max(s.calls.concurrency, s.jobs.concurrency) }
+// Concurrency implements [relay.Queuer].
+func (s *Stream) Concurrency() int { return s.calls.concurrency }
 
-// MostInFlight implements [ability.Lookahead] with one waiting event for each of the handler's places.
-// A single place gets none, so that its events come in the relay's order.
-func (s *Stream) MostInFlight() int {
-	if s.calls.concurrency == 1 {
-		return s.Concurrency()
+// Places implements [ability.Lookahead]. A destination has the places of jobs from its first job on.
+func (s *Stream) Places(name string) int {
+	if _, ok := s.withJobs.Load(name); ok {
+		return s.jobs.concurrency
 	}
-	return s.Concurrency() + s.calls.concurrency
+	return s.calls.concurrency
 }
 
 // Destination implements [relay.Destinationer]. The names are those of a webhook, through which

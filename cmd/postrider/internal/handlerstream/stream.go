@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay"
@@ -20,7 +21,8 @@ type Stream struct {
 
 	in             *reader
 	out            *writer
-	calls, jobs    *calls // the same, unless jobs have places of their own
+	calls, jobs    *calls   // the same, unless jobs have places of their own
+	withJobs       sync.Map // the names of the destinations that have used those
 	defaultRetries bool
 
 	ended chan struct{}

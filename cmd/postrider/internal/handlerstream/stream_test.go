@@ -252,13 +252,18 @@ func TestJobs_HaveTheirOwnPlacesOnlyIfAsked(t *testing.T) {
 	}
 }
 
-func TestJobs_GetAllTheirPlacesAlsoFromASlowQueue(t *testing.T) {
-	for _, c := range []struct{ calls, jobs, slow, quick int }{{1, 0, 1, 1}, {4, 0, 4, 8}, {4, 32, 32, 36}} {
-		s := &Stream{calls: newCalls(c.calls, nil), jobs: newCalls(c.jobs, nil)}
-		if s.Concurrency() != c.slow || s.MostInFlight() != c.quick {
-			t.Errorf("%+v: the relay may send %d events, or %d if they are quick", c, s.Concurrency(), s.MostInFlight())
+func TestJobs_GiveTheirPlacesOnlyToTheirOwnDestination(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := startWith(t, message{Kind: kindStart, Concurrency: 4, JobConcurrency: 32})
+		job, other := event("jobs", 1), event("orders", 2)
+		job.Headers["ce-type"] = "bullmq.job"
+		a.publish(job)
+		a.publish(other)
+		a.expectCalls(2)
+		if jobs, others := a.stream.Places("jobs"), a.stream.Places("orders"); jobs != 32 || others != 4 {
+			t.Errorf("jobs have %d places, and other events %d", jobs, others)
 		}
-	}
+	})
 }
 
 func TestADelay_ReturnsTheWaitingEventsOfItsTopic(t *testing.T) {

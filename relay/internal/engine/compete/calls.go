@@ -148,7 +148,7 @@ func (c *claimCalls) startAll(ctx context.Context) {
 		if free {
 			c.start(ctx, b)
 		}
-		busy = c.oneOutlet && len(c.running) >= max(b.Outlet.Concurrency, 1)
+		busy = c.oneOutlet && len(c.running) >= max(b.Outlet.Concurrency(), 1)
 		return free
 	})
 }

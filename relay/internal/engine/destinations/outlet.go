@@ -15,8 +15,9 @@ import (
 type Outlet struct {
 	Broker driver.Broker
 	Query  string // that resolves the payloads of its events
-	// Concurrency is that of a [driver.Queuer], and 0 for other brokers.
-	Concurrency int
+
+	concurrency int    // that of a [driver.Queuer], and 0 for other brokers
+	destination string // the name of its first one, which is a Queuer's only one
 
 	waiting    []*Destination // in the order of their turns
 	inRotation bool
@@ -27,14 +28,24 @@ type Outlet struct {
 }
 
 // PerEvent reports whether each batch holds one event, so that its result waits for no other.
-func (o *Outlet) PerEvent() bool { return o.Concurrency > 0 }
+func (o *Outlet) PerEvent() bool { return o.concurrency > 0 }
 
-// mostInFlight limits the requests to one destination of a [driver.Queuer].
-func (o *Outlet) mostInFlight(quick bool) int {
-	if ahead, ok := o.Broker.(ability.Lookahead); ok && quick {
-		return ahead.MostInFlight()
+// Concurrency is how many requests a [driver.Queuer] makes at once for this outlet, and 0 for other brokers.
+func (o *Outlet) Concurrency() int {
+	if ahead, ok := o.Broker.(ability.Lookahead); ok {
+		return ahead.Places(o.destination)
 	}
-	return o.Concurrency
+	return o.concurrency
+}
+
+// mostInFlight limits the requests to one destination of a [driver.Queuer]. A quick [ability.Lookahead]
+// gets one waiting event for each place. A single place gets none, so that its events come in order.
+func (o *Outlet) mostInFlight(quick bool) int {
+	places := o.Concurrency()
+	if _, ok := o.Broker.(ability.Lookahead); ok && quick && places > 1 {
+		return 2 * places
+	}
+	return places
 }
 
 // IsWebhook reports whether its broker posts to URLs.

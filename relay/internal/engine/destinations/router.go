@@ -188,7 +188,7 @@ func (r *Router) Destination(t *Topic, row *driver.Row) *Destination {
 	d := r.destinations[id]
 	if d == nil {
 		r.pruneDestinations()
-		d = &Destination{ID: id, Name: name, Branch: t.Branch, BrokerName: rt.Broker, Outlet: r.outlet(id, rt)}
+		d = &Destination{ID: id, Name: name, Branch: t.Branch, BrokerName: rt.Broker, Outlet: r.outlet(id, name, rt)}
 		d.names, d.host = PauseNamesOf(t.Topic, row), t.DestinationHost(row)
 		r.destinations[id] = d
 	}
@@ -198,7 +198,7 @@ func (r *Router) Destination(t *Topic, row *driver.Row) *Destination {
 	return d
 }
 
-func (r *Router) outlet(id string, rt *routing.Route) *Outlet {
+func (r *Router) outlet(id, name string, rt *routing.Route) *Outlet {
 	broker := rt.Adapter
 	if adapter.Mixes(broker) {
 		id = rt.Broker
@@ -213,7 +213,9 @@ func (r *Router) outlet(id string, rt *routing.Route) *Outlet {
 		r.brokerLoads[rt.Broker] = &admit.Load{}
 	}
 	if r.outlets[id] == nil {
-		r.outlets[id] = &Outlet{Broker: broker, Query: rt.Resolve, Concurrency: adapter.ConcurrencyOf(broker), brokerLoad: r.brokerLoads[rt.Broker]}
+		r.outlets[id] = &Outlet{
+			Broker: broker, Query: rt.Resolve, concurrency: adapter.ConcurrencyOf(broker), destination: name, brokerLoad: r.brokerLoads[rt.Broker],
+		}
 	}
 	return r.outlets[id]
 }

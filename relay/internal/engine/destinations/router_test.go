@@ -73,7 +73,7 @@ func TestRouter_KeepsExcludingAPausedDestination(t *testing.T) {
 
 func TestDestination_FailingRetriesDoNotKeepTheWindowSmall(t *testing.T) {
 	t.Parallel()
-	d, overloaded := &Destination{Outlet: &Outlet{Concurrency: 32}}, errclass.Unavailable(errors.New("503"))
+	d, overloaded := &Destination{Outlet: &Outlet{concurrency: 32}}, errclass.Unavailable(errors.New("503"))
 	d.Load.Start(false, time.Now())
 	for range 8 {
 		d.LearnRequest(nil, false, time.Millisecond)
@@ -90,11 +90,11 @@ func TestDestination_FailingRetriesDoNotKeepTheWindowSmall(t *testing.T) {
 
 type lookingAhead struct{ driver.Broker }
 
-func (lookingAhead) MostInFlight() int { return 8 }
+func (lookingAhead) Places(name string) int { return map[string]int{"jobs": 4}[name] }
 
 func TestDestination_GetsEventsAheadOnlyWhileItIsQuick(t *testing.T) {
 	t.Parallel()
-	d := &Destination{Outlet: &Outlet{Broker: lookingAhead{}, Concurrency: 4}}
+	d := &Destination{Outlet: &Outlet{Broker: lookingAhead{}, concurrency: 1, destination: "jobs"}}
 	d.Outlet.brokerLoad = &d.Load
 	for range 7 {
 		d.Start(false, time.Now())

@@ -83,7 +83,7 @@ func (s *batcher) fill(b *batch, d *destinations.Destination, n int, now time.Ti
 	tinyBatches := d.Sizer.Size() < batchesPerOutlet && !d.Outlet.PerEvent()
 	oneAtATime := ramping || d.IsHalfOpen() || tinyBatches
 	firstAttemptsWait := s.buffer.Ready.FirstAttempts(d) > 0
-	retryLimit := d.Pace.Limit(d.Outlet.Concurrency, d.Sizer.Events(), firstAttemptsWait || d.Contended(now))
+	retryLimit := d.Pace.Limit(d.Outlet.Concurrency(), d.Sizer.Events(), firstAttemptsWait || d.Contended(now))
 	first, retries := s.room(d, oneAtATime, retryLimit, now)
 	n = min(n, most, d.Sizer.Events())
 	if d.IsHalfOpen() || d.Outlet.PerEvent() {

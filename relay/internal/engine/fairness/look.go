@@ -32,7 +32,7 @@ type look struct {
 func newLook(s *skippedRows, q *driver.FetchQuery, allowance func(*destinations.Destination) int, now time.Time) *look {
 	l, room := &look{skipped: s, crowded: map[*destinations.Destination]bool{}}, max(q.Rows/2, 1)
 	for d := range s.turns {
-		room -= l.recall(d, d.Flow.Refill(allowance(d), d.Outlet.Concurrency, d.Load, now), room)
+		room -= l.recall(d, d.Flow.Refill(allowance(d), d.Outlet.Concurrency(), d.Load, now), room)
 	}
 	l.cut = room == 0
 	q.Peek, q.Arm = false, 0 // stores pass over rows fastest in an ordinary fetch
