@@ -87,8 +87,9 @@ func (c *retireCommand) retire(ctx context.Context, o operate.Outbox, d config.D
 	r.Overrule = func(topic, branch string) bool {
 		return slices.ContainsFunc(relays, func(live inspect.Relay) bool { return live.KeepsRetired(topic, branch) })
 	}
-	if err := c.checkLasts(ctx, o, relays); err != nil {
-		return nil, err
+	refused := c.checkLasts(ctx, o, relays)
+	if refused != nil && !r.DryRun { // a dry run lists the branches first
+		return nil, refused
 	}
 	selected, err := o.Retire(ctx, r, c.by())
 	if len(selected) == 0 {
@@ -102,7 +103,7 @@ func (c *retireCommand) retire(ctx context.Context, o operate.Outbox, d config.D
 		}
 		done = append(done, b)
 	}
-	return done, cmp.Or(err, uncounted)
+	return done, cmp.Or(err, refused, uncounted)
 }
 
 // checkLasts fails if a relay would undo the retirement at once.
