@@ -145,7 +145,8 @@ type Route struct {
 	// OnFailure says what happens to an event that failed for good: OnFailureBlock
 	// blocks its key until an operator acts, OnFailureDeadLetter moves it to the
 	// dead letters. Default: block for an event with a key, dead_letter for one
-	// without, and for one that its handler has [Declined].
+	// without, for one that its handler has [Declined], and for one that a
+	// customer's server has failed.
 	OnFailure string
 	// MaxAttempts is the number of rejections after which an event has failed
 	// for good. Default 0: never.
