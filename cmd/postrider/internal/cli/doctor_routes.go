@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/operate/doctor"
@@ -13,7 +12,8 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// routesCheck finds the recorded branches that the configured routes lack, as with an outdated file.
+// routesCheck finds the branches that the configured routes lack, as with an outdated file: those that
+// take new events by their record, and those whose copies still wait.
 type routesCheck struct {
 	conn     connector
 	database config.Database
@@ -24,20 +24,34 @@ type routesCheck struct {
 // run names a branch of a topic once, however many schemas of a pattern have it.
 func (c routesCheck) run(ctx context.Context) (found doctor.Findings, unread error) {
 	named := map[string]bool{}
+	add := func(topic string, branches []string, problem, hint string) {
+		before := len(named)
+		for _, branch := range branches {
+			named[relay.CopyTopic(topic, branch)] = true
+		}
+		if len(named) > before {
+			found = append(found, doctor.Finding{Severity: doctor.Action, Problem: "with this configuration, " + problem, Hint: hint})
+		}
+	}
 	examine := func(o inspect.Outbox, prefix string) {
 		controls, err := o.Backend.Monitor().Controls(ctx)
-		unread = cmp.Or(unread, err)
+		report, uncounted := o.Health(ctx)
+		unread = cmp.Or(unread, err, uncounted)
 		for _, record := range controls {
 			topic := prefix + record.Name
 			if record.Kind != relay.ControlBranches || !c.routed(topic, "") {
 				continue
 			}
-			lacked := branchrecord.Lacked(record.Reason, func(name string) bool { return c.routed(topic, name) })
-			if copies := relay.CopyTopic(record.Name, strings.Join(lacked, ",")); len(lacked) > 0 && !named[copies] {
-				named[copies] = true
+			if lacked := branchrecord.Lacked(record.Reason, func(name string) bool { return c.routed(topic, name) }); len(lacked) > 0 {
 				lacksAll := len(lacked) == len(branchrecord.Active(record.Reason))
 				cause, hint := selfreport.ExplainLack(topic, lacksAll, lacked...)
-				found = append(found, doctor.Finding{Severity: doctor.Action, Problem: "with this configuration, " + cause, Hint: hint})
+				add(record.Name, lacked, cause, hint)
+			}
+		}
+		for _, t := range report.Topics {
+			if topic := prefix + t.Topic; t.PendingEvents > 0 && c.routed(topic, "") && !c.routed(topic, t.Branch) {
+				missing := relay.MissingBranch(topic, t.Branch)
+				add(t.Topic, []string{t.Branch}, missing.Problem, missing.Hint)
 			}
 		}
 	}

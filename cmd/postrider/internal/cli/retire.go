@@ -150,8 +150,10 @@ func (c *retireCommand) print(done []retiredBranch, several bool) {
 		if several {
 			cancel += " --only " + escape.Shell(b.Database)
 		}
-		fmt.Fprintln(c.term.stdout, c.term.scoped(fmt.Sprintf(`note: %s for it, ahead of any plain route or new branch; if no route is to deliver them, run "%s"`,
-			english.Plural(int(b.Waiting), "copy still waits", "copies still wait"), cancel)))
+		const note = `note: %s for it, ahead of any plain route or new branch; ` +
+			`give the route that sends to its destination "formerly: %s", or if there is none, run "%s"`
+		waiting := english.Plural(int(b.Waiting), "copy still waits", "copies still wait")
+		fmt.Fprintln(c.term.stdout, c.term.scoped(fmt.Sprintf(note, waiting, b.Branch, cancel)))
 	}
 }
 

@@ -161,10 +161,15 @@ func retireAfterRollback(b branchedOutbox) {
 	}
 	b.run(clitest.ExitFailed, "retire --branch serach", `no selected topic has a branch "serach"`)
 	everywhere.run(clitest.ExitFine, "retire --all --dry-run", `branch "stream" of topic "orders" would be retired`)
-	everywhere.run(clitest.ExitFine, command, `branch "search" of topic "orders" is now retired`, "1 copy still waits", "cancel --topic orders --branch search")
+	everywhere.run(clitest.ExitFine, command, `branch "search" of topic "orders" is now retired`, "1 copy still waits", "formerly: search", "cancel --topic orders --branch search")
 	everywhere.run(clitest.ExitFine, command+" --json", `"changed": false`, `"pending_events": 1`)
 	b.run(clitest.ExitFine, "audit", "retire", "eu,search")
+	const stranded = `wait for the branch "search"`
+	everywhere.run(clitest.ExitFailed, "doctor", stranded)
 	b.run(clitest.ExitFine, "cancel --branch search")
+	if said := clitest.Program(b.t, b.env, "doctor", "--config", b.dir+"/postrider.yaml").Shown(); strings.Contains(said, stranded) {
+		b.t.Errorf("after the cancellation, doctor says:\n%s", said)
+	}
 	b.run(clitest.ExitFine, write)
 	b.run(clitest.ExitFine, "relay --once", "delivered 1 event")
 }
