@@ -78,6 +78,9 @@ func askedWait(subject string, o selfreport.Outage) string {
 func downReason(e Event, o selfreport.Outage, instance string) Reason {
 	text := fmt.Sprintf("destination %s of broker %q has been down for %s", withHost(o.Destination, e.Destination.Host), o.Broker, length(float64(o.Seconds)))
 	hint := cmp.Or(o.Hint, "fix the problem at the broker")
+	if o.Customer {
+		hint = cmp.Or(o.Hint, "only the customer can fix its server")
+	}
 	if o.Asked {
 		text += askedWait("it", o)
 		hint += fmt.Sprintf(`; to try it sooner, "postrider resume --destination %s"`, escape.Shell(o.FullName()))
