@@ -81,7 +81,7 @@ func (c *statusCommand) run(cmd *cobra.Command, _ []string) error {
 	if c.asJSON {
 		err = c.term.printJSON(map[string]any{"verdict": verdict.Headline, "concerns": verdict.Concerns, "databases": statuses})
 	} else {
-		adviser{c.term, c.conn, databases, statuses, len(cfg.Databases) > 1, c.branch}.print(cmd.Context(), verdict)
+		adviser{c.term, c.conn, databases, statuses, len(cfg.Databases) > 1, c.branch, len(cfg.Brokers) > 0}.print(cmd.Context(), verdict)
 		err = c.printStatus(statuses)
 	}
 	if err != nil {
@@ -479,6 +479,8 @@ type adviser struct {
 	statuses  []outboxStatus // in the same order
 	several   bool           // the configuration has several databases
 	branch    string         // that the statuses are limited to
+	// hasBrokers says that the configuration names some. Otherwise, as beside a handler, doctor can check none.
+	hasBrokers bool
 }
 
 const (
@@ -523,7 +525,7 @@ func (a adviser) printConcern(ctx context.Context, indent string, c inspect.Conc
 		}
 		example := a.example(ctx, t.database, c)
 		cause = cmp.Or(cause, example.Cause)
-		for _, step := range nextSteps(c, example) {
+		for _, step := range a.nextSteps(c, example) {
 			steps = append(steps, t.scope.Command(step))
 		}
 	}
@@ -645,7 +647,7 @@ func isAbout(c inspect.Concern, e operate.Event) bool {
 }
 
 // nextSteps returns lines that each give a purpose, and end in a command.
-func nextSteps(c inspect.Concern, example operate.Event) (steps []string) {
+func (a adviser) nextSteps(c inspect.Concern, example operate.Event) (steps []string) {
 	topic := ""
 	if c.Topic != "" {
 		topic = " --topic " + escape.Shell(c.Topic)
@@ -655,7 +657,7 @@ func nextSteps(c inspect.Concern, example operate.Event) (steps []string) {
 		return []string{"to print the SQL for the tables' owner: postrider grants --relay " + escape.Shell(c.Role)}
 	case c.Pause != nil:
 		steps = append(steps, "to resume it: postrider resume "+c.Pause.Target().Flags())
-	case c.Broker != "":
+	case c.Broker != "" && a.hasBrokers:
 		steps = append(steps, "to check the broker: postrider doctor"+topic)
 	}
 	if c.Resume != "" {

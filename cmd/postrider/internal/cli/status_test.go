@@ -18,7 +18,7 @@ func TestStatus_SuggestsNoCancellationOfOtherDestinations(t *testing.T) {
 	one := several
 	one.Destination = "b/0123456789ab"
 	for concern, want := range map[inspect.Concern][]string{several: nil, one: {"cancel --destination b/0123456789ab"}} {
-		steps := strings.Join(nextSteps(concern, operate.Event{}), "\n")
+		steps := strings.Join(adviser{}.nextSteps(concern, operate.Event{}), "\n")
 		if got := regexp.MustCompile(`cancel .*`).FindAllString(steps, -1); !slices.Equal(got, want) {
 			t.Errorf("%+v: %q, want %q", concern, got, want)
 		}
@@ -28,8 +28,18 @@ func TestStatus_SuggestsNoCancellationOfOtherDestinations(t *testing.T) {
 func TestStatus_SuggestsNoCommandThatSelectsOtherTopics(t *testing.T) {
 	t.Parallel()
 	for topic, want := range map[string]string{"it's $new": `cancel --topic 'it'\''s $new'`, "orders.*": "events --state pending --topic 'orders.*'"} {
-		steps := nextSteps(inspect.Concern{Kind: "stuck", State: "pending", Topic: topic}, operate.Event{})
+		steps := adviser{}.nextSteps(inspect.Concern{Kind: "stuck", State: "pending", Topic: topic}, operate.Event{})
 		clitest.Contains(t, steps[len(steps)-1], want)
+	}
+}
+
+func TestStatus_SuggestsDoctorOnlyIfItKnowsABroker(t *testing.T) {
+	t.Parallel()
+	for _, known := range []bool{false, true} {
+		steps := adviser{hasBrokers: known}.nextSteps(inspect.Concern{Kind: "down", Broker: "default", Topic: "orders"}, operate.Event{})
+		if slices.Contains(steps, "to check the broker: postrider doctor --topic orders") != known {
+			t.Errorf("with a broker (%t): %q", known, steps)
+		}
 	}
 }
 
