@@ -120,7 +120,8 @@ func (s *Stream) awaitEnd(ctx context.Context, c *call, timeout time.Duration) e
 		}
 	case <-time.After(timeout):
 	}
-	return relay.Ambiguous(fmt.Errorf("no answer from the handler within %v: %w", timeout, context.DeadlineExceeded))
+	return relay.Ambiguous(relay.Hint(fmt.Errorf("no answer from the handler within %v: %w", timeout, context.DeadlineExceeded),
+		"raise the relay's timeout, or do less in one event"))
 }
 
 func resultOf(outcome *message, e *relay.Event) error {
