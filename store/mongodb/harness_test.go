@@ -173,21 +173,27 @@ func (x tx) context(t testing.TB) context.Context {
 
 func (x tx) Insert(t testing.TB, rows ...relay.Row) []relay.Row {
 	t.Helper()
-	ctx := x.context(t)
+	rows, err := x.insertRows(x.context(t), rows)
+	testutil.Must(t, err)
+	return rows
+}
+
+// insertRows returns a copy of the rows with their ids.
+func (s *setup) insertRows(ctx context.Context, rows []relay.Row) ([]relay.Row, error) {
 	rows = append([]relay.Row{}, rows...)
 	docs, ids, places := make([]any, len(rows)), make(bson.A, len(rows)), map[outbox.ID]int{}
 	for i := range rows {
 		doc := document(&rows[i])
 		docs[i], ids[i], places[rows[i].EventID] = doc, doc["_id"], i
 	}
-	_, err := x.Outbox.InsertMany(ctx, docs)
-	testutil.Must(t, err)
-	stored, err := decodeAll(ctx, x.DB, bson.M{"_id": bson.M{"$in": ids}}, options.Find(), "seq", "event_id")
-	testutil.Must(t, err)
+	if _, err := s.Outbox.InsertMany(ctx, docs); err != nil {
+		return nil, err
+	}
+	stored, err := decodeAll(ctx, s.DB, bson.M{"_id": bson.M{"$in": ids}}, options.Find(), "seq", "event_id")
 	for _, e := range stored {
 		rows[places[e.EventID]].ID = e.ID
 	}
-	return rows
+	return rows, err
 }
 
 func (x tx) Commit(t testing.TB) {
@@ -200,13 +206,19 @@ func (x tx) Rollback(t testing.TB) {
 	testutil.Must(t, x.session.AbortTransaction(t.Context()))
 }
 
-// write commits rows in one transaction.
-func (s *setup) write(t testing.TB, rows ...relay.Row) []relay.Row {
+// write commits rows in one transaction. Like an application, it repeats that after a transient error,
+// such as a cache that other tests have filled.
+func (s *setup) write(t testing.TB, rows ...relay.Row) (written []relay.Row) {
 	t.Helper()
-	x := s.begin(t)
-	rows = x.Insert(t, rows...)
-	x.Commit(t)
-	return rows
+	session, err := s.Client().StartSession()
+	testutil.Must(t, err)
+	defer session.EndSession(t.Context())
+	_, err = session.WithTransaction(t.Context(), func(ctx context.Context) (_ any, err error) {
+		written, err = s.insertRows(ctx, rows)
+		return nil, err
+	})
+	testutil.Must(t, err)
+	return written
 }
 
 func (s *setup) events(t testing.TB, c *mongo.Collection) (events []mongobase.Event) {
