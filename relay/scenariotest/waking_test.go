@@ -141,6 +141,35 @@ func TestS48_WakeUpsAreCoalesced(t *testing.T) {
 	})
 }
 
+// Each relay answers a notification by disarming the store. A slow answer arrives after the relay
+// that got the row has armed the store again, so the next row notifies nobody.
+func TestDoorbell_ASlowRelayDoesNotLeaveAnotherAsleep(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const delay = 5 * time.Millisecond
+		w := newWorld(t, memory.ServerConfig{})
+		w.node(nil)
+		w.node(func(c fault.Call) fault.Fault {
+			if c.Method == "Fetch" {
+				return fault.Fault{Before: delay}
+			}
+			return fault.Fault{}
+		})
+		time.Sleep(20 * time.Second)
+		for _, key := range keys(20) {
+			w.put("orders", key, key+" 0")
+			time.Sleep(2 * delay)
+			w.put("orders", key, key+" 1")
+			time.Sleep(time.Second)
+		}
+		w.drained(time.Second)
+		for _, a := range w.broker.Log() {
+			if waited := a.At.Sub(a.Created); waited > 50*time.Millisecond {
+				t.Errorf("event %q waited for %v", a.Payload, waited)
+			}
+		}
+	})
+}
+
 func TestDoorbell_ALostConnectionCostsOnlyAPoll(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

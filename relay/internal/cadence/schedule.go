@@ -46,6 +46,8 @@ type fetchState struct {
 	lastFull  time.Time // when the last fetch that was not a peek was sent
 	nextPing  time.Time
 	failures  backoff.Backoff
+	// answeredBy is when the other relays should have answered the last notification.
+	answeredBy time.Time
 	// futileSince is since when all fetches have brought only rows that must be fetched again, or zero.
 	futileSince time.Time
 }
@@ -147,6 +149,7 @@ func (s *Schedule) BeginFetch(q *driver.FetchQuery, listening bool, now time.Tim
 		// itself, after a linger time in which all have answered.
 		q.Disarm = s.asleep
 		s.pacer.Saw(0, now.Add(-pace.Linger), time.Time{})
+		s.answeredBy = now.Add(pace.Linger / 2)
 	}
 	s.choosePeek(q, now)
 	s.notified, s.asleep = false, false
@@ -210,6 +213,10 @@ func (s *Schedule) Fetched(r Result, now time.Time) (ping bool) {
 		s.dueAt = dueAt(r.Reply, now)
 	}
 	s.waitUntil(r.Sent.Add(backoff.JitterDown(s.pacer.Wait(r.Sent, s.asleep))))
+	if s.asleep && r.Sent.Before(s.answeredBy) {
+		// Another relay's answer may still disarm the store, so this arming must be repeated.
+		s.fetchBy(r.Sent.Add(pace.Linger))
+	}
 	s.stream.fetched(r, now)
 	return ping
 }
