@@ -89,11 +89,25 @@ func (s *Schemas) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched,
 	s.sumUp(r)
 	if r.out.Armed && !r.empty() {
 		r.out.Armed = false
-		if err := s.hub.db.run(ctx, fetchSettings, statement{sql: s.statusSQL, params: []param{int8Param(-1)}}); err != nil {
+		if err := s.disarm(ctx, q.Lanes != nil); err != nil {
 			return relay.Fetched{}, wrap("fetch", err)
 		}
 	}
 	return r.out, nil
+}
+
+// disarm takes back the arming of a fetch that has found rows. If the lanes are shared, another
+// relay may be asleep and rely on the doorbell, so it gets a notification.
+func (s *Schemas) disarm(ctx context.Context, shared bool) error {
+	open := s.hub.db.opened.Load()
+	if open == nil {
+		return errNotOpen
+	}
+	statements := []statement{{sql: s.statusSQL, params: []param{int8Param(-1)}}}
+	if shared {
+		statements = append(statements, notify(open.channel()))
+	}
+	return s.hub.db.run(ctx, fetchSettings, statements...)
 }
 
 func newRound(q relay.FetchQuery) *round {

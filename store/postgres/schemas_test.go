@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -104,6 +105,21 @@ func TestSchemas_S01_ALateCommitIsFoundAfterItsSchemaWasTidied(t *testing.T) {
 	if got := payloadsOf(ask(t, s, relay.FetchQuery{}).Rows); !slices.Equal(got, []string{"late"}) {
 		t.Errorf("fetched %v", got)
 	}
+}
+
+// A fetch arms the doorbell before it knows whether there are rows, and disarms it if there are.
+func TestSchemas_AFetchThatDisarmsWakesTheOtherRelays(t *testing.T) {
+	e, a, _ := twoTenants(t)
+	s := e.open(t)
+	e.rest(t, s)
+	rings := listen(t, e.open(t).hub)
+	a.put(t, "a")
+	before, lanes := rings.Load(), relay.Lanes{}
+	lanes.Add(relay.LaneOf("k", outbox.ID{}))
+	if f := ask(t, s, relay.FetchQuery{Arm: time.Second, Lanes: &lanes}); f.Armed || len(f.Rows) != 1 {
+		t.Fatalf("armed: %t, with %d rows", f.Armed, len(f.Rows))
+	}
+	eventually(t, "the other relay is notified", func() bool { return rings.Load() > before })
 }
 
 func TestSchemas_S97_AFloodLeavesRoomForOthers(t *testing.T) {

@@ -53,6 +53,15 @@ const noTrigger = "the outbox has no doorbell trigger"
 // errNoBell is returned by Listen and Arm where there is no doorbell.
 var errNoBell = errors.New("no doorbell")
 
+// channel is where the outbox's trigger notifies.
+func (open *opened) channel() string {
+	return "postrider_" + strconv.FormatUint(uint64(open.table), 10)
+}
+
+func notify(channel string) statement {
+	return statement{sql: "SELECT pg_notify($1, '')", params: []param{textParam(channel)}}
+}
+
 // notifier requests and receives wake-up notifications.
 type notifier struct {
 	db *client
@@ -116,8 +125,7 @@ func (no *notifier) listen(ctx context.Context, ring func()) error {
 		return err
 	}
 	heard := make(chan string, 16)
-	table := no.db.opened.Load().table
-	channel := "postrider_" + strconv.FormatUint(uint64(table), 10)
+	channel := no.db.opened.Load().channel()
 	cc.OnNotification = func(_ *pgconn.PgConn, n *pgconn.Notification) {
 		if n.Channel == channel {
 			ring()
@@ -148,7 +156,7 @@ func (no *notifier) listen(ctx context.Context, ring func()) error {
 			}
 			return wrap("listen", err)
 		}
-		if open := no.db.opened.Load(); open != nil && open.table != table { // it notifies on another channel
+		if open := no.db.opened.Load(); open != nil && open.channel() != channel {
 			return errors.New("listen: the outbox table was replaced")
 		}
 		if err := no.haveBell(); err != nil {
@@ -242,7 +250,7 @@ func (no *notifier) awaitEcho(ctx context.Context, pg *pgconn.PgConn, probe stri
 	if err := pg.Exec(ctx, "LISTEN "+probe).Close(); err != nil {
 		return err
 	}
-	if err := no.db.run(ctx, nil, statement{sql: "SELECT pg_notify($1, '')", params: []param{textParam(probe)}}); err != nil {
+	if err := no.db.run(ctx, nil, notify(probe)); err != nil {
 		return err
 	}
 	for {
