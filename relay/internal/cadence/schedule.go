@@ -55,6 +55,9 @@ type fetchState struct {
 const (
 	// ArmFor is how long an empty fetch arms the store.
 	ArmFor = time.Second
+	// answerTime is how long relays may take to answer a notification. It is well below the linger
+	// time, so that a relay which has waited for that, less its jitter, need not arm twice.
+	answerTime = pace.Linger / 2
 	// fullEvery is the least time between two full fetches while rows arrive steadily.
 	fullEvery = 100 * time.Millisecond
 	peekRows  = 256
@@ -149,7 +152,7 @@ func (s *Schedule) BeginFetch(q *driver.FetchQuery, listening bool, now time.Tim
 		// itself, after a linger time in which all have answered.
 		q.Disarm = s.asleep
 		s.pacer.Saw(0, now.Add(-pace.Linger), time.Time{})
-		s.answeredBy = now.Add(pace.Linger / 2)
+		s.answeredBy = now.Add(answerTime)
 	}
 	s.choosePeek(q, now)
 	s.notified, s.asleep = false, false
