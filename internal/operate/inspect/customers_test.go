@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -31,6 +32,19 @@ func TestCustomers_AreNoIncident(t *testing.T) {
 		a.AddStatus(&s)
 		if got := a.Verdict(); got.Headline != want || len(got.Concerns) < 2 {
 			t.Errorf("%+v, want %q", got, want)
+		}
+	}
+}
+
+func TestCustomers_AnOutageSaysWhoCanEndIt(t *testing.T) {
+	t.Parallel()
+	for want, outage := range map[string]selfreport.Outage{
+		"fix the problem at the broker":        {},
+		"only the customer can fix its server": {Customer: true},
+		"renew the certificate":                {Customer: true, Hint: "renew the certificate"},
+	} {
+		if got := downReason(Event{}, outage, "one").Hint; !strings.HasPrefix(got, want) {
+			t.Errorf("the hint is %q, want %q", got, want)
 		}
 	}
 }

@@ -153,6 +153,15 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
+func TestATimeout_SaysWhatToDo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		err := <-start(t, 1).publish(event("a", 1))
+		if hint := relay.HintOf(err); !strings.Contains(hint, "raise the relay's timeout") {
+			t.Errorf("%v has the hint %q", err, hint)
+		}
+	})
+}
+
 func TestALateOutcome_ServesOneRepeatOfItsEvent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, e := start(t, 8), event("a", 1)

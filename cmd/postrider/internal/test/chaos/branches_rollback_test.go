@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testenv"
@@ -41,6 +42,38 @@ func TestBranches_TheFourthReleaseSendsNoCopy(t *testing.T) {
 		postrider(t, "migrate", "up", "--database", url, "--schema", "tenant_*")
 		rollBackWithHeldCopies(t, released, fmt.Sprintf(`databases: [{url: %q, schema: "tenant_*"}]`, url), "--schema", "tenant_a")
 	})
+}
+
+// A relay of that release records its branches anew, which would undo a retirement.
+func TestRetire_IsRefusedBesideTheSeventhRelease(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	file := "sqlite:" + filepath.Join(t.TempDir(), "app.db")
+	s := newSwitchover(t, fmt.Sprintf("databases: [{url: %q}]", file))
+	s.route(`{branches: [{name: a}, {name: b}]}`)
+	s.operate("migrate", "up")
+	s.operate("write", "--topic", "orders", "--payload", "{}")
+	old := exec.CommandContext(t.Context(), testenv.ReleasedCommand(t, seventhRelease), "relay", "--config", s.config)
+	testutil.Must(t, old.Start())
+	var said string
+	refused := func(flags ...string) bool {
+		args := append([]string{"retire", "--branch", "b", "--config", s.config}, flags...)
+		out, err := exec.CommandContext(t.Context(), testenv.Command(t), args...).CombinedOutput()
+		said = string(out)
+		return err != nil && strings.Contains(said, `would bring back the branch "b"`)
+	}
+	testutil.Eventually(t, "the dry run is refused", func() bool { return refused("--dry-run") })
+	if !strings.Contains(said, "would be retired") {
+		t.Errorf("the dry run lists no branch:\n%s", said)
+	}
+	if !refused() {
+		t.Errorf("beside that relay, retire says:\n%s", said)
+	}
+	testutil.Must(t, old.Process.Signal(syscall.SIGTERM))
+	testutil.Must(t, old.Wait())
+	if out := s.operate("retire", "--branch", "b"); !strings.Contains(out, "is now retired") {
+		t.Errorf("after that relay's stop, retire says:\n%s", out)
+	}
 }
 
 // switchover runs releases in turn on an outbox that begins empty, with a file as their broker.
