@@ -21,8 +21,8 @@ import (
 func TestBranches_TheFourthReleaseSendsNoCopy(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	released := testenv.ReleasedCommand(t, fourthRelease)
-	eachStore(t, plan{relays: 1}, func(s *stage) {
+	released, p := testenv.ReleasedCommand(t, fourthRelease), onSchema6(t, plan{relays: 1})
+	eachStore(t, p, func(s *stage) {
 		settings, err := os.ReadFile(s.relays[0].config)
 		testutil.Must(s, err)
 		databases := string(regexp.MustCompile(`databases: .*`).Find(settings))
@@ -31,7 +31,7 @@ func TestBranches_TheFourthReleaseSendsNoCopy(t *testing.T) {
 	t.Run("SQLite", func(t *testing.T) {
 		t.Parallel()
 		file := filepath.Join(t.TempDir(), "app.db")
-		postrider(t, "migrate", "up", "--database", "sqlite:"+file)
+		commandOf(t, p.installer, "migrate", "up", "--database", "sqlite:"+file)
 		rollBackWithHeldCopies(t, released, fmt.Sprintf("databases: [{url: %q}]", "sqlite:"+file))
 	})
 	t.Run("a pattern of schemas", func(t *testing.T) {
@@ -39,7 +39,7 @@ func TestBranches_TheFourthReleaseSendsNoCopy(t *testing.T) {
 		pg := testenv.Postgres(t)
 		url := pg.Database(t)
 		pg.Exec(t, url, "CREATE SCHEMA tenant_a")
-		postrider(t, "migrate", "up", "--database", url, "--schema", "tenant_*")
+		commandOf(t, p.installer, "migrate", "up", "--database", url, "--schema", "tenant_*")
 		rollBackWithHeldCopies(t, released, fmt.Sprintf(`databases: [{url: %q, schema: "tenant_*"}]`, url), "--schema", "tenant_a")
 	})
 }

@@ -18,7 +18,13 @@ func TestMain(m *testing.M) { os.Exit(leaktest.Run(m)) }
 // printed.
 func postrider(t testing.TB, args ...string) string {
 	t.Helper()
-	cmd := exec.Command(testenv.Command(t), args...)
+	return commandOf(t, testenv.Command(t), args...)
+}
+
+// commandOf is postrider for any release's program.
+func commandOf(t testing.TB, program string, args ...string) string {
+	t.Helper()
+	cmd := exec.Command(program, args...)
 	cmd.Env = append(os.Environ(), "POSTRIDER_ADMIN__LISTEN=off")
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

@@ -19,6 +19,13 @@ const (
 	seventhRelease = "8e0487d699e7af792acd76b3dbdf06020059b73f"
 )
 
+// onSchema6 gives a round the newest tables on which the fourth and the fifth release run.
+func onSchema6(t *testing.T, p plan) plan {
+	t.Helper()
+	p.installer = testenv.ReleasedCommand(t, seventhRelease)
+	return p
+}
+
 // takeoverBound is the longest takeover that docs/guarantees.md names, on an overloaded machine.
 func (s *stage) takeoverBound() time.Duration {
 	if s.mongo != nil {
@@ -30,26 +37,26 @@ func (s *stage) takeoverBound() time.Duration {
 func TestRollout_FromTheLastReleaseAndBack(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	rollWithBranches(t, seventhRelease)
+	rollWithBranches(t, rolloutPlan, seventhRelease)
 }
 
 func TestRollout_FromTheSixthReleaseAndBack(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	rollWithBranches(t, sixthRelease)
+	rollWithBranches(t, rolloutPlan, sixthRelease)
 }
 
 func TestRollout_FromTheFifthReleaseAndBack(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	rollWithBranches(t, fifthRelease)
+	rollWithBranches(t, onSchema6(t, rolloutPlan), fifthRelease)
 }
 
 // rollWithBranches keeps the webhook down through both rollouts, so each release takes over the
 // copies that the other has left.
-func rollWithBranches(t *testing.T, commit string) {
+func rollWithBranches(t *testing.T, p plan, commit string) {
 	released := revision{testenv.ReleasedCommand(t, commit), withHook}
-	eachStore(t, rolloutPlan, func(s *stage) {
+	eachStore(t, p, func(s *stage) {
 		d := newDeployment(s, released)
 		stop := s.write(s.plan.writers)
 		s.flow(50)
@@ -71,7 +78,7 @@ func TestRollout_FromTheFourthReleaseAndBack(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	released := revision{program: testenv.ReleasedCommand(t, fourthRelease)}
-	eachStore(t, rolloutPlan, func(s *stage) {
+	eachStore(t, onSchema6(t, rolloutPlan), func(s *stage) {
 		s.hook.temporary = true // no route leads there
 		d := newDeployment(s, released)
 		stop := s.write(s.plan.writers)
