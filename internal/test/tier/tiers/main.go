@@ -151,14 +151,14 @@ func audit(out io.Writer, repository fs.FS, results []result) error {
 		return err
 	}
 	covered := map[test]bool{}
+	for _, r := range results {
+		if r.action != "skip" || r.tier == "soak" && declared[r.topLevel()] {
+			covered[r.test] = true
+		}
+	}
 	var lost []string
 	for _, r := range results {
-		switch {
-		case r.action != "skip":
-			covered[r.test] = true
-		case r.tier == "soak" && declared[r.topLevel()]:
-			covered[r.test] = true
-		case r.tier != "":
+		if r.tier != "" && !covered[r.test] { // a test that one run has skipped may have run in another
 			lost = append(lost, r.String())
 		}
 	}
