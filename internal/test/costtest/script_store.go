@@ -85,7 +85,9 @@ func (s *script) heldCalls(rows []relay.Row) {
 	for _, r := range rows {
 		keys = append(keys, r.Key)
 	}
-	s.measure("Fetch due", func() { s.whole(len(s.fetch(s.t, relay.FetchQuery{Rows: 2 * len(rows)}).Due), nil) })
+	fetchDue := func() { s.whole(len(s.fetch(s.t, relay.FetchQuery{Rows: 2 * len(rows)}).Due), nil) }
+	fetchDue() // the store closes its idle connection during slow commands, and must prepare the fetch again
+	s.measure("Fetch due", fetchDue)
 	s.measure("HeldKeys", func() { s.ok(s.Store.HeldKeys(s.t.Context(), relay.Key{}, len(rows))) })
 	s.measure("ReadKeys", func() {
 		read, err := s.Store.ReadKeys(s.t.Context(), keys, 10)
