@@ -90,12 +90,13 @@ func forDriver(url string, withoutSRV bool) string {
 // explainURL gives the position of an invalid option, whose name could be part of a password.
 func explainURL(url string, srv bool, err error) error {
 	address, query, _ := strings.Cut(url, "?")
-	if _, whole := connstring.Parse(address); whole == nil {
-		for i, option := range strings.Split(query, "&") {
-			if _, err := connstring.Parse(forDriver(address+"?"+option, srv)); err != nil {
-				return relay.Hint(fmt.Errorf("option %d of the URL is not valid", i+1),
-					"correct or remove it; options are NAME=VALUE, joined by &, with true and false in lower case")
-			}
+	if _, err := connstring.Parse(address); err != nil { // older drivers quote what may be the password
+		return relay.Hint(errors.New("the URL's user, password, hosts or database cannot be read"), urlForm)
+	}
+	for i, option := range strings.Split(query, "&") {
+		if _, err := connstring.Parse(forDriver(address+"?"+option, srv)); err != nil {
+			return relay.Hint(fmt.Errorf("option %d of the URL is not valid", i+1),
+				"correct or remove it; options are NAME=VALUE, joined by &, with true and false in lower case")
 		}
 	}
 	return relay.Hint(err, urlForm)
