@@ -20,7 +20,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20270103114722-26f8a7c7d04d
+	github.com/postrider/postrider v0.0.0-20270103140054-bd3a3463b2e4
 	github.com/postrider/postrider/broker/aws v0.0.0-20270103114734-3da96a075625
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270103114734-3da96a075625
 	github.com/postrider/postrider/outbox v0.0.0-20270103085920-c350931c7b88
