@@ -1,3 +1,5 @@
+//go:build unix
+
 // Package clitest runs the command in tests, and gives them databases. The tests of package cli use
 // it too, so it cannot import that package: each TestMain passes in the entry points.
 package clitest
