@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -35,15 +34,7 @@ import (
 // relay therefore starts only beside a good one.
 func TestFleet_BadRollouts(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(tier.Scale(40, 2000)) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			if seed >= 2*uint64(len(mistakes)) {
-				tier.Full(t)
-			}
-			t.Parallel()
-			synctest.Test(t, func(t *testing.T) { newBadRollout(t, seed).run() })
-		})
-	}
+	eachSeed(t, tier.Scale(40, 2000), func(t *testing.T, seed uint64) { newBadRollout(t, seed).run() })
 }
 
 // mistake is what is wrong with a relay's configuration.

@@ -2,9 +2,11 @@ package modeltest
 
 import (
 	"cmp"
+	"flag"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,14 +76,23 @@ func TestModel_LockedRowsKeepTheGuarantees(t *testing.T) {
 	})
 }
 
+var (
+	shrinks = flag.Bool("shrink", true, "leave out the steps that a failing history does not need")
+	shrunk  sync.Map // the names of the tests that have done so
+)
+
 func (h history) must(t *testing.T, rt *rapid.T) {
 	breaches := h.play(t)
 	if len(breaches) == 0 {
 		return
 	}
-	fmt.Printf("%v%s\n", h, strings.Join(breaches, "\n")) // now, because shrinking can outlast the test's timeout
-	small, why := h.shrink(t)
-	rt.Fatalf("%v%s\n\nshrunk from a history of %d steps with: %s", small, strings.Join(append(why, "(does not fail again)")[:max(1, len(why))], "\n"), len(h.steps), breaches[0])
+	// rapid plays a failing history several times, and one shrinking is enough.
+	if _, again := shrunk.LoadOrStore(t.Name(), true); *shrinks && !again {
+		fmt.Printf("%v%s\n", h, strings.Join(breaches, "\n")) // now, because shrinking can outlast the test's timeout
+		small, why := h.shrink(t, kindOf(breaches[0]))
+		fmt.Printf("shrunk from %d steps to:\n%v%s\n", len(h.steps), small, cmp.Or(strings.Join(why, "\n"), "(does not fail again)"))
+	}
+	rt.Fatalf("%s\n%v", strings.Join(breaches, "\n"), h)
 }
 
 // play runs the history in virtual time. A loop that does not wait never lets
@@ -93,13 +104,22 @@ func (h history) play(t *testing.T) (breaches []string) {
 	return breaches
 }
 
-// shrink leaves out steps as long as the rest still fails. It tries each rest a
-// few times, since goroutines run in another order each time; rapid's own
+// kindOf returns the rule that a breach names before its colon, such as "lost".
+func kindOf(breach string) string {
+	kind, _, _ := strings.Cut(breach, ":")
+	return kind
+}
+
+// shrink leaves out steps as long as the rest has a breach of the same kind. Any other breach may
+// come from the shrinking itself, such as a duplicate without the step that allows it.
+//
+// It tries each rest a few times, since goroutines run in another order each time; rapid's own
 // shrinking takes a failure that does not repeat at once as flaky and gives up.
-func (h history) shrink(t *testing.T) (history, []string) {
+func (h history) shrink(t *testing.T, kind string) (history, []string) {
+	sameKind := func(breach string) bool { return kindOf(breach) == kind }
 	fails := func(h history) []string {
 		for range 5 {
-			if why := h.play(t); len(why) > 0 {
+			if why := h.play(t); slices.ContainsFunc(why, sameKind) {
 				return why
 			}
 		}

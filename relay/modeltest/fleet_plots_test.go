@@ -131,25 +131,11 @@ func drawSetup(r *rand.Rand) setup {
 	}
 }
 
-var (
-	fleetSeeds = flag.Int("fleet.seeds", 0, "how many fleets to draw")
-	fleetLog   = flag.Bool("fleet.log", false, "print what the relays of a fleet log")
-)
+var fleetLog = flag.Bool("fleet.log", false, "print what the relays of a fleet log")
 
-// The seed fixes the fleet and the traffic, but not the relays' jitter, so a rare failure may need -count.
 func TestFleet_Drawn(t *testing.T) {
 	t.Parallel()
-	for i := range cmp.Or(*fleetSeeds, tier.Scale(32, 4000)) {
-		seed := uint64(i + 1)
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			if seed > 12 {
-				tier.Full(t)
-			}
-			t.Parallel()
-			t.Logf("rerun: go test ./relay/modeltest -run 'Fleet_Drawn/^%d$' -fleet.seeds %[1]d -fleet.log", seed)
-			synctest.Test(t, drawFleet(seed).run)
-		})
-	}
+	eachSeed(t, tier.Scale(32, 4000), func(t *testing.T, seed uint64) { drawFleet(seed).run(t) })
 }
 
 // rollout replaces the first n relays, one after the other.

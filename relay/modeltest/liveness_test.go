@@ -89,15 +89,7 @@ func (s siege) waitsForSlow() bool {
 
 func TestLiveness_HealthyEventsAreDeliveredWithinTheBound(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(tier.Scale(24, 800)) {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			if seed >= 12 {
-				tier.Full(t)
-			}
-			t.Parallel()
-			synctest.Test(t, drawSiege(seed).run)
-		})
-	}
+	eachSeed(t, tier.Scale(24, 800), func(t *testing.T, seed uint64) { drawSiege(seed).run(t) })
 }
 
 // The rows that wait behind a batch in flight must not fill the buffer either.

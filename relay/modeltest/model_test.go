@@ -115,10 +115,10 @@ func (m *model) check(db database, broker *memory.Server) (breaches []string) {
 	for _, e := range m.events {
 		row, found := final[e.body()]
 		if found == e.committed.IsZero() && !e.erased {
-			breach("%s: committed %v, found %v", e.body(), !e.committed.IsZero(), found)
+			breach("unaccounted for: %s, committed %v, found %v", e.body(), !e.committed.IsZero(), found)
 		}
 		if n := m.refusal[e.body()]; row.Attempts > n && !m.faulty {
-			breach("%s has %d attempts after %d refusals", e.body(), row.Attempts, n)
+			breach("too many attempts: %s has %d after %d refusals", e.body(), row.Attempts, n)
 		}
 		e.row.ID, e.row.Queued = row.ID, row.Queued
 	}

@@ -106,25 +106,11 @@ func drawPlot(seed uint64) plot {
 	return p
 }
 
-var (
-	receiverSeeds = flag.Int("receiver.seeds", 0, "how many half-working receivers to draw")
-	receiverLog   = flag.Bool("receiver.log", false, "print what the relays log in front of a half-working receiver")
-)
+var receiverLog = flag.Bool("receiver.log", false, "print what the relays log in front of a half-working receiver")
 
-// The seed fixes the receiver and the traffic, but not the relay's jitter, so a rare failure may need -count.
 func TestReceiver_Drawn(t *testing.T) {
 	t.Parallel()
-	for i := range cmp.Or(*receiverSeeds, tier.Scale(32, 1600)) {
-		seed := uint64(i + 1)
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			if seed > 12 {
-				tier.Full(t)
-			}
-			t.Parallel()
-			t.Logf("rerun: go test ./relay/modeltest -run 'Receiver_Drawn/^%d$' -receiver.seeds %[1]d -receiver.log", seed)
-			synctest.Test(t, drawPlot(seed).run)
-		})
-	}
+	eachSeed(t, tier.Scale(32, 1600), func(t *testing.T, seed uint64) { drawPlot(seed).run(t) })
 }
 
 func TestReceiver_Typical(t *testing.T) {

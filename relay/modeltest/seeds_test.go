@@ -1,0 +1,38 @@
+package modeltest
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"github.com/postrider/postrider/internal/test/tier"
+)
+
+var (
+	firstSeed = flag.Uint64("seeds.first", 0, "the first seed of the tests that draw from a seed")
+	seedCount = flag.Int("seeds.count", 0, "how many seeds those tests play, in place of their own number")
+)
+
+// seedsInCI is how many of a test's own seeds run below the full tier.
+const seedsInCI = 13
+
+// eachSeed plays one history for each of count seeds, in virtual time. "make hunt" gives new seeds to
+// each test that calls this function or rapid.Check.
+//
+// A seed fixes the history but not the relays' jitter, so a rare failure may need -count.
+func eachSeed(t *testing.T, count int, play func(t *testing.T, seed uint64)) {
+	name := t.Name()
+	for i := range cmp.Or(*seedCount, count) {
+		seed := *firstSeed + uint64(i)
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if i >= seedsInCI {
+				tier.Full(t)
+			}
+			t.Parallel()
+			t.Logf("rerun: go test ./relay/modeltest -run '^%s$' -seeds.first=%d -seeds.count=1", name, seed)
+			synctest.Test(t, func(t *testing.T) { play(t, seed) })
+		})
+	}
+}
