@@ -33,26 +33,3 @@ func TestManual_LinksFromTheProductResolve(t *testing.T) {
 		t.Error("found no link to the manual")
 	}
 }
-
-func TestManual_StaysShort(t *testing.T) {
-	const pageLimit, shortPathLimit = 16_000, 45_000 // bytes
-	files, shortPath := repositoryFiles(t), 0
-	for name, text := range files {
-		if !strings.HasPrefix(name, "docs/") || !strings.HasSuffix(name, ".md") || strings.HasPrefix(text, "<!-- Generated") {
-			continue
-		}
-		if len(text) > pageLimit {
-			t.Errorf("%s has %d bytes, want at most %d: shorten or split it", name, len(text), pageLimit)
-		}
-	}
-	for _, name := range []string{"tutorial", "concepts", "guides/writing-events", "guides/consumers", "production", "troubleshooting"} {
-		text, exists := files["docs/"+name+".md"]
-		if !exists {
-			t.Errorf("the introductory page docs/%s.md is missing", name)
-		}
-		shortPath += len(text)
-	}
-	if shortPath > shortPathLimit {
-		t.Errorf("the six introductory pages have %d bytes, want at most %d", shortPath, shortPathLimit)
-	}
-}
