@@ -377,3 +377,26 @@ func TestLocal_RefusesWhatCannotWork(t *testing.T) {
 	postrider.On(s.Local(), "placed", func(context.Context, *sql.Tx, int, postrider.Event) error { return nil })
 	refused("postrider migrate up", s.Run(patient(t)))
 }
+
+func TestLocal_APayloadThatDoesNotDecodeWaitsForTheNextVersion(t *testing.T) {
+	t.Parallel()
+	a := sqliteApp(t)
+	old := newShop(t, a, postrider.Config{})
+	postrider.OnWithoutTx(old.Local(), "placed", func(context.Context, int, postrider.Event) error { return nil })
+	old.commit(event("k", "placed", 9.99), event("k", "placed", 10))
+	start(t, old.Service)
+	testutil.Eventually(t, "a failure", func() bool { return a.count("SELECT count(*) FROM outbox WHERE attempts = 0") < 2 })
+	old.Close()
+
+	next := newShop(t, a, postrider.Config{})
+	var amounts []float64
+	postrider.OnWithoutTx(next.Local(), "placed", func(_ context.Context, amount float64, _ postrider.Event) error {
+		amounts = append(amounts, amount)
+		return nil
+	})
+	next.run("UPDATE outbox SET retry_at = 1 WHERE retry_at IS NOT NULL")
+	next.drain(2, 0)
+	if !slices.Equal(amounts, []float64{9.99, 10}) {
+		t.Errorf("handled %v, want [9.99 10]", amounts)
+	}
+}

@@ -77,8 +77,9 @@ func (s *Subscription[T]) requireHandler() error {
 // On registers the handler for an event type. The handler gets the payload decoded from JSON.
 // Its changes in tx commit together with the inbox row if it returns nil.
 //
-// An event whose payload does not decode is logged and kept as a dead letter: in the outbox's for
-// [Service.Local], and otherwise in inbox_dead. [consumer.On] has the details.
+// For [Service.Local], a payload that does not decode uses an attempt, because the next version of
+// the application may read it. In [Service.Drain] and in a subscription to a broker, it makes the
+// event a dead letter at once. [consumer.On] has the details.
 func On[T, P any](s *Subscription[T], eventType string, handler func(ctx context.Context, tx T, payload P, e Event) error) {
 	consumer.On(s.Mux, eventType, handler)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/excerpt"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -48,7 +49,7 @@ func (d direct) Try(ctx context.Context, e Event) error {
 	if mayHaveCommitted && d.probe(context.WithoutCancel(ctx), e.ID) == nil {
 		err = errAppliedInPart
 	}
-	return d.outcome(&e, err)
+	return d.outcome(ctx, &e, err)
 }
 
 func (d direct) isConflict(err error) bool {
@@ -64,7 +65,7 @@ func (d direct) TryWithoutTx(ctx context.Context, e Event, call func(context.Con
 	err := protect(func() error { return call(ctx) })
 	end(err == nil, err)
 	if err != nil {
-		return d.outcome(&e, d.c.judge(err))
+		return d.outcome(ctx, &e, d.c.judge(err))
 	}
 	d.c.countApplied(&e, began)
 	return nil
@@ -72,7 +73,7 @@ func (d direct) TryWithoutTx(ctx context.Context, e Event, call func(context.Con
 
 // outcome logs a failure, and marks it for the relay. A panic uses one attempt, as an exception
 // does in the other libraries.
-func (d direct) outcome(e *Event, err error) error {
+func (d direct) outcome(ctx context.Context, e *Event, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -88,7 +89,9 @@ func (d direct) outcome(e *Event, err error) error {
 	} else {
 		d.c.cfg.Logger.Warn("handler failed", attrs...)
 	}
-	if r.class == classPermanent {
+	// In a rolling update, the next version may read a payload that this one cannot.
+	awaitsUpdate := errors.Is(r, errUndecodable) && !ability.AttemptOf(ctx).Drain
+	if r.class == classPermanent && !awaitsUpdate {
 		return relay.Declined(causeOf(r.err, e))
 	}
 	return relay.Rejected(causeOf(r.err, e))

@@ -48,6 +48,8 @@ type Event struct {
 	// Attempt counts the tries of this process: 1, and more after a rejection. For a local
 	// handler of a postrider.Service, it counts those of all processes.
 	Attempt int
+	// LastAttempt says that the event is not retried if this attempt fails.
+	LastAttempt bool
 }
 
 // decode makes an event of a delivery. A message that is no event gets its fingerprint as

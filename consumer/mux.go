@@ -33,17 +33,25 @@ func (m *Mux[T]) Handle(eventType string, handler func(ctx context.Context, tx T
 	if handler == nil {
 		panic(fmt.Sprintf("consumer: nil handler for event type %q", eventType))
 	}
-	if !typetable.Of(m).Add(eventType, handler) {
+	m.add(eventType, muxEntry[T]{Handler: handler})
+}
+
+type muxEntry[T any] = typetable.Entry[func(context.Context, T, Event) error]
+
+func (m *Mux[T]) add(eventType string, entry muxEntry[T]) {
+	if !typetable.Of(m).Add(eventType, entry) {
 		panic(fmt.Sprintf("consumer: event type %q is registered twice", eventType))
 	}
 }
 
 // Ignore acknowledges events of these types or patterns without changing anything but the
 // inbox. Ignore("*") ignores every type that has no other handler.
+//
+// For the local handlers of a postrider.Service, such an event waits instead while another running
+// instance has a handler for its type.
 func (m *Mux[T]) Ignore(eventTypes ...string) {
 	for _, eventType := range eventTypes {
-		m.Handle(eventType, func(context.Context, T, Event) error { return nil })
-		typetable.Of(m).MarkWithoutTx(eventType)
+		m.add(eventType, muxEntry[T]{Handler: func(context.Context, T, Event) error { return nil }, WithoutTx: true, Ignored: true})
 	}
 }
 
@@ -59,6 +67,8 @@ func (m *Mux[T]) Apply(ctx context.Context, tx T, e Event) error {
 	return relay.Permanent(fmt.Errorf("no handler for event type %q (hint: register one, or ignore the type)", e.Type))
 }
 
+var errUndecodable = errors.New("cannot decode the payload")
+
 // On registers a handler that gets the payload decoded from JSON into a P. It chooses events
 // and panics as [Mux.Handle] does.
 //
@@ -72,7 +82,7 @@ func On[T, P any](m *Mux[T], eventType string, handler func(ctx context.Context,
 	m.Handle(eventType, func(ctx context.Context, tx T, e Event) error {
 		var payload P
 		if err := decodeJSON(e.Payload, &payload); err != nil {
-			return relay.Permanent(fmt.Errorf("cannot decode the payload of event type %q into %v: %w", e.Type, reflect.TypeFor[P](), err))
+			return relay.Permanent(fmt.Errorf("%w of event type %q into %v: %w", errUndecodable, e.Type, reflect.TypeFor[P](), err))
 		}
 		return handler(ctx, tx, payload, e)
 	})

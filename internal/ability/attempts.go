@@ -2,18 +2,28 @@ package ability
 
 import "context"
 
-type attemptsKey struct{}
-
-// WithAttempts returns the context for the Publish of a single event that has used n attempts.
-func WithAttempts(ctx context.Context, n int) context.Context {
-	if n == 0 {
-		return ctx
-	}
-	return context.WithValue(ctx, attemptsKey{}, n)
+// Attempt describes the Publish of a single event.
+type Attempt struct {
+	// Used counts the event's earlier attempts.
+	Used int
+	// Last says that the event is not retried if this attempt fails.
+	Last bool
+	// Drain says that the relay makes only one pass.
+	Drain bool
 }
 
-// AttemptsOf returns the number that [WithAttempts] has set, or 0.
-func AttemptsOf(ctx context.Context) int {
-	n, _ := ctx.Value(attemptsKey{}).(int)
-	return n
+type attemptKey struct{}
+
+// WithAttempt returns the context for that Publish.
+func WithAttempt(ctx context.Context, a Attempt) context.Context {
+	if a == (Attempt{}) {
+		return ctx
+	}
+	return context.WithValue(ctx, attemptKey{}, a)
+}
+
+// AttemptOf returns what [WithAttempt] has set, or the zero value.
+func AttemptOf(ctx context.Context) Attempt {
+	a, _ := ctx.Value(attemptKey{}).(Attempt)
+	return a
 }

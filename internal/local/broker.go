@@ -13,11 +13,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/typetable"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
@@ -64,6 +64,12 @@ func (b *Broker[T]) CheckInbox(ctx context.Context) error {
 	return b.direct.Check(ctx)
 }
 
+// Types implements [ability.Handler].
+func (b *Broker[T]) Types() []selfreport.TypeRule { return b.handlers.Rules() }
+
+// Handles implements [ability.Handler].
+func (b *Broker[T]) Handles(eventType string) bool { return b.handlers.Handles(eventType) }
+
 // Concurrency implements [relay.Queuer].
 func (b *Broker[T]) Concurrency() int { return b.concurrency }
 
@@ -95,14 +101,15 @@ func (b *Broker[T]) deliver(ctx context.Context, sent *relay.Event) error {
 	if err != nil {
 		return relay.Rejected(err)
 	}
-	if e.Type == "bullmq.job" || strings.HasPrefix(e.ContentType, "application/vnd.celery.") {
+	if ability.IsTask(e.Type, e.ContentType) {
 		return errTask
 	}
 	entry, found := b.handlers.Find(e.Type)
 	if !found { // in a rolling update, a new instance writes the type while an old one still relays
 		return relay.Rejected(relay.Hint(fmt.Errorf("no handler for event type %q", e.Type), "register one, or ignore the type"))
 	}
-	e.Attempt = ability.AttemptsOf(ctx) + 1
+	attempt := ability.AttemptOf(ctx)
+	e.Attempt, e.LastAttempt = attempt.Used+1, attempt.Last
 	id := callID{sent.Database, sent.DedupID, sent.Topic, sent.Key}
 	return b.calls.run(ctx, id, !entry.WithoutTx, func(ctx context.Context) error {
 		if !entry.WithoutTx {

@@ -2,10 +2,12 @@
 package typetable
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -13,6 +15,7 @@ import (
 type Entry[H any] struct {
 	Handler   H
 	WithoutTx bool // it does not use its transaction
+	Ignored   bool // it does nothing
 }
 
 // Table holds handlers by event type or pattern. The zero value is ready to use. It is safe for
@@ -23,8 +26,8 @@ type Table[H any] struct {
 	patterns []string // the keys of entries that contain "*", longest first
 }
 
-// Add registers a handler, and reports false if the type or pattern has one.
-func (t *Table[H]) Add(eventType string, handler H) bool {
+// Add registers an entry, and reports false if the type or pattern has one.
+func (t *Table[H]) Add(eventType string, entry Entry[H]) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, taken := t.entries[eventType]; taken {
@@ -33,8 +36,8 @@ func (t *Table[H]) Add(eventType string, handler H) bool {
 	if t.entries == nil {
 		t.entries = map[string]Entry[H]{}
 	}
-	t.entries[eventType] = Entry[H]{Handler: handler}
-	if strings.Contains(eventType, "*") {
+	t.entries[eventType] = entry
+	if isPattern(eventType) {
 		t.patterns = append(t.patterns, eventType)
 		slices.SortStableFunc(t.patterns, func(a, b string) int { return len(b) - len(a) })
 	}
@@ -62,6 +65,25 @@ func (t *Table[H]) Find(eventType string) (_ Entry[H], found bool) {
 	}
 	return Entry[H]{}, false
 }
+
+// Handles reports whether a type has an entry, and is not ignored.
+func (t *Table[H]) Handles(eventType string) bool {
+	entry, found := t.Find(eventType)
+	return found && !entry.Ignored
+}
+
+// Rules lists the entries so that the first match is the one that Find returns.
+func (t *Table[H]) Rules() (rules []selfreport.TypeRule) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	exact := slices.DeleteFunc(slices.Sorted(maps.Keys(t.entries)), isPattern)
+	for _, name := range append(exact, t.patterns...) {
+		rules = append(rules, selfreport.TypeRule{Type: name, Ignored: t.entries[name].Ignored})
+	}
+	return rules
+}
+
+func isPattern(name string) bool { return strings.Contains(name, "*") }
 
 // Len returns the number of types and patterns.
 func (t *Table[H]) Len() int {

@@ -145,6 +145,10 @@ func (r Report) encode() string {
 		switch {
 		case len(text) <= maxBytes:
 			return base64.RawStdEncoding.EncodeToString(text)
+		case r.Fleet != nil && r.Fleet.Types.Rules != nil:
+			r.Fleet = new(*r.Fleet)
+			r.Fleet.Types.Rules = nil
+			continue
 		case r.Fleet != nil && len(r.Fleet.Routed) > 1:
 			r.Fleet = new(*r.Fleet)
 			r.Fleet.Routed = r.Fleet.Routed[:len(r.Fleet.Routed)/2]

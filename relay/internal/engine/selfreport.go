@@ -194,6 +194,7 @@ func (p events) Describe(a *selfreport.Announcement) {
 	a.Branches.Refused, a.Denied, a.Unopened = p.registry.Misconfigured(), errclass.SafeError(p.privileges.Denied()), nil
 	a.Competes, a.Lacks, a.Carries = p.competes(), p.registry.Lacks(), p.registry.Carries()
 	a.Seals = true
+	a.Types = p.rerouter.plan.Routes.AnnouncedTypes(p.cfg.Targets)
 	if unfit := p.membership.Balancer().Unfit(); unfit.Reason == selfreport.NoRoute {
 		a.Lacks = append(slices.Clip(a.Lacks), unfit.Subject)
 	}

@@ -56,6 +56,7 @@ type components struct {
 func (p *pump) wire() {
 	p.wireDatabase()
 	screen := buffer.NewScreen(p.connection, &p.share)
+	screen.Consult(p.membership.Balancer())
 	p.wireRows(screen)
 	p.wireReading()
 	p.wireSending(screen)

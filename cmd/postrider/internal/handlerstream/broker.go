@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/excerpt"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -34,6 +35,7 @@ var (
 	_ relay.Addresser     = (*Stream)(nil)
 	_ relay.Queuer        = (*Stream)(nil)
 	_ ability.Lookahead   = (*Stream)(nil)
+	_ ability.Handler     = (*Stream)(nil)
 	_ relay.Checker       = (*Stream)(nil)
 )
 
@@ -54,7 +56,7 @@ func (s *Stream) deliver(ctx context.Context, e *relay.Event) error {
 	if isClosed(s.ended) {
 		return relay.Unavailable(s.err)
 	}
-	r, err := newRequest(e)
+	r, err := newRequest(e, ability.AttemptOf(ctx))
 	if err != nil {
 		return err
 	}
@@ -149,6 +151,14 @@ func causeOf(outcome *message, e *relay.Event) error {
 	}
 	class := cmp.Or(relay.CleanText(outcome.Class, maxClassBytes), "an error")
 	return relay.Hint(errors.New("the handler raised "+class), "see the application's log")
+}
+
+// Types implements [ability.Handler].
+func (s *Stream) Types() []selfreport.TypeRule { return s.types.Rules() }
+
+// Handles implements [ability.Handler].
+func (s *Stream) Handles(eventType string) bool {
+	return s.types.Len() == 0 || s.types.Handles(eventType)
 }
 
 // Concurrency implements [relay.Queuer].

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/broker/webhook"
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
@@ -30,7 +31,7 @@ type request struct {
 }
 
 // newRequest decodes a route's message, so that a handler gets what a consumer would.
-func newRequest(e *relay.Event) (request, error) {
+func newRequest(e *relay.Event, attempt ability.Attempt) (request, error) {
 	got, err := wire.Decode(wire.Message{ContentType: e.ContentType, Payload: e.Payload, Headers: e.Headers})
 	if err != nil {
 		return request{}, relay.Rejected(relay.Hint(err, "a handler's route needs the format cloudevents or structured"))
@@ -50,7 +51,7 @@ func newRequest(e *relay.Event) (request, error) {
 	// The remaining fields can change between two tries, for example with a resolved payload.
 	sum := sha256.Sum256(append(head, e.Database+"\x00"+e.Branch...))
 	name := hex.EncodeToString(sum[:16])
-	if got.Type == "bullmq.job" || strings.HasPrefix(got.ContentType, "application/vnd.celery.") {
+	if ability.IsTask(got.Type, got.ContentType) {
 		name = jobPrefix + name
 	}
 	head = appendText(head, "call", name)
@@ -63,6 +64,12 @@ func newRequest(e *relay.Event) (request, error) {
 	}
 	head = appendText(head, "created", created)
 	head = strconv.AppendBool(append(head, `,"tombstone":`...), got.Payload == nil)
+	if attempt.Used > 0 {
+		head = strconv.AppendInt(append(head, `,"attempt":`...), int64(attempt.Used)+1, 10)
+	}
+	if attempt.Last {
+		head = append(head, `,"last_attempt":true`...)
+	}
 	head = append(head, '}')
 	if len(head) > maxHeadBytes || len(got.Payload) > maxBodyBytes {
 		return request{}, relay.Permanent(errors.New("too large for a handler, which takes 64 MiB of headers and 2 GiB of payload"))

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/postrider/postrider/internal/stored/selfreport"
 )
 
 // A frame is the sizes of its head and its body, in four bytes each, and then the two. The head is a
@@ -38,11 +40,12 @@ type message struct {
 	Kind string `json:"kind"`
 
 	// The fields of a start.
-	Concurrency    int      `json:"concurrency"`
-	JobConcurrency int      `json:"job_concurrency"`
-	Ahead          bool     `json:"ahead"`
-	DefaultRetries bool     `json:"default_retries"`
-	Running        []string `json:"running"`
+	Concurrency    int                   `json:"concurrency"`
+	JobConcurrency int                   `json:"job_concurrency"`
+	Ahead          bool                  `json:"ahead"`
+	DefaultRetries bool                  `json:"default_retries"`
+	Running        []string              `json:"running"`
+	Types          []selfreport.TypeRule `json:"types"`
 
 	// The fields of an outcome.
 	Call         string  `json:"call"`

@@ -11,6 +11,7 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/vectors"
@@ -67,7 +68,7 @@ func TestVectors(t *testing.T) {
 			if given.Payload != nil {
 				e.Payload = []byte(*given.Payload)
 			}
-			r, err := newRequest(&e)
+			r, err := newRequest(&e, ability.Attempt{})
 			testutil.Must(t, err)
 			if !bytes.Contains([]byte(v.Bytes), appendFrame(nil, r.head, r.body)) {
 				t.Errorf("%s: wrote %s", v.Name, r.head)

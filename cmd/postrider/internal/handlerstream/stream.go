@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/typetable"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -24,6 +25,7 @@ type Stream struct {
 	calls, jobs    *calls   // the same, unless jobs have places of their own
 	withJobs       sync.Map // the names of the destinations that have used those
 	defaultRetries bool
+	types          typetable.Table[struct{}] // empty if one function gets all events
 
 	ended chan struct{}
 	err   error // why it has ended
@@ -48,6 +50,9 @@ func Open(in io.Reader, out io.Writer) (*Stream, error) {
 	}
 	for _, name := range start.Running {
 		s.callsOf(name).adopt(name)
+	}
+	for _, rule := range start.Types {
+		s.types.Add(rule.Type, typetable.Entry[struct{}]{Ignored: rule.Ignored})
 	}
 	s.defaultRetries = start.DefaultRetries
 	return s, nil

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/webhook"
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 )
@@ -380,7 +381,7 @@ func TestAnEventThatNoFrameCanHold_FailsAlone(t *testing.T) {
 	twice.Headers["Tenant"], twice.Headers["tenant"] = "a", "b"
 	huge.Headers["note"] = strings.Repeat("x", maxHeadBytes)
 	for i, e := range []relay.Event{raw, twice, huge} {
-		if _, err := newRequest(&e); !relay.IsRejected(err) && !relay.IsPermanent(err) {
+		if _, err := newRequest(&e, ability.Attempt{}); !relay.IsRejected(err) && !relay.IsPermanent(err) {
 			t.Errorf("event %d: %v", i, err)
 		}
 	}

@@ -16,17 +16,21 @@ import (
 	"github.com/postrider/postrider/relay/internal/naming"
 )
 
-// Screen decides which rows must not go to a broker, for both claim modes. It has no state.
+// Screen decides which rows must not go to a broker, for both claim modes.
 // None of its verdicts counts an attempt, because no broker was asked.
 //
 //	too large for the memory   held, and looked at again now and then: a larger relay.memory admits it
 //	beyond a fixed limit       blocked until an operator acts, or a dead letter if the store cannot hold it
 //	expired                    a dead letter
 //	asked to wait              held for a further step
+//	handled elsewhere          held until its lane moves (types.go)
 type Screen struct {
 	*env.Env
 	connection *storeconn.Connection
 	share      *routing.Share
+	peers      Peers // nil in a dry run
+
+	warnedOfType time.Time
 }
 
 // NewScreen returns a screen that goes by the clock of a connection's database.
@@ -44,6 +48,9 @@ const (
 
 // Stops reports whether a row must not be sent.
 func (s *Screen) Stops(it *Item) bool {
+	if _, found := s.handledElsewhere(it); found {
+		return true
+	}
 	return BeyondLimits(&it.Row) || s.Expired(it) || s.waits(it)
 }
 
@@ -76,7 +83,11 @@ func (s *Screen) TimeLeft(it *Item) (left time.Duration, expires bool) {
 // Verdict says what to write for a row that the screen stops.
 func (s *Screen) Verdict(it *Item) Verdict {
 	row := &it.Row
-	if note, _, ok := waitnote.Cut(row.LastError); ok && !BeyondLimits(row) && !s.Expired(it) {
+	onlyWaits := !BeyondLimits(row) && !s.Expired(it)
+	if host, found := s.handledElsewhere(it); found && onlyWaits {
+		return Verdict{Mark: s.awaitHandler(it, host)}
+	}
+	if note, _, ok := waitnote.Cut(row.LastError); ok && onlyWaits {
 		return Verdict{Mark: s.HoldUntil(it, note.Until, row.LastError)}
 	}
 	if !BeyondLimits(row) {

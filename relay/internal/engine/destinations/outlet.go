@@ -13,8 +13,9 @@ import (
 
 // Outlet is what a batch is sent to: one destination, or all destinations of a [driver.Mixer].
 type Outlet struct {
-	Broker driver.Broker
-	Query  string // that resolves the payloads of its events
+	Broker  driver.Broker
+	Handler ability.Handler // the broker, if it calls a function of the application
+	Query   string          // that resolves the payloads of its events
 
 	concurrency int    // that of a [driver.Queuer], and 0 for other brokers
 	destination string // the name of its first one, which is a Queuer's only one

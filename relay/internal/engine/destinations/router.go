@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/admit"
@@ -213,8 +214,10 @@ func (r *Router) outlet(id, name string, rt *routing.Route) *Outlet {
 		r.brokerLoads[rt.Broker] = &admit.Load{}
 	}
 	if r.outlets[id] == nil {
+		handler, _ := broker.(ability.Handler)
 		r.outlets[id] = &Outlet{
-			Broker: broker, Query: rt.Resolve, concurrency: adapter.ConcurrencyOf(broker), destination: name, brokerLoad: r.brokerLoads[rt.Broker],
+			Broker: broker, Handler: handler, Query: rt.Resolve,
+			concurrency: adapter.ConcurrencyOf(broker), destination: name, brokerLoad: r.brokerLoads[rt.Broker],
 		}
 	}
 	return r.outlets[id]

@@ -138,17 +138,18 @@ func (s *batcher) takeFrom(b *batch, d *destinations.Destination, retries bool, 
 			at = nextProbe(d, line, retries)
 		}
 		q := line[at]
-		var alone, marked bool
+		var alone, marked, waits bool
 		if q.Len() > 0 {
 			head := q.First()
 			marked = needsMarker(d, &head.Row, mark)
 			tested := retries && head.Standing().Alone
 			alone = marked || tested || s.taken.Has(head)
+			waits = s.waits(head)
 		}
 		switch {
-		case !alone:
+		case !waits && !alone:
 			s.take(b, d, retries, at, min(share, end-len(b.Items)))
-		case len(b.Items) == 0 && s.admitted(q.First()):
+		case !waits && len(b.Items) == 0 && s.admitted(q.First()):
 			s.take(b, d, retries, at, 1)
 			if len(b.Items) > 0 {
 				b.marked = marked
@@ -160,6 +161,11 @@ func (s *batcher) takeFrom(b *batch, d *destinations.Destination, retries bool, 
 			at++
 		}
 	}
+}
+
+// waits reports whether an event lets other keys go first.
+func (s *batcher) waits(it *buffer.Item) bool {
+	return it.Unhandled() && !s.lease.KnowsRelaysOf(&it.Row, it.Added())
 }
 
 // admitted reports whether the judge lets an event be sent now. If not, the loop wakes when it must.

@@ -33,6 +33,7 @@ type Lease struct {
 	members     []driver.Member // this relay first
 	owned       driver.Lanes
 	releasing   driver.Lanes // still ours in the table, but no longer fetched
+	roll        roll
 	orphans     orphanLanes
 	vacantSince time.Time // since when no relay has owned lane 0; zero while one does
 }

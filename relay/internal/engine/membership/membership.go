@@ -121,6 +121,9 @@ func (m *Membership) Step(now time.Time) {
 	if m.sessions.interrupted(m.members, now) {
 		m.nextRenew = now
 	}
+	if m.roll.wanted && m.joined {
+		m.nextRenew = instant.Earlier(m.nextRenew, m.roll.asked.Add(hurriedRenewal))
+	}
 	switch {
 	case m.leaser == nil || m.busy || m.connection.Reopening():
 	case !m.Loop.Reached(m.nextRenew, now):
@@ -203,6 +206,7 @@ func (m *Membership) join(now time.Time) {
 
 func (m *Membership) renew(now time.Time) {
 	m.nextRenew = now.Add(m.tick())
+	m.roll.asked, m.roll.wanted = now, false
 	lines, ok := m.events.Renewal(now)
 	if !ok {
 		m.Log.Error("publish overdue, lease not renewed", "timeout", m.cfg.PublishTimeout)
@@ -227,6 +231,7 @@ func (m *Membership) renew(now time.Time) {
 		}
 		m.goodUntil = now.Add(m.cfg.Lease)
 		m.deadline.extend(m.Loop.PublishContext(), m.goodUntil)
+		m.roll.renewed(members)
 		m.renewed(members, time.Now())
 	})
 }

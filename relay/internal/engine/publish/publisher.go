@@ -28,6 +28,7 @@ type Publisher struct {
 	store      *adapter.Store
 	connection *storeconn.Connection
 	resend     *resend.Group
+	drains     bool
 }
 
 // Settings are those that the publisher needs.
@@ -41,7 +42,7 @@ type Settings struct {
 
 // NewPublisher returns the publisher of one run. Without resend, it can only make events.
 func NewPublisher(cfg Settings, store *adapter.Store, c *storeconn.Connection, resend *resend.Group) *Publisher {
-	return &Publisher{Env: c.Env, cfg: cfg, store: store, connection: c, resend: resend}
+	return &Publisher{Env: c.Env, cfg: cfg, store: store, connection: c, resend: resend, drains: c.Loop.IsDrain()}
 }
 
 // Timeout is the publish timeout.
@@ -89,13 +90,14 @@ func (p *Publisher) Publish(ctx context.Context, b *Batch, queueing time.Duratio
 		ctx = adapter.WithProbe(ctx)
 	}
 	timeout := p.TimeoutOf(b)
-	lastAttempt := b.Items[0].Row.Attempts+1 == b.Items[0].Queue.Topic.Route.MaxAttempts
+	used, limit := b.Items[0].Row.Attempts, b.Items[0].Queue.Topic.Route.MaxAttempts
+	lastAttempt := limit > 0 && used+1 >= limit
 	if timeout > p.cfg.Timeout && !lastAttempt {
 		ctx = destination.WithLeastTimeout(ctx, p.cfg.Timeout)
 	}
 	if b.Outlet.PerEvent() {
 		ctx, timeout = adapter.WithRequestTimeout(ctx, timeout), timeout+max(queueing, 0)
-		ctx = ability.WithAttempts(ctx, b.Items[0].Row.Attempts)
+		ctx = ability.WithAttempt(ctx, ability.Attempt{Used: used, Last: lastAttempt, Drain: p.drains})
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -75,6 +76,20 @@ func (t Table) AnnouncedAddresses(o Outbox, plainKeys bool) (all []selfreport.Ad
 		all = append(all, route.Announce())
 	}
 	return selfreport.FirstAddresses(all)
+}
+
+// AnnouncedTypes returns the table of the application's handlers, if a route leads to one.
+func (t Table) AnnouncedTypes(targets map[string]spec.Target) selfreport.Types {
+	for _, r := range t {
+		handler, ok := r.Adapter.(ability.Handler)
+		if !ok {
+			continue
+		}
+		if rules := handler.Types(); rules != nil {
+			return selfreport.NewTypes(errclass.CleanText(targets[r.Broker].Handler, maxKindBytes), rules)
+		}
+	}
+	return selfreport.Types{}
 }
 
 // placeOf returns where a route sends. One with branches or drop has no single kind, and its

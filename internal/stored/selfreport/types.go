@@ -1,0 +1,44 @@
+package selfreport
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+)
+
+// TypeRule is one entry of an application's table of handlers.
+type TypeRule struct {
+	// Type is an event type or a pattern.
+	Type    string `json:"type"`
+	Ignored bool   `json:"ignored,omitempty"`
+}
+
+// Types tells the other relays which event types an application handles.
+type Types struct {
+	// Handler is the name that all instances of the application share.
+	Handler string `json:"handler"`
+	// Digest is equal for equal tables, even if Rules had to be left out.
+	Digest string `json:"digest"`
+	// Rules are in the order in which they are matched. They are nil if they did not fit in the report.
+	Rules []TypeRule `json:"rules,omitempty"`
+}
+
+// NewTypes describes a table.
+func NewTypes(handler string, rules []TypeRule) Types {
+	sum := sha256.New()
+	for _, rule := range rules {
+		fmt.Fprintf(sum, "%q %t\n", rule.Type, rule.Ignored)
+	}
+	return Types{Handler: handler, Digest: hex.EncodeToString(sum.Sum(nil)[:8]), Rules: rules}
+}
+
+// MayHandle reports whether the table has a handler for a type, or is too large to tell.
+// match is relay.MatchTopic.
+func (t Types) MayHandle(eventType string, match func(pattern, name string) bool) bool {
+	for _, rule := range t.Rules {
+		if match(rule.Type, eventType) {
+			return !rule.Ignored
+		}
+	}
+	return t.Rules == nil
+}

@@ -1,0 +1,57 @@
+package buffer
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/errclass"
+)
+
+// # Types that another instance handles
+//
+// An event goes to the owner of its lane, whose application may ignore or lack its type. If another
+// relay of the same application announces a handler for that type, the screen holds the event. It
+// is handled when the lane has moved, as at the end of a rolling update.
+
+// Peers knows the other relays of this relay's application.
+type Peers interface {
+	// HandlerOf returns the host of one that handles an event type.
+	HandlerOf(eventType string) (host string, found bool)
+}
+
+// Consult tells the screen of the other relays.
+func (s *Screen) Consult(peers Peers) { s.peers = peers }
+
+// Type returns the event's type as a handler sees it.
+func (it *Item) Type() string { return cmp.Or(it.Row.Type, it.Queue.Topic.Written) }
+
+// Unhandled reports whether the event goes to an application that ignores or lacks its type.
+func (it *Item) Unhandled() bool {
+	if it.Dest == nil || it.Dest.Outlet.Handler == nil {
+		return false
+	}
+	return !it.Dest.Outlet.Handler.Handles(it.Type()) && !ability.IsTask(it.Type(), it.Row.ContentType)
+}
+
+func (s *Screen) handledElsewhere(it *Item) (host string, found bool) {
+	if s.peers == nil || !it.Unhandled() {
+		return "", false
+	}
+	return s.peers.HandlerOf(it.Type())
+}
+
+// awaitHandler holds an event for a tenth of its age, so that a wait that lasts costs few writes.
+func (s *Screen) awaitHandler(it *Item, host string) driver.Mark {
+	cause := errclass.Hint(fmt.Errorf("the type %q has a handler in the instance on %s, but not in the one that has this key", it.Type(), host),
+		"finish the rollout, or give all instances the same handlers; for a second kind of worker, see docs/guides/workers.md")
+	if time.Since(s.warnedOfType) >= time.Minute {
+		s.warnedOfType = time.Now()
+		s.Log.Warn("events wait for another instance", "cause", errclass.SafeError(cause), errclass.HintAttr(errclass.HintOf(cause)))
+	}
+	age := s.connection.Now().Sub(it.Row.Queued)
+	return it.Deferred(max(age/10, backoff.FirstRetry), cause)
+}

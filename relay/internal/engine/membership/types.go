@@ -1,0 +1,56 @@
+package membership
+
+import (
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/naming"
+)
+
+// HandlerOf returns the host of another relay of the same application whose table has a handler for
+// an event type. A relay counts for as long as it has a lease.
+func (b *Balancer) HandlerOf(eventType string) (host string, found bool) {
+	for _, other := range b.all {
+		if other.Says == nil {
+			continue
+		}
+		ours, theirs := b.all[0].Says.Types, other.Says.Types
+		otherVersion := theirs.Handler == ours.Handler && theirs.Digest != ours.Digest
+		if otherVersion && theirs.MayHandle(eventType, naming.MatchTopic) {
+			return other.Host, true
+		}
+	}
+	return "", false
+}
+
+// roll records how recent the list of the other relays is.
+type roll struct {
+	asked    time.Time // when the last renewal began
+	complete time.Time // when the last one began in which every relay had announced itself
+	wanted   bool      // an event waits for the next one
+}
+
+func (r *roll) renewed(members []driver.Member) {
+	onlyJoined := func(m driver.Member) bool { return m.Beat == 0 }
+	if len(members) > 0 && !slices.ContainsFunc(members[1:], onlyJoined) {
+		r.complete = r.asked
+	}
+}
+
+// KnowsRelaysOf reports whether this relay has heard of all relays that ran when a row was written.
+// If not, it renews its lease soon. An instance that has just started can write a new type of event
+// long before the next regular renewal. read is when the row was fetched.
+func (l *Lease) KnowsRelaysOf(row *driver.Row, read time.Time) bool {
+	if l.leaser == nil || l.roll.complete.After(read) {
+		return true
+	}
+	if !l.roll.complete.IsZero() && l.connection.InDatabase(l.roll.complete).After(row.Queued) {
+		return true
+	}
+	if !l.roll.wanted && !l.busy { // the statement in flight may be that renewal
+		l.roll.wanted = true
+		l.Loop.WakeBy(time.Now())
+	}
+	return false
+}
