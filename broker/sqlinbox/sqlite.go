@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -40,8 +39,6 @@ type sqliteFile struct {
 // Each connection is opened with:
 //
 //   - mode=rw: a mistyped name is an error and not a new, empty database
-//   - _txlock=immediate: a transaction that reads first and then writes could
-//     fail without waiting for the lock
 //   - synchronous(FULL): accepted means on the disk
 //   - busy_timeout: longer than other writers take, shorter than a publish
 //     timeout, as a context does not end this wait
@@ -56,15 +53,10 @@ func (c Config) openSQLite(text string) (target, error) {
 	}
 	q := url.Values{
 		"mode":      {"rw"},
-		"_txlock":   {"immediate"},
 		"_error_rc": {"1"},
 		"_pragma":   {"busy_timeout(1000)", "synchronous(FULL)", "foreign_keys(1)"},
 	}
-	path := filepath.ToSlash(name)
-	if len(path) > 1 && path[1] == ':' {
-		path = "/" + path // file:/C:/… is what SQLite reads as a drive
-	}
-	connector, err := sqlite.NewConnector("file:" + strings.TrimPrefix((&url.URL{Path: path}).EscapedPath(), "./") + "?" + q.Encode())
+	connector, err := sqlite.NewConnector(sqlitefile.DataSource(name, q))
 	if err != nil {
 		return target{}, errURL
 	}

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -162,7 +161,6 @@ func connect(name string, busy time.Duration, readOnly bool) (*sql.DB, error) {
 func dataSource(name string, busy time.Duration, readOnly bool) string {
 	q := url.Values{
 		"mode":       {"rw"},
-		"_txlock":    {"immediate"},
 		"_defensive": {"1"},
 		"_error_rc":  {"1"},
 		"_pragma": {
@@ -170,19 +168,13 @@ func dataSource(name string, busy time.Duration, readOnly bool) string {
 			"journal_mode(WAL)",
 			"synchronous(NORMAL)",
 			"journal_size_limit(67108864)",
-			"temp_store(MEMORY)",
 			"trusted_schema(0)",
 		},
 	}
 	if readOnly {
 		q.Set("_query_only", "1")
 	}
-	name = filepath.ToSlash(name)
-	if len(name) > 1 && name[1] == ':' {
-		name = "/" + name // file:/C:/… is what SQLite reads as a drive
-	}
-	escaped := (&url.URL{Path: name}).EscapedPath()
-	return "file:" + strings.TrimPrefix(escaped, "./") + "?" + q.Encode()
+	return sqlitefile.DataSource(name, q)
 }
 
 // read runs f in one snapshot.

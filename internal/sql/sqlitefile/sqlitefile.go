@@ -1,5 +1,5 @@
-// Package sqlitefile detects a database file that another SQLite library has open in
-// this process.
+// Package sqlitefile has the settings with which Postrider opens a database file, and detects
+// a file that another SQLite library has open in this process.
 //
 // SQLite protects a file with POSIX advisory locks, which belong to the process. One
 // library coordinates its own connections in memory, but two libraries in one process

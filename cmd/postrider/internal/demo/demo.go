@@ -10,6 +10,7 @@ package demo
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -59,9 +60,18 @@ const (
 	patience = 45 * time.Second
 )
 
+// temporaryFolder creates the demo's folder. A container with a read-only root can write only to /dev/shm.
+func temporaryFolder() (string, error) {
+	dir, err := os.MkdirTemp("", "postrider-demo-")
+	if errors.Is(err, syscall.EROFS) {
+		return os.MkdirTemp("/dev/shm", "postrider-demo-")
+	}
+	return dir, err
+}
+
 // Run plays the demo and returns the account.
 func Run(ctx context.Context, c Config) (Account, error) {
-	dir, err := os.MkdirTemp("", "postrider-demo-")
+	dir, err := temporaryFolder()
 	if err != nil {
 		return Account{}, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	_ "modernc.org/sqlite" // the driver "sqlite"
 
+	"github.com/postrider/postrider/internal/sql/sqlitefile"
 	"github.com/postrider/postrider/internal/sql/sqlops"
 	"github.com/postrider/postrider/outbox"
 )
@@ -36,8 +37,8 @@ func openFile(file string) (*sql.DB, error) {
 	if !strings.HasPrefix(path, "/") {
 		path = "/" + path
 	}
-	query := url.Values{"_txlock": {"immediate"}, "_pragma": {"busy_timeout(10000)", "journal_mode(WAL)", "synchronous(NORMAL)"}}
-	db, err := sql.Open("sqlite", "file:"+(&url.URL{Path: path}).EscapedPath()+"?"+query.Encode())
+	query := url.Values{"_pragma": {"busy_timeout(10000)", "journal_mode(WAL)", "synchronous(NORMAL)"}}
+	db, err := sql.Open("sqlite", sqlitefile.DataSource(path, query))
 	if err != nil {
 		return nil, err
 	}

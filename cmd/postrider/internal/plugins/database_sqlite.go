@@ -17,6 +17,7 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/sql/sqlitefile"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/sqlite"
@@ -93,15 +94,11 @@ func openSQLite(text string, create bool) (*sql.DB, error) {
 		}
 		mode = "rwc"
 	}
-	name := filepath.ToSlash(file)
-	if len(name) > 1 && name[1] == ':' {
-		name = "/" + name
-	}
 	query := url.Values{
-		"mode": {mode}, "_txlock": {"immediate"},
+		"mode":    {mode},
 		"_pragma": {"busy_timeout(10000)", "journal_mode(WAL)", "trusted_schema(0)"},
 	}
-	connector, err := driver.NewConnector("file:" + strings.TrimPrefix((&url.URL{Path: name}).EscapedPath(), "./") + "?" + query.Encode())
+	connector, err := driver.NewConnector(sqlitefile.DataSource(file, query))
 	if err != nil {
 		return nil, fmt.Errorf("url: %w", err)
 	}
