@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -41,7 +42,7 @@ func newInitCommand(a *app) *cobra.Command {
 }
 
 func (c *initCommand) run(ctx context.Context) error {
-	next := setup.Next{Topic: c.topic}
+	next := setup.Next{Windows: runtime.GOOS == "windows", Topic: c.topic}
 	byDefault := cmp.Or(input.Unquote(c.getenv("POSTRIDER_CONFIG")), setup.DefaultPath)
 	path := cmp.Or(c.loader.flags.config, byDefault)
 	if path != byDefault {

@@ -61,7 +61,7 @@ func TestInit_SuggestsTheMigrationAndTheFile(t *testing.T) {
 		d.CreateFile(t)
 		env, path := []string{"SHOP_DB=" + d.URL}, filepath.Join(t.TempDir(), "my shop.yaml")
 		out := clitest.Must(t, env, "init", "--database", d.URL, "--broker", "stdout:", "--prefix", "mine", "--config", path)
-		clitest.Contains(t, runSuggested(t, env, out, 3).Out, "world")
+		clitest.Contains(t, runSuggested(t, env, out, 3).Out, `"payload":42`)
 		d.Exec(t, "SELECT 1 FROM mine_delivered")
 	})
 }
@@ -74,7 +74,7 @@ func TestInit_UpgradesTheTablesOfAnotherTool(t *testing.T) {
 		args := []string{"init", "--database", d.URL, "--broker", "stdout:", "--migrate"}
 		script := clitest.Must(t, d.Env(), "migrate", "print", "--format", "sql")
 		d.Exec(t, script[:strings.LastIndex(script, "-- file: ")])
-		clitest.Contains(t, runSuggested(t, env, clitest.Must(t, env, args...), 2).Out, "world")
+		clitest.Contains(t, runSuggested(t, env, clitest.Must(t, env, args...), 2).Out, `"payload":42`)
 		clitest.Must(t, d.Env(), "migrate", "status")
 		clitest.Contains(t, clitest.Must(t, env, append(args, "--force")...), "up to date")
 	})

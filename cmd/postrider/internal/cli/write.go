@@ -73,7 +73,7 @@ func (c *writeCommand) writeOne(ctx context.Context, d config.Database, hasPaylo
 	event, err := c.event(time.Now())
 	switch {
 	case c.topic == "":
-		return wrongWithHint("for example: postrider write --topic orders --key 17 --payload '{}'", "--topic is missing")
+		return wrongWithHint("for example: postrider write --topic orders --key 17 --payload 42", "--topic is missing")
 	case err != nil:
 		return err
 	case c.tombstone && hasPayload:

@@ -154,6 +154,17 @@ type Next struct {
 	Migrated bool
 	// Topic is the topic of the first event.
 	Topic string
+	// Windows selects the syntax of cmd.exe and PowerShell.
+	Windows bool
+}
+
+// quote quotes an argument if it needs that. cmd.exe knows only double quotes.
+func (n Next) quote(argument string) string {
+	quoted := escape.Shell(argument)
+	if n.Windows && quoted != argument {
+		return `"` + argument + `"`
+	}
+	return quoted
 }
 
 // String returns notes about secrets, followed by the commands that deliver a first event.
@@ -166,20 +177,24 @@ func (n Next) String() string {
 		if e.Variable != "" {
 			fmt.Fprintf(&notes, "The %s URL may contain a secret, so it is not in the file. The file reads it from $%s.\n", e.what, e.Variable)
 		}
-		if e.Unset {
+		switch {
+		case e.Unset && n.Windows:
+			fmt.Fprintf(&notes, "Set it in cmd.exe with:     set \"%s=<the %s URL>\"\n", e.Variable, e.what)
+			fmt.Fprintf(&notes, "Set it in PowerShell with:  $env:%s = '<the %s URL>'\n", e.Variable, e.what)
+		case e.Unset:
 			fmt.Fprintf(&commands, "  export %s='<the %s URL>'\n", e.Variable, e.what)
 		}
 	}
 	add := func(command string) {
 		if n.Config != "" {
-			command += " --config " + escape.Shell(n.Config)
+			command += " --config " + n.quote(n.Config)
 		}
 		fmt.Fprintf(&commands, "  postrider %s\n", command)
 	}
 	if !n.Migrated {
 		add("migrate up")
 	}
-	add("write --topic " + escape.Shell(n.Topic) + ` --payload '{"hello": "world"}'`)
+	add("write --topic " + n.quote(n.Topic) + " --payload 42") // JSON that no shell needs quotes for
 	add("relay --once")
 	return notes.String() + "\nTo deliver a first event, run:\n\n" + commands.String() +
 		"\nWithout --once, the relay keeps running. \"postrider tail\" shows its deliveries.\n"

@@ -39,7 +39,7 @@ func TestMongoDB_QuickStartOfTheREADME(t *testing.T) {
 	// The driver passes over a host that is down.
 	url := strings.Replace(server.Database(t), server.Addr(), server.Addr()+","+clitest.ClosedPort(t), 1)
 	script := strings.Replace(clitest.CodeBlock(t, "README.md", "postrider init"), "sqlite:app.db", "'"+url+"'", 1)
-	clitest.Contains(t, clitest.Paste(t, dir, script), `"payload":{"total": 42}`, "delivered 1 event", "collections are up to date")
+	clitest.Contains(t, clitest.Paste(t, dir, script), `"payload":42`, "delivered 1 event", "collections are up to date")
 	clitest.Contains(t, clitest.ReadFile(t, filepath.Join(dir, "postrider.yaml")), url)
 }
 

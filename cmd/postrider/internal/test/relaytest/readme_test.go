@@ -14,7 +14,7 @@ import (
 
 func TestREADME_QuickStartWithoutServers(t *testing.T) {
 	t.Parallel()
-	clitest.Contains(t, clitest.Paste(t, t.TempDir(), clitest.CodeBlock(t, "README.md", "postrider init")), `"payload":{"total": 42}`, "delivered 1 event")
+	clitest.Contains(t, clitest.Paste(t, t.TempDir(), clitest.CodeBlock(t, "README.md", "postrider init")), `"payload":42`, "delivered 1 event")
 }
 
 func TestREADME_QuickStartWithPostgresAndNATS(t *testing.T) {
