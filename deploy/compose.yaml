@@ -2,7 +2,7 @@
 #
 #   export POSTGRES_PASSWORD=$(openssl rand -hex 16)
 #   docker compose -f deploy/compose.yaml up -d --build
-#   docker compose -f deploy/compose.yaml exec relay postrider write --topic orders --payload '{}'
+#   docker compose -f deploy/compose.yaml exec relay postrider write --topic orders --payload 42
 #   docker compose -f deploy/compose.yaml exec relay postrider status
 name: postrider
 
@@ -27,6 +27,11 @@ services:
     deploy: {replicas: 2}
     restart: unless-stopped
     stop_grace_period: 30s
+    healthcheck:
+      test: [CMD, postrider, health]
+      interval: 15s
+      timeout: 15s
+      start_period: 30s
     depends_on:
       migrate: {condition: service_completed_successfully}
       nats: {condition: service_started}

@@ -148,6 +148,7 @@ var subcommands = []func(*app) *cobra.Command{
 	newConsumeCommand,
 	newRewindCommand,
 	newStatusCommand,
+	newHealthCommand,
 	newWhyCommand,
 	newEventsCommand,
 	newTailCommand,

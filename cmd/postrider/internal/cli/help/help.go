@@ -21,7 +21,7 @@ var groups = []struct{ title, commands string }{
 	{"Get started:", "demo init"},
 	{"Set up:", "migrate adopt import capture grants config"},
 	{"Write and deliver events:", "write relay consume"},
-	{"Inspect:", "status tail events why reconcile doctor audit"},
+	{"Inspect:", "status tail events why reconcile doctor health audit"},
 	{"Act on events:", "retry skip cancel dead pause resume retire acknowledge replay rewind prune operations inbox"},
 	{"Plan and test:", "catalog size verify bench"},
 }
