@@ -111,7 +111,10 @@ def image(binary: Path, architecture: str, version: str) -> bytes:
     )
     tag = "v" + version.replace("+", "-")
     tagged = descriptor("manifest.v1+json", manifest)
-    tagged["annotations"] = {"org.opencontainers.image.ref.name": tag}
+    tagged["annotations"] = {
+        "org.opencontainers.image.ref.name": tag,
+        "io.containerd.image.name": f"docker.io/library/postrider:{tag}",  # what "postrider:TAG" stands for
+    }
 
     files = {path(blob): blob for blob in (layer, config, manifest)}
     files["oci-layout"] = b'{"imageLayoutVersion": "1.0.0"}'
