@@ -259,6 +259,34 @@ def test_a_relay_ends_with_its_parent_and_not_with_a_fork(shop, tmp_path, end):
         print(end, file=app.stdin, flush=True)
         until(lambda: not alive(relay))
         assert alive(fork)
+        assert shop.sql("SELECT * FROM outbox_relay") == []
+
+
+SPAWNING = """
+import multiprocessing, sys
+from postrider import Relay
+def deliver():
+    Relay("sqlite:shop.db", print).drain()
+if __name__ == "__main__":
+    child = multiprocessing.get_context(sys.argv[1]).Process(target=deliver)
+    child.start()
+    child.join()
+    sys.exit(child.exitcode)
+"""
+
+
+@pytest.mark.parametrize("method", ["spawn", "forkserver"])
+def test_no_relay_starts_while_the_main_module_is_imported_again(shop, tmp_path, method):
+    ids = write(shop, Event("orders", b"1"))
+    (tmp_path / "app.py").write_text(SPAWNING + "deliver()")
+    with python("app.py", method, cwd=tmp_path, stderr=PIPE) as app:
+        assert "imports the main module again" in app.communicate(timeout=PATIENCE)[1]
+    assert shop.ids() == ids
+
+    (tmp_path / "app.py").write_text(SPAWNING)
+    with python("app.py", method, cwd=tmp_path) as app:
+        assert app.wait(PATIENCE) == 0
+    assert shop.ids() == []
 
 
 def test_sigterm_ends_a_run(shop, tmp_path):

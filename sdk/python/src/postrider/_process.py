@@ -10,6 +10,7 @@ that gevent replaces, and looks it up late: a server may patch only after it has
 
 import json
 import logging
+import multiprocessing
 import os
 import queue
 import selectors
@@ -187,7 +188,18 @@ class _Process:
                 _log.log(level, "%s", text)
 
 
+def _refuse_while_main_is_imported() -> None:
+    """Raise in a new process of multiprocessing, while that runs the main module again."""
+    # multiprocessing reads the same attribute before it starts a process of its own.
+    if getattr(multiprocessing.current_process(), "_inheriting", False):
+        raise RelayError(
+            "the relay cannot start while multiprocessing imports the main module again "
+            "(hint: move your script's statements under 'if __name__ == \"__main__\":')"
+        )
+
+
 def launch(command: Command, cwd: str | None, reports_start: bool = True) -> _Process:
+    _refuse_while_main_is_imported()
     try:
         return _Process(command, cwd, reports_start)
     except OSError as error:
