@@ -18,6 +18,7 @@ from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
 
 import drivers
+import postrider
 from postrider import Event, Inbox, NoTransactionError, Outbox, Received, RowsError, TransactionEndedError
 
 outbox = Outbox()
@@ -35,6 +36,14 @@ def test_what_is_not_a_connection_is_refused():
 
     with pytest.raises(NoTransactionError, match="not a connection"):
         asyncio.run(with_a_pool())
+
+
+def test_an_unknown_client_is_told_sql_that_works(postgres, shop):
+    with pytest.raises(postrider.UnsupportedClientError) as refusal:
+        outbox.write(object(), EVENT)
+    for db in (postgres, shop):
+        db.sql(str(refusal.value).split('"')[1])
+        assert len(db.ids()) == 1
 
 
 def test_mixing_sync_and_async_is_refused():

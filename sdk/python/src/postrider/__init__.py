@@ -17,6 +17,7 @@ from ._errors import (
     RowsError,
     SignatureError,
     TransactionEndedError,
+    UnsupportedClientError,
     ValidationError,
 )
 from ._event import Event, new_id
@@ -48,6 +49,7 @@ __all__ = [
     "SignatureError",
     "Transaction",
     "TransactionEndedError",
+    "UnsupportedClientError",
     "ValidationError",
     "decode",
     "from_kafka",

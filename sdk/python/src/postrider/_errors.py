@@ -11,6 +11,10 @@ class NoTransactionError(Error):
     """No transaction is open, so the event would not commit together with its change."""
 
 
+class UnsupportedClientError(NoTransactionError):
+    """The library does not recognize the client, whether or not it is in a transaction."""
+
+
 class TransactionEndedError(Error):
     """The transaction failed or ended early. Roll back, and do not acknowledge the message."""
 

@@ -9,7 +9,7 @@ from collections.abc import Awaitable
 from functools import lru_cache
 from typing import Any, Protocol
 
-from .._errors import NoTransactionError
+from .._errors import NoTransactionError, UnsupportedClientError
 from .base import AsyncDriver, Driver
 from .orm import AsyncSQLAlchemy, Django, SQLAlchemy
 from .plain import Asyncpg, AsyncPsycopg, Psycopg, Psycopg2, PyMySQL, SQLite
@@ -50,6 +50,8 @@ ADAPTERS: dict[str, type[Driver] | type[AsyncDriver]] = {
     "sqlalchemy.async_scoped_session": AsyncSQLAlchemy,
 }
 
+_PLAIN_SQL = "INSERT INTO outbox (topic, key, payload) VALUES ('orders', '17', '{}')"
+
 
 @lru_cache(maxsize=64)
 def _adapter(kind: type, wanted: type) -> Any:
@@ -63,9 +65,11 @@ def _adapter(kind: type, wanted: type) -> Any:
         raise NoTransactionError(
             "this class is for SQL (hint: import Outbox or Inbox from postrider.mongodb)"
         )
-    raise NoTransactionError(
+    raise UnsupportedClientError(
         f"{kind.__module__}.{kind.__name__} is not a connection or a session of a supported driver "
-        "(hint: pass the one that makes your change, not a pool, an engine or a cursor)"
+        "(hint: pass the one that makes your change, not a pool, an engine or a cursor; "
+        f'any other client can write an event in its transaction with "{_PLAIN_SQL}", '
+        "on MySQL with `key` in backticks)"
     )
 
 
