@@ -1,6 +1,8 @@
 package io.github.postrider;
 
 import java.io.File;
+import java.io.FileInputStream;
+import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.lang.System.Logger.Level;
@@ -12,7 +14,11 @@ import org.jspecify.annotations.Nullable;
 
 /** The postrider command: from the artifact postrider-bin if that is on the class path, or else from PATH. */
 public final class Command implements AutoCloseable {
+  private static final String FOLDER_PREFIX = "postrider-bin-";
+
   private final @Nullable Path copy;
+  /** Until the copy runs, this keeps another JVM on Windows from removing it. */
+  private @Nullable InputStream inUse;
 
   private Command(@Nullable Path copy) {
     this.copy = copy;
@@ -34,11 +40,18 @@ public final class Command implements AutoCloseable {
   }
 
   static Command unpack(InputStream packed, Path temporary, String name) throws IOException {
+    if (name.endsWith(".exe")) {
+      removeUnusedCopies(temporary, name);
+    }
     var command = new Command(null);
     try {
-      Path file = Files.createTempDirectory(temporary, "postrider").resolve(name);
+      Path file = Files.createTempDirectory(temporary, FOLDER_PREFIX).resolve(name);
       command = new Command(file);
-      Files.copy(packed, file);
+      // Unlike the streams of Files, those of java.io do not let Windows remove the open file.
+      try (var out = new FileOutputStream(file.toFile())) {
+        command.inUse = new FileInputStream(file.toFile());
+        packed.transferTo(out);
+      }
       file.toFile().setExecutable(true);
       if (!Files.isExecutable(file)) {
         throw new IOException(temporary + " does not allow programs to run");
@@ -49,6 +62,22 @@ public final class Command implements AutoCloseable {
       Relay.LOG.log(Level.WARNING, "cannot unpack postrider-bin, so the command must be on PATH: " + e
           + " (hint: set java.io.tmpdir to a writable folder that is not mounted with noexec)");
       return new Command(null);
+    }
+  }
+
+  /**
+   * Removes the copies that earlier JVMs left on Windows, which cannot remove a running program. For
+   * the same reason, the copies that are still in use stay.
+   */
+  private static void removeUnusedCopies(Path temporary, String name) {
+    File[] folders = temporary.toFile().listFiles((parent, child) -> child.matches(FOLDER_PREFIX + "[0-9]+"));
+    if (folders == null) {
+      return;
+    }
+    for (File folder : folders) {
+      if (new File(folder, name).delete()) {
+        folder.delete();
+      }
     }
   }
 
@@ -73,6 +102,9 @@ public final class Command implements AutoCloseable {
   public void close() throws IOException {
     if (copy == null) {
       return;
+    }
+    if (inUse != null) {
+      inUse.close();
     }
     File file = copy.toFile();
     File folder = file.getParentFile();

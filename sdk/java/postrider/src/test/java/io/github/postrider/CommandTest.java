@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.io.InputStream;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -27,6 +28,15 @@ class CommandTest {
       assertEquals(7, new ProcessBuilder(command.path()).start().waitFor());
     }
     assertArrayEquals(new String[0], temporary.toFile().list());
+  }
+
+  @Test
+  void aStartOnWindowsRemovesTheCopiesOfEarlierStarts(@TempDir Path temporary) throws IOException {
+    for (String folder : new String[] {"postrider-bin-17", "postrider-bin-1.2.3"}) {
+      Files.createFile(Files.createDirectory(temporary.resolve(folder)).resolve("postrider.exe"));
+    }
+    Command.unpack(packed, temporary, "postrider.exe").close();
+    assertArrayEquals(new String[] {"postrider-bin-1.2.3"}, temporary.toFile().list());
   }
 
   @Test
