@@ -282,8 +282,8 @@ func (le *leaser) lost(ctx context.Context, tx transaction, f relay.Fence) (bool
 	return !holds, err
 }
 
-// Attend implements [relay.Attender] on Linux, with a lock on the directory of the database
-// file. Elsewhere it returns [errors.ErrUnsupported].
+// Attend implements [relay.Attender]. On Linux, it locks a byte of the directory of the database
+// file. Elsewhere it holds an empty file in that directory.
 func (s *Store) Attend(_ context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
 	return s.leaser.attend(f, others)
 }
