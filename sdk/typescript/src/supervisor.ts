@@ -89,7 +89,9 @@ export class Child {
   #run(report: (line: string) => void): Promise<string> {
     const { binary, args, env, cwd, log } = this.command;
     return new Promise<string>((resolve, reject) => {
-      const child = (this.#process = spawn(binary, args, { env, cwd: existsSync(cwd) ? cwd : undefined, windowsHide: true }).on("error", reject));
+      // On Windows, a child that is not detached is killed with this process, and would keep its lease.
+      const options = { env, cwd: existsSync(cwd) ? cwd : undefined, windowsHide: true, detached: process.platform === "win32" };
+      const child = (this.#process = spawn(binary, args, options).on("error", reject));
       if (child.pid === undefined) return; // The error follows, and the pipes may be missing.
       let complaint = "";
       const served = this.#serve(child, printer(report, !args.includes("--report-start")));
