@@ -36,6 +36,13 @@ need() {
 			[ -e /usr/lib/galera/libgalera_smm.so ] || packages="$packages galera-4"
 			cached clusters "$(digest scripts/clusters/requirements.txt)" for_all_users from_pypi -r scripts/clusters/requirements.txt
 			;;
+		platforms)
+			need typescript java
+			debian wine wine wine64; debian x86_64-w64-mingw32-gcc gcc-mingw-w64-x86-64-win32
+			debian qemu-aarch64 qemu-user; debian runc; debian podman; debian umoci
+			forge powershell "$POWERSHELL"
+			for runtime in $WINE_RUNTIMES; do cached "windows/${runtime%=*}" "${runtime#*=}" from_forge --platform win-64 "$runtime"; done
+			;;
 		cc) debian "$(go env CC)" gcc libc6-dev ;; # the race detector links with it
 		postgres) for version in $POSTGRES; do postgres "$version"; done; debian ipcrm util-linux ;;
 		pg-upgrade) postgres "$POSTGRES_UPGRADE" ;;
@@ -70,7 +77,9 @@ need() {
 		recipes) need venv; cached recipes "$(digest internal/test/manual/requirements.txt)" from_pypi -r internal/test/manual/requirements.txt ;;
 		python) need venv; library python ;;
 		java) need maven; library java ;;
-		typescript) debian npm; debian c++ g++; library typescript ;;
+		node) forge nodejs "$NODE" nodejs; [ -z "$conda" ] || cached nodejs/path linked link_node ;;
+		g++) debian c++ g++ ;; # for better-sqlite3
+		typescript) need node g++; library typescript ;;
 		browser) debian chromium chromium fonts-liberation; npm_tools browser admin/testdata/browser ;;
 		writers)
 			need venv maven
@@ -150,7 +159,7 @@ forge() {
 }
 
 postgres() { [ -x "/usr/lib/postgresql/${1%%.*}/bin/initdb" ] || forge postgresql "$1" "postgres/${1%%.*}"; }
-npm_tools() { debian npm; cached "$1" "$(digest "$2/package.json")" from_npm "$2/package.json"; }
+npm_tools() { need node; cached "$1" "$(digest "$2/package.json")" from_npm "$2/package.json"; }
 library() { $planning || "scripts/sdk-$1.sh" deps; } # it says itself what it installs
 without() {
 	[ "${POSTRIDER_TEST_REQUIRE:-}" != all ] || die "$1"
@@ -159,13 +168,14 @@ without() {
 digest() { cksum <"$1" | cut -d' ' -f1; }
 unique() { printf '%s\n' "$@" | sort -u | xargs; }
 
-from_forge() { rmdir "$dir"; "$conda" create -y -q -p "$dir" -c conda-forge --override-channels "$1" >/dev/null; }
+from_forge() { rmdir "$dir"; "$conda" create -y -q -p "$dir" -c conda-forge --override-channels "$@" >/dev/null; }
 from_pypi() { python3 -m venv "$dir"; "$dir/bin/pip" install -q --disable-pip-version-check "$@"; }
 for_all_users() (PATH=/usr/bin:$PATH && "$@") # Patroni does not run as root, whose own Python may be private
 from_npm() { cp "$1" "$dir"; (cd "$dir" && npm install --silent --no-fund --no-audit --no-package-lock); }
 from_pom() { mvn -q -B -f "$@" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$dir/libs"; }
 from_maven() { mvn -q -B dependency:copy -Dartifact="$1" -Dmdep.stripVersion=true -DoutputDirectory="$dir"; }
 go_install() { GOGC=400 GOBIN=$dir GOFLAGS= go install "$1"; }
+link_node() { ln -s ../bin/node ../bin/npm ../bin/npx "$dir"; } # the rest of bin would hide the system's openssl and sqlite3
 build_nats() { GOGC=400 go build -o "$dir/nats-server" github.com/nats-io/nats-server/v2; }
 unpack_apicurio() (
 	from_maven "io.apicurio:apicurio-registry-app:$APICURIO:tar.gz:all"

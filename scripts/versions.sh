@@ -1,5 +1,6 @@
 # Versions of what "make deps" installs. Sourced by the other scripts.
 GO_OLD=go1.24.9                  # the outbox module also builds and tests with it
+NODE=24.16.0                     # conda-forge: nodejs
 GOLANGCI=2.12.2                  # conda-forge: golangci-lint
 ACTIONLINT=1.7.12                # conda-forge
 APIDIFF=v0.0.0-20261211212107-2c960c75c82f # golang.org/x/exp/cmd/apidiff
@@ -28,6 +29,10 @@ APICURIO=2.3.1.Final             # io.apicurio:apicurio-registry-app, a schema r
 CONFLUENT_KAFKA=2.16.2           # Confluent's client for Python, which reads and writes Avro records
 PSYCOPG=3.3.10                   # drivers of examples/writers; TypeScript's are in its package.json, Rust's in its Cargo.lock
 PGJDBC=42.7.8
+POWERSHELL=7.6.6                 # conda-forge; for "make test-platforms" alone
+WINE_RUNTIMES="python=3.12 nodejs=22 openjdk=17" # likewise: conda-forge's builds for Windows
+OLDEST_RUNTIMES="python=3.10 nodejs=20 openjdk=17" # for "make test-oldest": what the libraries declare
+VERSIONS_PLUGIN=2.18.0           # for "make test-newest": org.codehaus.mojo:versions-maven-plugin
 DEBEZIUM=3.7.1.Final             # for "make compare" alone, which installs it
 DEBEZIUM_MONGODB=3.6.1.Final     # likewise: the newest version that has the connector for MongoDB
 JNATS=2.26.4                     # likewise: io.nats:jnats, for Debezium's embedded engine
@@ -40,3 +45,7 @@ Darwin) cache=$HOME/Library/Caches/postrider ;;
 esac
 # Root has another folder, because its database servers run as a user who cannot enter root's home.
 [ "$(id -u)" != 0 ] || cache=/var/cache/postrider
+cache=${POSTRIDER_TEST_CACHE:-$cache}
+
+# The scripts and the tests use the Node.js of "make deps", whichever version the machine has.
+PATH=$cache/nodejs/path:$PATH

@@ -52,9 +52,6 @@ jobs:
             ${{ steps.go.outputs.modules }}
           key: test-${{ steps.go.outputs.version }}-${{ hashFiles('**/go.sum') }}
           restore-keys: test-${{ steps.go.outputs.version }}-
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 20
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none

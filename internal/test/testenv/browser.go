@@ -16,6 +16,7 @@ import (
 func Browser(t testing.TB, script string) *exec.Cmd {
 	t.Helper()
 	tier.CI(t)
+	preferCachedNode(t)
 	find := func(program string) string {
 		path, err := exec.LookPath(program)
 		if err != nil {
