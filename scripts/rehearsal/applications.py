@@ -46,7 +46,7 @@ def django(project: Path, version: str, registries: Registries) -> float:
 
 
 def express(folder: Path, version: str, registries: Registries) -> float:
-    # Express and the compiled driver come from the library's tools. Node.js finds them above the project.
+    # Express comes from the library's tools. Node.js finds it above the project.
     (folder / "node_modules").symlink_to(ROOT / "sdk/typescript/node_modules")
     project, port = folder / "shop", free_port()
     project.mkdir()

@@ -5,8 +5,9 @@ import { claimer, type InboxMessage, type InboxOptions } from "./inbox.js";
 import { tablesOf } from "./names.js";
 import { idsOf, isMany, recorderOf, Writer } from "./outbox.js";
 import { reportProgress } from "./progress.js";
+import { refusalOf } from "./refusal.js";
 import { type Key, kindOf } from "./rules.js";
-import { entryPointHint, hasMethod, type Statement } from "./session.js";
+import { hasMethod, type Statement } from "./session.js";
 import { noteProcessed } from "./tasks.js";
 
 interface Prepared {
@@ -19,25 +20,37 @@ export interface Transaction {
   prepare(sql: string): Prepared;
 }
 
-function requireTransaction(db: Transaction | undefined): void {
-  if (!db?.inTransaction) throw new NoTransactionError(entryPointHint(db) ?? "call this inside db.transaction, with no await before it");
+/** A `DatabaseSync` of node:sqlite, after BEGIN. */
+export interface NodeTransaction {
+  readonly isTransaction: boolean;
+  prepare(sql: string): { run(...args: never[]): { changes: number | bigint } };
 }
 
-const caches = new WeakMap<Transaction, Map<string, Prepared>>();
+type Database = Transaction | NodeTransaction;
+
+const isInTransaction = (db: Database) => ("inTransaction" in db ? db.inTransaction : db.isTransaction);
+
+function requireTransaction(db: Database): void {
+  const open = hasMethod(db, "prepare") ? isInTransaction(db) : undefined;
+  if (typeof open !== "boolean") throw refusalOf(db, false, "pass a database of better-sqlite3, or of node:sqlite from Node.js 22.16 on");
+  if (!open) throw new NoTransactionError("call this after BEGIN or inside better-sqlite3's db.transaction, with no await before it");
+}
+
+const caches = new WeakMap<Database, Map<string, Prepared>>();
 const maxCached = 32; // Each batch size is another statement.
 
-function run(db: Transaction, { sql, args }: Statement): number {
+function run(db: Database, { sql, args }: Statement): number {
   let cache = caches.get(db);
   if (!cache) caches.set(db, (cache = new Map<string, Prepared>()));
   let prepared = cache.get(sql);
   if (!prepared) {
     if (cache.size === maxCached) cache.clear();
-    cache.set(sql, (prepared = db.prepare(sql)));
+    cache.set(sql, (prepared = db.prepare(sql) as Prepared));
   }
-  return prepared.run(...args).changes;
+  return Number(prepared.run(...args).changes); // node:sqlite can return a bigint.
 }
 
-/** Writes events in a transaction of better-sqlite3. */
+/** Writes events in a transaction of better-sqlite3 or node:sqlite. */
 export class Outbox {
   readonly #writer: Writer;
 
@@ -46,9 +59,9 @@ export class Outbox {
   }
 
   /** Inserts events, in their order, and returns their ids. They exist if and only if the transaction commits. */
-  write(db: Transaction, event: OutboxEvent<Key>): string;
-  write(db: Transaction, events: readonly OutboxEvent<Key>[]): string[];
-  write(db: Transaction, events: OutboxEvent<Key> | readonly OutboxEvent<Key>[]): string | string[] {
+  write(db: Database, event: OutboxEvent<Key>): string;
+  write(db: Database, events: readonly OutboxEvent<Key>[]): string[];
+  write(db: Database, events: OutboxEvent<Key> | readonly OutboxEvent<Key>[]): string | string[] {
     const recorder = recorderOf(db);
     if (!recorder) requireTransaction(db);
     const rows = this.#writer.complete(isMany(events) ? events : [events]);
@@ -62,9 +75,9 @@ const savepoint = { sql: "SAVEPOINT postrider_inbox", args: [] };
 const undo = { sql: `ROLLBACK TO ${savepoint.sql}`, args: [] };
 const release = { sql: `RELEASE ${savepoint.sql}`, args: [] };
 
-const asyncHandler = "inbox: the handler is asynchronous, and better-sqlite3 would commit before it ends";
+const asyncHandler = "inbox: the handler is asynchronous, and the transaction would commit before it ends";
 
-/** Applies each event once, in a transaction of better-sqlite3. */
+/** Applies each event once, in a transaction of better-sqlite3 or node:sqlite. */
 export class Inbox {
   readonly #claim;
 
@@ -78,7 +91,7 @@ export class Inbox {
    *
    * If `handler` fails, its changes and the record are undone. Acknowledge the message only after the commit.
    */
-  process<T>(db: Transaction, consumer: string, message: InboxMessage<Key>, handler: () => T extends PromiseLike<unknown> ? never : T): boolean {
+  process<T>(db: Database, consumer: string, message: InboxMessage<Key>, handler: () => T extends PromiseLike<unknown> ? never : T): boolean {
     reportProgress("started");
     requireTransaction(db);
     if (kindOf(handler) === "AsyncFunction") throw new TypeError(asyncHandler);
@@ -88,15 +101,15 @@ export class Inbox {
     try {
       while (!step.done) step = claim.next(run(db, step.value));
       if (step.value && hasMethod(handler(), "then")) throw new TypeError(asyncHandler);
-      if (!db.inTransaction) throw new TransactionEndedError("while the handler ran");
+      if (!isInTransaction(db)) throw new TransactionEndedError("while the handler ran");
       noteProcessed(message, step.value);
       reportProgress(step.value ? "applied" : "skipped");
       return step.value;
     } catch (error) {
-      if (db.inTransaction) run(db, undo);
+      if (isInTransaction(db)) run(db, undo);
       throw error;
     } finally {
-      if (db.inTransaction) run(db, release);
+      if (isInTransaction(db)) run(db, release);
     }
   }
 }

@@ -2,6 +2,7 @@
 import { NoTransactionError } from "./errors.js";
 import type { Dialect } from "./names.js";
 import { guardCommit, PendingCalls, perObject } from "./pending.js";
+import { refusalOf } from "./refusal.js";
 import { type Argument, dialectOf, endedHint, hasMethod, type Session, type Statement } from "./session.js";
 
 /** A `Transaction` or a `ControlledTransaction` of Kysely. A `Kysely` does not compile. */
@@ -31,7 +32,7 @@ const guardControlled = perObject((tx: Controlled) => {
 // Kysely itself refuses a transaction that has ended.
 export function openKysely(tx: KyselyTransaction, dialect: Dialect): Session {
   if (!hasMethod(tx, "executeQuery") || !tx.isTransaction) {
-    throw new NoTransactionError("pass the argument of the callback of db.transaction().execute");
+    throw refusalOf(tx, hasMethod(tx, "selectFrom"), "pass the argument of the callback of db.transaction().execute");
   }
   return {
     dialect,
@@ -55,7 +56,7 @@ export interface KnexTransaction {
 }
 
 export function openKnex(tx: KnexTransaction): Session {
-  if (!hasMethod(tx, "isCompleted")) throw new NoTransactionError("pass the argument of the callback of knex.transaction");
+  if (!hasMethod(tx, "isCompleted")) throw refusalOf(tx, hasMethod(tx, "transactionProvider"), "pass the argument of the callback of knex.transaction");
   const dialect = dialectOf(tx.client.dialect);
   return {
     dialect,

@@ -2,7 +2,8 @@
 // so the package imports no driver.
 import { NoTransactionError, TransactionEndedError } from "./errors.js";
 import { inOwnScope, type Scope } from "./postgres-scope.js";
-import { codeOf, entryPointHint, hasMethod, probe, type Session } from "./session.js";
+import { refusalOf } from "./refusal.js";
+import { codeOf, hasMethod, probe, type Session } from "./session.js";
 
 /* eslint-disable @typescript-eslint/no-explicit-any -- the drivers' own parameter types differ between versions */
 
@@ -41,7 +42,7 @@ function refuseOutside(hint: string): (error: unknown) => never {
 const refuseUnbegun = refuseOutside("run BEGIN on this client first");
 
 export function openPg(client: PgTransaction): Session {
-  if (!hasMethod(client, "escapeIdentifier")) throw new NoTransactionError(entryPointHint(client) ?? "pass a client from pool.connect(), not the pool");
+  if (!hasMethod(client, "escapeIdentifier")) throw refusalOf(client, "idleCount" in Object(client), "pass a client from pool.connect(), not the pool");
   return {
     dialect: "postgres",
     async run({ sql, args }) {
@@ -81,7 +82,7 @@ const needingMark = (sql: string) =>
 
 export function openPostgres(tx: PostgresTransaction): Session {
   if (!hasMethod(tx, "savepoint") || !hasMethod(tx, "unsafe")) {
-    throw new NoTransactionError(entryPointHint(tx) ?? "pass the argument of the callback of sql.begin");
+    throw refusalOf(tx, hasMethod(tx, "unsafe"), "pass the argument of the callback of sql.begin");
   }
   const send = async (sql: string, args: unknown[], prepare: boolean) => {
     const query = tx.unsafe(sql, args, { prepare }); // The pool's "prepare: false" overrides this.
@@ -115,7 +116,7 @@ const maxKeptArguments = 1000;
 
 export function openMysql2(tx: Mysql2Transaction): Session {
   if (hasMethod(tx, "getConnection") || !hasMethod(tx, "unprepare")) {
-    throw new NoTransactionError(entryPointHint(tx) ?? "pass a connection from pool.getConnection(), not the pool");
+    throw refusalOf(tx, hasMethod(tx, "releaseConnection"), "pass a connection from pool.getConnection(), not the pool");
   }
   const core = (tx as { connection?: { serverStatus?: number; _command?: unknown } }).connection;
   if (!core) throw new NoTransactionError("pass a connection of mysql2/promise, or connection.promise()");

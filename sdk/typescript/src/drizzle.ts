@@ -1,8 +1,8 @@
 import { openMysql2, openPg, openPostgres } from "./drivers.js";
-import { NoTransactionError } from "./errors.js";
 import type { OutboxOptions } from "./event.js";
 import { AsyncInbox, type InboxOptions } from "./inbox.js";
 import { AsyncOutbox } from "./outbox.js";
+import { plainSqlHint, refusalOf } from "./refusal.js";
 import { hasMethod, type Session } from "./session.js";
 
 /** The argument of the callback of `db.transaction`. The database itself does not compile. */
@@ -20,12 +20,12 @@ const drivers: Record<string, ((client: never) => Session) | undefined> = {
 
 // Drizzle runs queries on a transaction that has ended. The driver beneath it knows better.
 function open(tx: Transaction): Session {
-  if (!hasMethod(tx, "rollback")) throw new NoTransactionError("pass the argument of the callback of db.transaction");
+  if (!hasMethod(tx, "rollback")) throw refusalOf(tx, hasMethod(tx, "selectDistinct"), "pass the argument of the callback of db.transaction");
   const { constructor, session } = tx as unknown as { constructor: { [entityKind]?: string }; session: { client: never } };
   const kind = constructor[entityKind] ?? "this object";
   const openDriver = drivers[kind];
   if (!openDriver) {
-    throw new TypeError(`${kind} is not a Drizzle transaction on pg, postgres.js or mysql2 (hint: for SQLite, pass db.$client to postrider/better-sqlite3)`);
+    throw new TypeError(`${kind} is not a Drizzle transaction on pg, postgres.js or mysql2 (hint: for SQLite, pass db.$client to postrider/better-sqlite3 or postrider/node-sqlite; ${plainSqlHint})`);
   }
   return openDriver(session.client);
 }

@@ -3,9 +3,19 @@
  * written in the transaction of its change is the dual write that an outbox prevents.
  */
 export class NoTransactionError extends Error {
-  override readonly name = "NoTransactionError";
+  override readonly name: "NoTransactionError" | "UnsupportedClientError" = "NoTransactionError";
   constructor(hint: string, options?: ErrorOptions) {
     super(`no transaction (hint: ${hint})`, options);
+  }
+}
+
+/** Thrown for a client that the entry point does not recognize, whether or not it is in a transaction. */
+export class UnsupportedClientError extends NoTransactionError {
+  override readonly name = "UnsupportedClientError";
+  constructor(hint: string) {
+    super(hint);
+    this.message = `unsupported client (hint: ${hint})`;
+    Error.captureStackTrace(this, UnsupportedClientError); // The stack begins with the message.
   }
 }
 

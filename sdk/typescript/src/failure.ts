@@ -11,6 +11,7 @@ const codes = [
   /^SQLITE_(BUSY|LOCKED|READONLY|IOERR|FULL|CANTOPEN)/,
   /^P(100[0-38]|101[017]|2024|2034|2037)$/, // Prisma
   /^(DatabaseNotReachable|ConnectionClosed|SocketTimeout|TooManyConnections|TlsConnectionError)$/, // Prisma's adapters
+  /^sql_connection$/, // Prisma 8
 ];
 
 const mysqlNumbers = new Set([
@@ -39,9 +40,13 @@ const messages = [
   /^(Connection is closed|Reached the max retries per request|Stream isn't writeable)/, // ioredis
 ];
 
+// node:sqlite has numbers for BUSY, LOCKED, READONLY, IOERR, FULL and CANTOPEN, in the low byte of errcode.
+const sqliteNumbers = new Set([5, 6, 8, 10, 13, 14]);
+
 type Fields = Record<string, unknown>;
 
 function isOutage(error: Fields): boolean {
+  if (error.code === "ERR_SQLITE_ERROR") return sqliteNumbers.has(Number(error.errcode) & 0xff);
   const matches = (patterns: RegExp[], ...values: unknown[]) =>
     values.some((value) => typeof value === "string" && patterns.some((pattern) => pattern.test(value)));
   const message = String(error.message).split(" - ").at(-1); // Knex puts the statement first.

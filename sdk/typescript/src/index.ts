@@ -3,7 +3,7 @@ export type { ReceivedEvent } from "./cloudevent.js";
 export * from "./decode.js";
 export {
   type Code, FieldError, ForeignMessageError, GapError, NeverRetryError, NoTransactionError, RetryLaterError, RowsError, SignatureError,
-  TransactionEndedError, ValidationError,
+  TransactionEndedError, UnsupportedClientError, ValidationError,
 } from "./errors.js";
 export type { OutboxEvent, OutboxOptions } from "./event.js";
 export { newId } from "./id.js";

@@ -3,10 +3,11 @@
 // to a Prisma or Drizzle project, and skips those that the project already has. It also repairs
 // the files that an earlier version wrote and that cannot run.
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { text } from "node:stream/consumers";
 
 const usage = "usage: postrider migrate print --dialect DIALECT | postrider-migrations prisma|drizzle DIRECTORY";
+const ownMigrator = 'create the tables with "postrider migrate up"';
 
 interface Migration {
   name: string;
@@ -51,13 +52,14 @@ function save(path: string, sql: string): void {
   console.log(path);
 }
 
-function addToPrisma(directory: string, migrations: Migration[]): void {
+/** Gives each migration a folder of its own, as Prisma 7 and Drizzle 1.0 do. */
+function addFolders(directory: string, migrations: Migration[], separator: string): void {
   const present = readdirSync(directory);
   const stamp = new Date().toISOString().replace(/\D/g, "").slice(0, 14);
   for (const { name, statements } of migrations) {
     if (present.some((folder) => folder.endsWith(name))) continue;
     mkdirSync(join(directory, `${stamp}_${name}`));
-    save(join(directory, `${stamp}_${name}`, "migration.sql"), statements.join("\n\n"));
+    save(join(directory, `${stamp}_${name}`, "migration.sql"), statements.join(separator));
   }
 }
 
@@ -80,7 +82,17 @@ function repair(path: string, migration: Migration | undefined): void {
 
 function addToDrizzle(directory: string, migrations: Migration[]): void {
   const path = join(directory, "meta", "_journal.json");
-  if (!existsSync(path)) throw new Error(`${path} is missing (hint: run "drizzle-kit generate" first)`);
+  if (existsSync(path)) return addToJournal(directory, path, migrations);
+  // Only a first migration shows which version's layout the project has.
+  const folders = existsSync(directory) ? readdirSync(directory) : [];
+  if (!folders.some((folder) => existsSync(join(directory, folder, "migration.sql")))) {
+    throw new Error(`${directory} has no migrations in the layout of Drizzle 0.45 or 1.0 (hint: in a new project, run "drizzle-kit generate" first, or else ${ownMigrator})`);
+  }
+  for (const folder of folders) repair(join(directory, folder, "migration.sql"), migrations.find(({ name }) => folder.endsWith(name)));
+  addFolders(directory, migrations, breakpoint);
+}
+
+function addToJournal(directory: string, path: string, migrations: Migration[]): void {
   const journal = JSON.parse(readFileSync(path, "utf8")) as {
     version: string;
     entries: { idx: number; version: string; when: number; tag: string; breakpoints: boolean }[];
@@ -99,11 +111,18 @@ function addToDrizzle(directory: string, migrations: Migration[]): void {
   }
 }
 
+function addToPrisma(directory: string, migrations: Migration[]): void {
+  mkdirSync(directory, { recursive: true });
+  if (readdirSync(directory, { recursive: true, encoding: "utf8" }).some((path) => basename(path) === "ops.json")) {
+    throw new Error(`${directory} has migrations of Prisma 8, which does not apply SQL files (hint: ${ownMigrator})`);
+  }
+  addFolders(directory, migrations, "\n\n");
+}
+
 async function main([tool, directory, ...rest]: string[]): Promise<void> {
   if ((tool !== "prisma" && tool !== "drizzle") || !directory || rest.length > 0 || process.stdin.isTTY) throw new Error(usage);
   const migrations = parse(await text(process.stdin));
   if (tool === "drizzle") return addToDrizzle(directory, migrations);
-  mkdirSync(directory, { recursive: true });
   addToPrisma(directory, migrations);
 }
 

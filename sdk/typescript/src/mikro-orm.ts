@@ -1,8 +1,8 @@
 import { type KnexTransaction, type KyselyTransaction, openKnex, openKysely } from "./builders.js";
-import { NoTransactionError } from "./errors.js";
 import type { OutboxOptions } from "./event.js";
 import { AsyncInbox, type InboxOptions } from "./inbox.js";
 import { AsyncOutbox } from "./outbox.js";
+import { refusalOf } from "./refusal.js";
 import { dialectOf, hasMethod, type Session } from "./session.js";
 
 /** An `EntityManager`, inside `em.transactional` or after `em.begin`. */
@@ -32,7 +32,7 @@ async function flush(em: Transaction, tx: object): Promise<void> {
 
 function open(em: Transaction): Session {
   const tx = hasMethod(em, "getTransactionContext") ? (em.getTransactionContext() as object | undefined) : undefined;
-  if (!tx) throw new NoTransactionError("pass the argument of the callback of em.transactional, or call em.begin() first");
+  if (!tx) throw refusalOf(em, hasMethod(em, "getTransactionContext"), "pass the argument of the callback of em.transactional, or call em.begin() first");
   // MikroORM 6 runs on Knex, and MikroORM 7 on Kysely.
   const session = hasMethod(tx, "isCompleted")
     ? openKnex(tx as KnexTransaction)

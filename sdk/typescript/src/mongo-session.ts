@@ -7,7 +7,7 @@
 // - It commits whatever the server has, even if a call failed before it reached the server.
 //   MongoDB has no savepoints either. So the session's commit method is wrapped: it waits for
 //   unfinished commands, and aborts if a call has failed or a handler is still running.
-import { NoTransactionError, TransactionEndedError } from "./errors.js";
+import { NoTransactionError, TransactionEndedError, UnsupportedClientError } from "./errors.js";
 import { perObject } from "./pending.js";
 import { hasMethod } from "./session.js";
 
@@ -157,6 +157,8 @@ export class Transaction {
   readonly #guard: Guard;
 
   constructor(session: Session | null | undefined, hint: string) {
+    const recognized = ["withTransaction", "startSession", "collection"].some((method) => hasMethod(session, method));
+    if (session && !recognized) throw new UnsupportedClientError(hint);
     if (!hasMethod(session, "withTransaction") || !session?.inTransaction()) throw new NoTransactionError(hint);
     this.session = session as Internals;
     this.#identity = this.session.transaction;

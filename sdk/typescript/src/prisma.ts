@@ -1,12 +1,15 @@
-import { NoTransactionError } from "./errors.js";
 import type { OutboxOptions } from "./event.js";
 import { AsyncInbox, type InboxOptions } from "./inbox.js";
 import type { Dialect } from "./names.js";
 import { AsyncOutbox } from "./outbox.js";
 import { PendingCalls, perObject } from "./pending.js";
+import { isPrisma8, openPrisma8, type Prisma8Transaction } from "./prisma8.js";
+import { refusalOf } from "./refusal.js";
 import { type DialectOption, hasMethod, type Open } from "./session.js";
 
-/** The argument of the callback of `prisma.$transaction`. A `PrismaClient` does not compile. */
+export type { Prisma8Transaction };
+
+/** The argument of the callback of `prisma.$transaction` in Prisma 7. A `PrismaClient` does not compile. */
 export interface Transaction {
   $executeRawUnsafe(sql: string, ...args: unknown[]): PromiseLike<number>;
   $connect?: never;
@@ -48,23 +51,27 @@ function pendingOf(tx: Internals): PendingCalls | undefined {
   return transactions.get(id);
 }
 
+const supported = "pass a transaction of Prisma 7, or of Prisma 8 on PostgreSQL";
+
 // Prisma itself refuses a transaction that has ended.
-function opener(dialect: Dialect): Open<Transaction> {
+function opener(dialect: Dialect): Open<Transaction | Prisma8Transaction> {
   return (tx) => {
+    if (dialect === "postgres" && isPrisma8(tx)) return openPrisma8(tx);
     if (hasMethod(tx, "$connect") || !hasMethod(tx, "$executeRawUnsafe")) {
-      throw new NoTransactionError("pass the argument of the callback of prisma.$transaction");
+      const recognized = hasMethod(tx, "$connect");
+      throw refusalOf(tx, recognized, recognized ? "pass the argument of the callback of prisma.$transaction" : supported);
     }
     return {
       dialect,
       pending: pendingOf(tx as unknown as Internals),
       // A query of Prisma starts when then() is called.
-      run: async ({ sql, args }) => tx.$executeRawUnsafe(sql, ...args).then((rows) => rows),
+      run: async ({ sql, args }) => (tx as Transaction).$executeRawUnsafe(sql, ...args).then((rows) => rows),
     };
   };
 }
 
 /** Writes events in a transaction of Prisma. */
-export class Outbox extends AsyncOutbox<Transaction> {
+export class Outbox extends AsyncOutbox<Transaction | Prisma8Transaction> {
   constructor(options: OutboxOptions & DialectOption = {}) {
     const { dialect = "postgres" } = options;
     super(opener(dialect), dialect, options);
@@ -72,7 +79,7 @@ export class Outbox extends AsyncOutbox<Transaction> {
 }
 
 /** Applies each event once, in a transaction of Prisma. */
-export class Inbox extends AsyncInbox<Transaction> {
+export class Inbox extends AsyncInbox<Transaction | Prisma8Transaction> {
   constructor(options: InboxOptions & DialectOption = {}) {
     const { dialect = "postgres" } = options;
     super(opener(dialect), dialect, options);

@@ -3,6 +3,7 @@ import type { OutboxOptions } from "./event.js";
 import { AsyncInbox, type InboxOptions } from "./inbox.js";
 import { AsyncOutbox } from "./outbox.js";
 import { guardCommit } from "./pending.js";
+import { refusalOf } from "./refusal.js";
 import { dialectOf, endedHint, hasMethod, type Session } from "./session.js";
 
 /** A managed or unmanaged `Transaction` of Sequelize. A `Sequelize` does not compile. */
@@ -29,7 +30,7 @@ function withNumbers(sql: string): string {
 }
 
 function open(tx: Transaction): Session {
-  if (!hasMethod(tx, "afterCommit")) throw new NoTransactionError("pass the argument of the callback of sequelize.transaction");
+  if (!hasMethod(tx, "afterCommit")) throw refusalOf(tx, hasMethod(tx, "getQueryInterface"), "pass the argument of the callback of sequelize.transaction");
   const transaction = tx as Internals;
   return {
     dialect: dialectOf(transaction.sequelize.getDialect()),

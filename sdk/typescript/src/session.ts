@@ -60,18 +60,6 @@ export function dialectOf(name: string): Dialect {
 
 export const endedHint = "call this after the transaction begins, and before it commits or rolls back";
 
-// Each method identifies a library that runs on top of a driver.
-const entryPoints = Object.entries({
-  withTransaction: "mongodb", isCompleted: "knex", afterCommit: "sequelize", getTransactionContext: "mikro-orm", withRepository: "typeorm",
-  commitTransaction: "typeorm", $executeRawUnsafe: "prisma", selectFrom: "kysely", selectDistinct: "drizzle",
-});
-
-/** Names the right entry point, if a driver's entry point was given another library's transaction. */
-export function entryPointHint(tx: unknown): string | undefined {
-  const entry = entryPoints.find(([method]) => hasMethod(tx, method))?.[1];
-  return entry && `for this library's transactions, import Outbox and Inbox from postrider/${entry}`;
-}
-
 /** PostgreSQL refuses this outside a transaction, with SQLSTATE 25P01. */
 export const probe = "SAVEPOINT postrider; RELEASE SAVEPOINT postrider";
 

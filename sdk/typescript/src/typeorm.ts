@@ -3,6 +3,7 @@ import type { OutboxOptions } from "./event.js";
 import { AsyncInbox, type InboxOptions } from "./inbox.js";
 import { AsyncOutbox } from "./outbox.js";
 import { PendingCalls, perObject } from "./pending.js";
+import { refusalOf } from "./refusal.js";
 import { dialectOf, endedHint, hasMethod, type Session } from "./session.js";
 
 /** The `EntityManager` that `dataSource.transaction` passes, or a `QueryRunner` after `startTransaction`. */
@@ -54,7 +55,7 @@ const sessionOf = perObject((runner: QueryRunner): Session => {
 function open(tx: Transaction): Session {
   const runner: unknown = (tx as { queryRunner?: object } | null)?.queryRunner ?? tx;
   if (!hasMethod(runner, "commitTransaction")) {
-    throw new NoTransactionError("pass the argument of the callback of dataSource.transaction, or a QueryRunner after startTransaction()");
+    throw refusalOf(tx, hasMethod(tx, "getTreeRepository"), "pass the argument of the callback of dataSource.transaction, or a QueryRunner after startTransaction()");
   }
   return sessionOf(runner as QueryRunner);
 }

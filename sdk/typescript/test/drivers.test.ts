@@ -1,19 +1,19 @@
 import { setImmediate } from "node:timers/promises";
 import type { Sql } from "postgres";
-import { GapError, NoTransactionError, RowsError, TransactionEndedError, ValidationError } from "postrider";
+import { GapError, NoTransactionError, RowsError, TransactionEndedError, UnsupportedClientError, ValidationError } from "postrider";
 import { Outbox as MysqlOutbox } from "postrider/mysql2";
 import { Outbox as PgOutbox } from "postrider/pg";
 import { writtenEvents } from "postrider/testing";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { type Driver, drivers } from "./drivers.js";
 import { checkInbox, checkRows, largeBatch } from "./shared.js";
-import { type Case, fullTier, tiered } from "./world.js";
+import { type Case, fullTier, thrown, tiered } from "./world.js";
 
 const event = { topic: "orders", key: "17", type: "order.placed", payload: { id: 17 } };
 const failure = new Error("the application fails");
 
 // CI tries each entry point of the library once.
-const usual = /^(pg|postgres\.js|Drizzle and pg|Kysely|Prisma|Knex|TypeORM|Sequelize|MikroORM) on POSTGRES$|^mysql2 on MARIADB$/;
+const usual = /^(pg|postgres\.js|Drizzle and pg|Kysely|Prisma|Prisma 8|Knex|TypeORM|Sequelize|MikroORM) on POSTGRES$|^mysql2 on MARIADB$/;
 
 describe.each(tiered(drivers, ({ name, server }) => usual.test(`${name} on ${server}`)))("$name on $server", ({ name, server, dialect, open }) => {
   let d: Driver;
@@ -68,10 +68,20 @@ describe.each(tiered(drivers, ({ name, server }) => usual.test(`${name} on ${ser
     }
   });
 
+  test("only a recognized client has no transaction, and any other is told SQL that works", async () => {
+    expect(() => outbox().write(d.pool, event)).toThrow(/^no transaction/);
+    const refusal = thrown(() => outbox().write({ query() {}, execute() {} }, event));
+    expect(refusal).toBeInstanceOf(UnsupportedClientError);
+    expect(refusal.stack).not.toContain("no transaction");
+    const sql = refusal.message.split('"')[1];
+    await d.transaction((tx) => d.query(tx, dialect === "mysql" ? sql.replace("key", "`key`") : sql));
+    expect(await written()).toMatchObject([{ topic: "orders", key: "17", json: {} }]);
+  });
+
   test("a transaction that has ended is refused", async () => {
     let ended: unknown;
     await d.transaction(async (tx) => void (ended = tx));
-    const refusal = /Kysely|Prisma/.test(name) ? /committed|closed/ : NoTransactionError; // These two have errors of their own.
+    const refusal = /Kysely|Prisma$/.test(name) ? /committed|closed/ : NoTransactionError; // These two have errors of their own.
     await expect(outbox().write(ended, event)).rejects.toThrow(refusal);
     await expect(inbox().process(ended, "mail", { id: "1" }, () => {})).rejects.toThrow(refusal);
     expect(await written()).toEqual([]);
@@ -87,8 +97,8 @@ describe.each(tiered(drivers, ({ name, server }) => usual.test(`${name} on ${ser
     expect(await written()).toHaveLength(1);
   });
 
-  // An old mysql2 needs a round trip first.
-  test.skipIf(name.includes("3.11"))("a write without await shares the transaction's fate", async () => {
+  // An old mysql2 needs a round trip first, and Prisma 8 has the test below.
+  test.skipIf(/3\.11|Prisma 8/.test(name))("a write without await shares the transaction's fate", async () => {
     let write: Promise<string> | undefined;
     await d.transaction(async (tx) => {
       write = outbox().write(tx, event).catch(() => "refused");
@@ -100,7 +110,27 @@ describe.each(tiered(drivers, ({ name, server }) => usual.test(`${name} on ${ser
     expect([await write]).toEqual((await written()).map(({ id }) => id));
   });
 
-  describe.runIf(/controlled|Prisma|Knex|TypeORM|Sequelize|MikroORM/.test(name))("without await", () => {
+  test.runIf(name === "Prisma 8")("a write that the end of its transaction overtakes is rejected, and never commits alone", async () => {
+    for (const end of [() => Promise.resolve(), () => Promise.reject(failure)]) {
+      let refusal: Promise<unknown> | undefined;
+      await d.transaction((tx) => {
+        refusal = outbox().write(tx, event).catch((error: unknown) => error);
+        return end();
+      }).catch(() => {});
+      expect(await refusal).toMatchObject({ code: "RUNTIME.TRANSACTION_CLOSED" });
+    }
+    expect(await written()).toEqual([]);
+  });
+
+  test.runIf(name === "Prisma 8")("a write shares the fate of its nested transaction", async () => {
+    await d.transaction(async (tx) => {
+      await expect(d.nested!(tx, (inner) => outbox().write(inner, event).then(() => Promise.reject(failure)))).rejects.toBe(failure);
+      await inbox().process(tx, "mail", { id: "1" }, () => d.nested!(tx, (inner) => outbox().write(inner, { ...event, key: "kept" })));
+    });
+    expect(await written()).toMatchObject([{ key: "kept" }]);
+  });
+
+  describe.runIf(/controlled|Prisma$|Knex|TypeORM|Sequelize|MikroORM/.test(name))("without await", () => {
     test("a write that fails prevents the commit", async () => {
       await expect(d.transaction(async (tx) => {
         await outbox().write(tx, event);

@@ -20,7 +20,7 @@ import * as forPostgres from "postrider/postgres";
 import * as forPrisma from "postrider/prisma";
 import * as forSequelize from "postrider/sequelize";
 import * as forTypeOrm from "postrider/typeorm";
-import { postrider, scratch, setting } from "./world.js";
+import { oldestNode, postrider, scratch, setting } from "./world.js";
 
 const load = createRequire(import.meta.url);
 
@@ -79,9 +79,9 @@ const withMysql2 = (module: typeof mysql, options = {}) => (url: string): Driver
   return { library: forMysql2, pool, transaction: manual(() => pool.getConnection()), query: (on, sql) => on.query(sql), close: () => pool.end() };
 };
 
-const withDrizzle = (flavor: string, under: (url: string) => Driver) => (url: string): Driver => {
+const withDrizzle = (flavor: string, under: (url: string) => Driver, module = "drizzle-orm") => (url: string): Driver => {
   const { pool: client, close } = under(url);
-  const pool = load(`drizzle-orm/${flavor}`).drizzle({ client });
+  const pool = load(`${module}/${flavor}`).drizzle({ client });
   return { library: forDrizzle, pool, transaction: (run) => pool.transaction(run), query: (on, sql) => on.execute(sql), close };
 };
 
@@ -117,6 +117,21 @@ const withPrisma = (provider: string, adapter: (url: string) => unknown) => (url
   const query: Driver["query"] = (on, sql) => (sql.startsWith("SELECT") ? on.$queryRawUnsafe(sql) : on.$executeRawUnsafe(sql));
   const transaction: Driver["transaction"] = (run) => pool.$transaction(run, { maxWait: 300_000, timeout: 300_000 });
   return { library: forPrisma, pool, transaction, nested: (tx, run) => tx.$transaction(run), query, close: () => pool.$disconnect() };
+};
+
+const withPrisma8 = async (url: string): Promise<Driver> => {
+  const { default: connect } = await import("@prisma/orm-postgres/runtime");
+  const { defineContract, postgres15, postgresDriver } = await import("@prisma/orm-postgres/contract-builder");
+  const contract = defineContract({ requiredCapabilities: [...postgres15, ...postgresDriver] }, () => ({ models: {} }));
+  const pool = connect({ contract, url });
+  // Prisma 8 needs the type of each column, so a row travels as one text.
+  const query: Driver["query"] = async (on, sql) => {
+    if (!sql.startsWith("SELECT")) return on.execute(on.raw.sql([sql]).affectedCount().build());
+    const plan = on.raw.sql([`SELECT row_to_json(r)::text AS json FROM (${sql}) r`]).returnsRow({ json: "pg/text@1" }).build();
+    const revive = (column: string, value: any) => (column === "payload" && value ? Buffer.from(value.slice(2), "hex") : value);
+    return (await on.query(plan)).map(({ json }: any) => JSON.parse(json, revive));
+  };
+  return { library: forPrisma, pool, transaction: (run) => pool.transaction(run, { timeout: 300_000 }), nested, query, close: () => pool.close() };
 };
 
 const nested = (on: any, run: unknown) => on.transaction(run);
@@ -162,6 +177,7 @@ export const drivers = ([
   ["mysql2", "MYSQL", withMysql2(mysql)],
   ["mysql2 3.11 in latin1", "MARIADB", withMysql2(load("mysql2-old/promise"), { charset: "latin1" })],
   ["Drizzle and pg", "POSTGRES", withDrizzle("node-postgres", withPg(pg))],
+  ["Drizzle 1.0 and pg", "POSTGRES", withDrizzle("node-postgres", withPg(pg), "drizzle-orm-next")],
   ["Drizzle and postgres.js", "POSTGRES", withDrizzle("postgres-js", withPostgres(postgres))],
   ["Drizzle and mysql2", "MARIADB", withDrizzle("mysql2", withMysql2(mysql))],
   ["Kysely", "POSTGRES", withKysely((url) => new PostgresDialect({ pool: new pg.Pool({ connectionString: url }) }))],
@@ -171,6 +187,7 @@ export const drivers = ([
   ["Prisma", "POSTGRES", withPrisma("postgresql", (url) => new PrismaPg({ connectionString: url }))],
   ["Prisma", "MARIADB", withPrisma("mysql", (url) => new PrismaMariaDb(url.includes("?") ? url : `${url}?connectTimeout=60000&acquireTimeout=120000`))],
   ["Prisma", "SQLITE", withPrisma("sqlite", (url) => new PrismaBetterSqlite3({ url }))],
+  ...(oldestNode ? [] : [["Prisma 8", "POSTGRES", withPrisma8] as const]),
   ["Knex", "POSTGRES", withKnex("pg")],
   ["Knex", "MARIADB", withKnex("mysql2")],
   ["Knex", "SQLITE", withKnex("better-sqlite3")],

@@ -48,7 +48,7 @@ function expectOutage(error: unknown): void {
 
 // postgres.js 3.4.7 throws an uncaught exception when it rolls back on a lost connection.
 const survivors = drivers.filter(({ name }) => name !== "postgres.js 3");
-const cases = tiered(survivors, ({ name, server }) => name === "Knex" || (name === "Prisma" && server === "POSTGRES"));
+const cases = tiered(survivors, ({ name, server }) => name === "Knex" || (name.startsWith("Prisma") && server === "POSTGRES"));
 
 test.each(cases)("$name on $server: an outage is told from a wrong statement", async ({ name, open, dialect, server }) => {
   const proxy = server === "SQLITE" ? undefined : await proxyTo(database(server));

@@ -2,7 +2,7 @@
 import { execFile } from "node:child_process";
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { PrismaPg } from "@prisma/adapter-pg";
 import { bindMigrationAwareSqlAdapterFactory, ColumnTypeEnum } from "@prisma/driver-adapter-utils";
@@ -119,6 +119,29 @@ test.runIf(fullTier)("Drizzle creates the tables in SQLite, and generate leaves 
   await drizzleKit(directory, "sqlite", { dialect: "sqlite", out: "." }, "generate");
   const { entries } = JSON.parse(readFileSync(join(directory, "meta/_journal.json"), "utf8"));
   expectOnlyOrders(readFileSync(join(directory, `${entries.at(-1).tag}.sql`), "utf8"));
+});
+
+function folderWith(file: string, text: string): string {
+  const directory = scratch();
+  mkdirSync(dirname(join(directory, file)), { recursive: true });
+  writeFileSync(join(directory, file), text);
+  return directory;
+}
+
+test("Drizzle 1.0 creates the tables from a folder without a journal", async () => {
+  const migrationsFolder = folderWith("20260101000000_shop/migration.sql", "CREATE TABLE orders (id integer);");
+  await addInTwoSteps("drizzle", migrationsFolder, "postgres", "--schema", "postrider");
+  const url = await emptyDatabase("POSTGRES");
+  const client = droppablePool(url);
+  const db = load("drizzle-orm-next/node-postgres").drizzle({ client });
+  await load("drizzle-orm-next/node-postgres/migrator").migrate(db, { migrationsFolder }).finally(() => client.end());
+  await postrider("relay", "--dry-run", "--database", url, "--schema", "postrider", "--broker", "stdout:");
+});
+
+test.each(["prisma", "drizzle"])("a folder whose SQL files %s would not apply is refused", async (tool) => {
+  const directory = folderWith("app/first/ops.json", "[]");
+  await expect(add(tool, directory, marked)).rejects.toThrow("postrider migrate up");
+  expect(readdirSync(directory)).toEqual(["app"]);
 });
 
 // The command "prisma migrate" downloads its engine. This is the same engine, built as WebAssembly.

@@ -1,0 +1,41 @@
+// The session for Prisma 8, whose client takes raw SQL only as a tagged template.
+import { NoTransactionError } from "./errors.js";
+import { endedHint, hasMethod, type Session, type Statement } from "./session.js";
+
+/** The argument of the callback of `db.transaction` in Prisma 8. The client itself does not compile. */
+export interface Prisma8Transaction {
+  readonly invalidated: boolean;
+  readonly raw: { sql(strings: TemplateStringsArray, ...values: never[]): { affectedCount(): { build(): unknown } } };
+  execute(plan: never): PromiseLike<{ affectedRows: number }>;
+}
+
+/** Recognizes a client of Prisma 8 or its transaction. */
+export function isPrisma8(tx: unknown): tx is Prisma8Transaction {
+  return hasMethod(tx, "execute") && hasMethod((tx as { raw?: unknown }).raw, "sql");
+}
+
+/** Splits a statement at its placeholders. Prisma infers no type for null, so NULL becomes part of the text. */
+function templateOf({ sql, args }: Statement): [TemplateStringsArray, ...never[]] {
+  const values: unknown[] = [];
+  const gap = "\0"; // No table name contains it.
+  const strings = sql.replace(/"[^"]*"|\$(\d+)/g, (match, position?: string) => {
+    if (!position) return match;
+    const value = args[Number(position) - 1];
+    if (value === null) return "NULL";
+    values.push(value);
+    return gap;
+  }).split(gap);
+  return [Object.assign(strings, { raw: [...strings] }), ...(values as never[])];
+}
+
+export function openPrisma8(tx: Prisma8Transaction): Session {
+  if (typeof tx.invalidated !== "boolean") throw new NoTransactionError("pass the argument of the callback of db.transaction");
+  return {
+    dialect: "postgres",
+    async run(statement) {
+      if (tx.invalidated) throw new NoTransactionError(endedHint);
+      const plan = tx.raw.sql(...templateOf(statement)).affectedCount().build();
+      return (await tx.execute(plan as never)).affectedRows;
+    },
+  };
+}
