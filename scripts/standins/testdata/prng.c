@@ -1,0 +1,7 @@
+// Go's runtime gets its random bytes from ProcessPrng in bcryptprimitives.dll, which Wine 8 lacks.
+#include <windows.h>
+#include <ntsecapi.h>
+
+__declspec(dllexport) BOOL WINAPI ProcessPrng(PBYTE buffer, SIZE_T length) {
+	return RtlGenRandom(buffer, length);
+}
