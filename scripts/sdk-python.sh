@@ -29,7 +29,7 @@ deps)
 	rm -rf "$venv"; "${PYTHON:-python3}" -m venv "$venv"
 	pip install -r "$sdk/tools/requirements.txt"
 	# The tests install these two into empty environments, without a network.
-	pip download --no-deps -d "$venv/wheels" $(grep -E '^(flit_core|standardwebhooks)==' "$sdk/tools/requirements.txt")
+	pip download --no-deps -d "$venv/wheels" $(grep -E '^(flit_core|standardwebhooks)(==|$)' "$sdk/tools/requirements.txt")
 	oldest_celery
 	cp "$sdk/tools/requirements.txt" "$venv"
 	;;
@@ -39,6 +39,7 @@ lint)
 	"$venv/bin/ruff" format -q --no-cache --diff . "$root/scripts"
 	"$venv/bin/python3" -m mypy --strict --no-error-summary --cache-dir "$venv/mypy" src tests/usage_types.py \
 		tools/package.py tools/postrider_build.py "$root"/scripts/*.py "$root"/scripts/rehearsal/*.py
+	"$venv/bin/python3" -m mypy --strict --no-error-summary --cache-dir "$venv/mypy" "$root"/scripts/standins/*.py
 	# Only "make soak-clusters" installs all of its clients.
 	"$venv/bin/python3" -m mypy --strict --no-error-summary --cache-dir "$venv/mypy" \
 		--disable-error-code import-not-found --disable-error-code import-untyped "$root"/scripts/clusters/*.py
