@@ -28,8 +28,8 @@ mkdir -p "$cache"
 for server in postgres mongodb; do ln -sfn "$usual/$server" "$cache/$server"; done
 GOFLAGS=$(quick_goflags)
 export GOFLAGS POSTRIDER_TEST_CACHE="$cache" POSTRIDER_TEST_REQUIRE=all POSTRIDER_TEST_TIER=ci
-export PYTHON="$cache/python/bin/python3" JAVA_HOME="$cache/openjdk/lib/jvm"
-PATH=$cache/nodejs/path:$JAVA_HOME/bin:$PATH
+export PYTHON="$cache/python/bin/python3"
+PATH=$cache/nodejs/path:$PATH jdk=$cache/openjdk/lib/jvm
 
 # Each runtime has its own environment, so that no other holds its version back.
 install_runtime() {
@@ -60,6 +60,7 @@ prepare_typescript() {
 		for (const name in packages[""].devDependencies) console.log(`${name}@${packages[`node_modules/${name}`].version}`)'
 }
 
+# Maven downloads with the machine's Java, as in "make deps", which has the machine's certificates.
 prepare_java() {
 	install_runtime openjdk
 	if [ "$age" = newest ]; then
@@ -70,7 +71,7 @@ prepare_java() {
 	fi
 	rm -rf "$cache/sdk-java/builds"
 	scripts/sdk-java.sh deps >&2
-	java --version | head -1
+	"$jdk/bin/java" --version | head -1
 	sed -n 's,.*<\(.*\)\.version>\(.*\)</.*,\1:\2,p' sdk/java/pom.xml sdk/java/*/pom.xml
 	awk -F '[<>]' '$2 == "artifactId" { name = $3 } $2 == "version" && $3 ~ /^[1-9]/ { print name ":" $3 }' sdk/java/postrider/pom.xml
 }
@@ -85,6 +86,7 @@ steps() {
 	GOGC=400 go list -export ./cmd/postrider >/dev/null # compiles while the downloads run
 	for install in $installs; do wait "$install" || failed=install; done
 	[ -z "$failed" ] || die "an installation failed; its error is above"
+	export JAVA_HOME="$jdk" PATH="$jdk/bin:$PATH"
 	gotest "the libraries on the $age versions" env $packages
 	echo "== versions"
 	for library in $libraries; do xargs <"bin/versions-$library" | fold -s -w 120; echo; done
