@@ -173,6 +173,11 @@ func (s *Store) inspect(ctx context.Context, schema int) (*session, error) {
 	if err := sess.times.FindExamples(ctx, s.pool.DB); err != nil {
 		return nil, err
 	}
+	if sess.cursor != nil {
+		if err := sess.cursor.CheckNumbering(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if err := sess.pruner.Check(ctx); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,129 @@
+package cursor
+
+// A cursor needs one order for the whole table. If order_by starts again for each key, as the version
+// in an event store does, the rows of a new key sort before the cursor and are never sent.
+//
+// Equal numbers alone prove nothing, because the rows of one transaction or one millisecond may share
+// a number that still grows.
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/store/adopted/internal/mapping"
+	"github.com/postrider/postrider/store/adopted/internal/xslices"
+)
+
+const (
+	// numberingSample bounds the rows that the check reads.
+	numberingSample = 10_000
+	// farApart is more than lies between the rows of one transaction.
+	farApart = time.Hour
+)
+
+// numberedRow is a row of the sample.
+type numberedRow struct {
+	number  int64
+	group   string // within which the number may count
+	created time.Time
+}
+
+// CheckNumbering refuses an order_by that does not grow over the whole table.
+func (c *Cursor) CheckNumbering(ctx context.Context) error {
+	column := c.Position.Column
+	if c.Table.Mapping.OrderBy == "" || !c.Position.counted() {
+		return nil
+	}
+	if column.Serial || c.Table.Catalog.IsUnique(column.Name) {
+		return nil
+	}
+	within := c.countsWithin()
+	rows, err := c.sampleNumbers(ctx, within)
+	if err != nil {
+		return err
+	}
+	const (
+		hint = "order by a number that grows over the whole table, or remove order_by and map created_at; " +
+			"if the column is such a number, give it a unique index of its own"
+		harm = "a read-only mapping would never send the rows of a new key"
+	)
+	if number, found := restartedNumber(rows, within != nil); found {
+		return mapping.Refuse(hint, "order_by: column %q starts again, because unrelated rows have the number %d: "+harm, column.Name, number)
+	}
+	hasTwoGroups := slices.ContainsFunc(rows, func(r numberedRow) bool { return r.group != rows[0].group })
+	mayGainKeys := c.Table.Where == "" && slices.Contains(within, c.Table.Mapping.Key)
+	if mayGainKeys && !hasTwoGroups {
+		return mapping.Refuse(hint, "order_by: column %q is unique only together with the key, so it may start again: "+harm, column.Name)
+	}
+	return nil
+}
+
+// countsWithin returns the other columns of a unique index such as (aggregate_id, seq). A number that
+// leads an index without the key, as in (transaction_id, position), is not counted within the others.
+func (c *Cursor) countsWithin() []string {
+	m := c.Table.Mapping
+	for _, index := range c.Table.Catalog.Unique {
+		at := slices.Index(index, m.OrderBy)
+		if at > 0 || at == 0 && slices.Contains(index[1:], m.Key) {
+			return slices.Delete(slices.Clone(index), at, at+1)
+		}
+	}
+	return nil
+}
+
+// sampleNumbers reads rows in any order, because sorting could read the whole table.
+func (c *Cursor) sampleNumbers(ctx context.Context, within []string) (rows []numberedRow, _ error) {
+	t, m := c.Table, c.Table.Mapping
+	group := []string{t.Topic(), t.Key()}
+	if within != nil {
+		group = xslices.Map(within, t.Text)
+	} else if m.Key == "" {
+		group = []string{t.ID.Raw()}
+	}
+	query := fmt.Sprintf("SELECT %s, %s, %s FROM %s t WHERE %s%s LIMIT %d", t.Text(m.OrderBy), t.TimeText(m.CreatedAt), strings.Join(group, ", "),
+		t.Name, strings.Join(append(t.Readable(), "1 = 1"), " AND "), t.AndWhere(), numberingSample)
+	err := sqldialect.Each(ctx, c.Pool.DB, query, nil, func(scan sqldialect.Scan) error {
+		texts := make([]sql.NullString, 2+len(group))
+		targets := make([]any, len(texts))
+		for i := range texts {
+			targets[i] = &texts[i]
+		}
+		if err := scan(targets...); err != nil {
+			return err
+		}
+		if number, err := strconv.ParseInt(texts[0].String, 10, 64); err == nil { // other rows are left out
+			rows = append(rows, numberedRow{number, fmt.Sprint(texts[2:]), t.ParseCreated(texts[1].String)})
+		}
+		return nil
+	})
+	return rows, err
+}
+
+// restartedNumber returns a number that several groups have counted to. indexed says that a unique
+// index declares the groups. Otherwise it must be a counter's first value, or be used far apart in time.
+func restartedNumber(rows []numberedRow, indexed bool) (_ int64, found bool) {
+	byNumber := map[int64][]numberedRow{}
+	for _, r := range rows {
+		byNumber[r.number] = append(byNumber[r.number], r)
+	}
+	for _, number := range slices.Sorted(maps.Keys(byNumber)) {
+		sharing, groups, apart := byNumber[number], map[string]bool{}, false
+		for _, r := range sharing {
+			groups[r.group] = true
+			apart = apart || r.created.Sub(sharing[0].created).Abs() > farApart
+		}
+		onceInEach := len(sharing) > 1 && len(groups) == len(sharing)
+		isCounter := indexed || number <= 1 || apart
+		if onceInEach && isCounter {
+			return number, true
+		}
+	}
+	return 0, false
+}

@@ -1,0 +1,43 @@
+package adopted
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/relay"
+)
+
+func TestCursor_RefusesANumberThatStartsAgain(t *testing.T) {
+	t.Parallel()
+	const perKey, may, june = ", UNIQUE (k, seq)", "'2020-05-01 00:00:00'", "'2020-06-01 00:00:00'"
+	everyKindWith(t, "postgres mariadb", func(t *testing.T, d *database) {
+		for name, test := range map[string]struct {
+			index, rows string // each row has its key, its number and its time
+			refused     bool
+		}{
+			"an event store":             {perKey, "'a',7,T 'a',8,T 'b',7,T", true},
+			"an empty event store":       {perKey, "", true},
+			"without an index":           {"", "'a',1,T 'a',2,T 'b',1,T", true},
+			"without its first rows":     {"", "'a',7,T 'b',7,LATER", true},
+			"one sequence for all keys":  {perKey, "'a',1,T 'a',2,T 'b',3,T", false},
+			"the index that is advised":  {perKey + ", UNIQUE (seq)", "", false},
+			"a number for a transaction": {"", "'a',700,T 'b',700,T 'a',701,LATER", false},
+			"a default in old rows":      {"", "'a',0,T 'a',0,T 'b',0,LATER 'b',5,LATER", false},
+		} {
+			d.create(t, "events", "CREATE TABLE %s (id INTEGER PRIMARY KEY, k varchar(9), seq bigint, payload text, at "+d.timeType()+test.index+")", "SELECT")
+			for id, row := range strings.Fields(test.rows) {
+				d.fill(t, "id, k, seq, at", fmt.Sprint(id, ",", strings.NewReplacer("LATER", june, "T", may).Replace(row)))
+			}
+			s := d.store(t, Config{Table: "events", Mapping: Mapping{
+				ID: "id", Topic: "=t", Key: "k", Payload: "payload", CreatedAt: "at", OrderBy: "seq", Sent: Sent{As: SentCursor}, Start: Start{From: StartNow},
+			}})
+			_, err := s.Open(t.Context())
+			refused := relay.IsMisconfigured(err) && strings.Contains(err.Error(), `order_by: column "seq"`)
+			if refused != test.refused || !refused && err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+			d.exec(t, "DROP TABLE "+d.table("events"))
+		}
+	})
+}
