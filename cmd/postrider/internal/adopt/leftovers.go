@@ -29,7 +29,7 @@ func askAboutLeftovers(t *Table, p Proposal, a Answers) Questions {
 		l.ask("Which column is the event id, by which consumers drop duplicates?", l.eventID, func(c *Column) bool { return t.unique(c.Name) })
 	}
 	if l.m.Key == "" {
-		l.ask("Which column is the key? Only events with the same key stay in order.", l.key, always)
+		l.ask(keyQuestion, l.key, always)
 	}
 	if id := t.column(l.m.ID); l.m.OrderBy == "" && (id == nil || id.kind != kindInt) {
 		l.ask("Which column gives the order of the events?", l.order, func(c *Column) bool { return !c.Nullable })
@@ -91,7 +91,7 @@ func (l *leftovers) key(c *Column) (Option, bool) {
 	w := split(c.Name)
 	named := w.has(idWords, subjectWords, names("key ref reference")) || strings.HasSuffix(plain(c.Name), "key") || strings.HasSuffix(plain(c.Name), "id")
 	other := l.couldBeEventID(c) || l.role(c) != roleNone || l.isTime(c) || w.has(counterWords, names("type version trace span"))
-	return option("Events with the same "+c.Name+" must stay in order.", "--key", c.Name),
+	return keyOption(c),
 		(isWord(c) || c.kind == kindBytes) && !other && (named || c.kind == kindUUID || l.searched(c) && !w.has(changeWords, kindWords))
 }
 

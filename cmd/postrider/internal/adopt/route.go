@@ -13,6 +13,8 @@ var (
 	topics = names("topic aggregate_type entity_type stream stream_name channel destination queue exchange category")
 	keys   = names("key partition_key routing_key ordering_key message_key event_key aggregate_id entity_id stream_id group_id")
 	types  = names("event_type type message_type event_name name action")
+
+	rareKeys = names("aggregate_identifier aggregate_root_id aggregate_uuid message_group_id")
 )
 
 var isWord = is(kindText, kindInt, kindUUID, kindOther)
@@ -37,12 +39,9 @@ func (f *routeFinder) find() {
 	m.Topic, m.Key, m.Type = cmp.Or(a.Topic, m.Topic), cmp.Or(a.Key, m.Key), cmp.Or(a.Type, m.Type)
 	f.pool.use(m.Topic, m.Key, m.Type)
 	fill(&m.Topic, f.pool.byName(names("topic"), isWord), f.destination, f.pool.byName(topics, isWord))
-	fill(&m.Key, f.pool.byName(keys, isWord), f.pool.byTest(func(c *Column) bool {
-		w := split(c.Name)
-		return (isWord(c) || c.kind == kindBytes) && w.has(names("key")) && w.without(fillers).only(names("key partition partitioning shard sharding group order ordering aggregate entity stream"))
-	}))
+	fill(&m.Key, f.askForKey, f.pool.byName(keys, isWord), f.pool.byTest(isCalledKey))
 	fill(&m.Type, f.pool.byName(types, is(kindText, kindInt, kindOther)))
-	fill(&m.Key, f.onlyReference, f.pool.byName(names("aggregate_identifier aggregate_root_id aggregate_uuid message_group_id"), isWord))
+	fill(&m.Key, f.onlyReference, f.pool.byName(rareKeys, isWord))
 	if m.Topic == "" {
 		m.Topic = f.defaultTopic()
 		f.report.note("No column names a destination, so the topic is %s. --topic sets another.", strings.TrimPrefix(m.Topic, "="))
@@ -68,12 +67,52 @@ func (f *routeFinder) destination() string {
 	return ""
 }
 
+func isCalledKey(c *Column) bool {
+	w := split(c.Name)
+	named := w.has(names("key")) && w.without(fillers).only(names("key partition partitioning shard sharding group order ordering aggregate entity stream"))
+	return named && (isWord(c) || c.kind == kindBytes)
+}
+
+// askForKey asks if several columns could be the key, because the wrong one lets events overtake each
+// other. A routing key often names the kind of event, so it comes last, and any reference is its rival.
+func (f *routeFinder) askForKey() string {
+	isRoutingKey := func(c *Column) bool { return isWord(c) && plain(c.Name) == plain("routing_key") }
+	routingKeys := f.pool.free(isRoutingKey)
+	candidates := f.pool.free(func(c *Column) bool {
+		listed := isWord(c) && slices.Contains(slices.Concat(keys, rareKeys), plain(c.Name)) && !isRoutingKey(c)
+		rival := len(routingKeys) > 0 && f.isReference(c)
+		return listed || rival || isCalledKey(c)
+	})
+	candidates = append(candidates, routingKeys...)
+	if len(candidates) < 2 {
+		return ""
+	}
+	var seen []string
+	var options []Option
+	for _, c := range candidates {
+		seen = append(seen, f.table.describe(c))
+		options = append(options, keyOption(c))
+	}
+	f.report.ask(keyQuestion, seen, options...)
+	return f.pool.named(candidates[0].Name) // so that the later rules ask nothing about the key
+}
+
+const keyQuestion = "Which column is the key? Only events with the same key stay in order."
+
+func keyOption(c *Column) Option {
+	return option("Events with the same "+c.Name+" must stay in order.", "--key", c.Name)
+}
+
+// isReference reports whether a column names something else than the event.
+func (f *routeFinder) isReference(c *Column) bool {
+	name := plain(c.Name)
+	isID := strings.HasSuffix(name, "id") && !slices.Contains(headerTexts, name) && isWord(c)
+	return isID && f.table.role(c) == roleNone && !f.table.couldBeEventID(c)
+}
+
 // onlyReference is the one column left that names something else.
 func (f *routeFinder) onlyReference() string {
-	found := f.pool.free(func(c *Column) bool {
-		name := plain(c.Name)
-		return strings.HasSuffix(name, "id") && !slices.Contains(headerTexts, name) && isWord(c) && f.table.role(c) == roleNone && !f.table.couldBeEventID(c)
-	})
+	found := f.pool.free(f.isReference)
 	if len(found) != 1 {
 		return ""
 	}
