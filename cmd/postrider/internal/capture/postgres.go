@@ -32,13 +32,15 @@ JOIN pg_type own ON own.oid = a.atttypid JOIN pg_type t ON t.oid = (
     SELECT oid FROM b WHERE base = 0)
 LEFT JOIN pg_attrdef d ON d.adrelid = c.oid AND d.adnum = a.attnum, greatest(a.atttypmod, own.typtypmod) m
 WHERE n.nspname IN ({schemas}) AND c.relname IN ({names}) AND c.relkind IN ('r', 'p')`,
-	// Each partition has a copy of the trigger, which can be disabled by itself.
+	// Each partition or chunk has a copy of the trigger, which can be disabled by itself.
 	triggers: `
 SELECT n.nspname, c.relname, t.tgname, p.prosrc,
        NOT EXISTS (SELECT FROM pg_trigger WHERE tgfoid = t.tgfoid AND tgenabled NOT IN ('O', 'A')),
        (SELECT nspname FROM pg_namespace WHERE oid = p.pronamespace), pg_get_userbyid(p.proowner)
 FROM pg_trigger t JOIN pg_proc p ON p.oid = t.tgfoid JOIN pg_class c ON c.oid = t.tgrelid JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE t.tgname ~ '^postrider_capture_' AND t.tgparentid = 0 ORDER BY 1, 2`,
+WHERE t.tgname ~ '^postrider_capture_' AND t.tgparentid = 0
+  AND NOT EXISTS (SELECT FROM pg_inherits JOIN pg_trigger o ON o.tgrelid = inhparent WHERE inhrelid = t.tgrelid AND o.tgfoid = t.tgfoid)
+ORDER BY 1, 2`,
 	newest: `
 SELECT event_id::text, topic, key, coalesce(type, ''), payload, headers::text, extract(epoch FROM created_at)::bigint
 FROM {{outbox}} WHERE headers ->> '` + SourceHeader + `' IS NOT NULL AND headers ->> '` + unmappedHeader + `' IS NULL ORDER BY id DESC LIMIT $1`,
