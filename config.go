@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/local"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -92,7 +93,7 @@ func (c Config) relayConfig(store relay.Store, handlers relay.Broker) relay.Conf
 	cfg := relay.Config{
 		Databases: []relay.Database{{Name: c.Name, Store: store}},
 		Brokers:   map[string]relay.Broker{},
-		Logger:    c.Logger,
+		Logger:    advice.Logger(c.Logger, c.scope().Steps),
 	}
 	if c.Broker != nil {
 		cfg.Brokers["default"] = c.Broker
@@ -111,4 +112,9 @@ func (c Config) relayConfig(store relay.Store, handlers relay.Broker) relay.Conf
 		c.Relay(&cfg)
 	}
 	return cfg
+}
+
+// scope returns the flags with which an operator's command selects the service's outbox.
+func (c Config) scope() advice.Scope {
+	return advice.Scope{Database: advice.URLPlaceholder, Schema: c.Names.Schema, Table: c.Names.Table, Prefix: c.Names.Prefix}
 }

@@ -45,7 +45,7 @@ func Handler(r Relay, cfg Config) *Server {
 	cfg = cfg.withDefaults()
 	metrics := metricsHandler(cfg, newCollector(r, cfg))
 	s := &Server{
-		relay: r, cfg: cfg, mux: http.NewServeMux(), health: newHealth(r, cfg.StallAfter),
+		relay: r, cfg: cfg, mux: http.NewServeMux(), health: newHealth(r, cfg),
 		guard: guard{&cfg}, actions: actions{&cfg, make(chan func(context.Context))}, checkups: newShared[[]Checkup](),
 	}
 	s.monitor = &monitor{relay: r, cfg: &cfg, health: s.health, inventory: &s.inventory, latest: newShared[overview]()}

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -16,6 +17,7 @@ const statusTimeout = 5 * time.Second
 
 // health answers the three checks.
 type health struct {
+	scrub      func(string) string
 	relay      Relay
 	stallAfter time.Duration
 	started    time.Time
@@ -23,8 +25,8 @@ type health struct {
 	statuses   shared[relay.Status]
 }
 
-func newHealth(r Relay, stallAfter time.Duration) *health {
-	return &health{relay: r, stallAfter: stallAfter, started: time.Now(), statuses: newShared[relay.Status]()}
+func newHealth(r Relay, cfg Config) *health {
+	return &health{relay: r, stallAfter: cfg.StallAfter, scrub: cfg.Scrub, started: time.Now(), statuses: newShared[relay.Status]()}
 }
 
 func (h *health) healthz(w http.ResponseWriter, r *http.Request) {
@@ -39,7 +41,7 @@ func (h *health) healthz(w http.ResponseWriter, r *http.Request) {
 func (h *health) readyz(w http.ResponseWriter, r *http.Request) {
 	if r, ok := h.relay.(interface{ Ready() error }); ok {
 		if err := r.Ready(); err != nil {
-			answer(w, err)
+			answer(w, errors.New(h.scrub(err.Error())))
 			return
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/stored/selfreport"
@@ -198,7 +199,13 @@ func (m *monitor) verdict(ctx context.Context, databases []*database) inspect.Ve
 			all.AddReport(d.Name, d.liveReport())
 		}
 	}
-	return all.Verdict()
+	verdict := all.Verdict()
+	if len(databases) > 1 {
+		for i, c := range verdict.Concerns {
+			verdict.Concerns[i].Hint = advice.Scope{Only: c.Database}.Steps(c.Hint)
+		}
+	}
+	return verdict
 }
 
 // liveReport stands in for the relays' reports if the page cannot read their lease rows.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/excerpt"
 	"github.com/postrider/postrider/internal/protocol/retryafter"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
@@ -173,7 +174,7 @@ func classify(answer *http.Response, now time.Time, rejects []int) error {
 	case wait == 0 && status == http.StatusInternalServerError:
 		return relay.Ambiguous(relay.Unavailable(relay.Hint(errInternal, "see the receiver's log; the option reject_statuses makes each such answer count as an attempt")))
 	case status == http.StatusGone:
-		return relay.Paused(relay.Hint(err, "the receiver wants no events any more: cancel them, or resume the destination if it returns; the option dead_letter_gone makes them dead letters instead"))
+		return relay.Paused(relay.Hint(err, "the receiver wants no events any more: "+advice.ReceiverGone))
 	case status == http.StatusRequestEntityTooLarge:
 		return relay.Permanent(relay.Hint(err, "see the receiver's log: its handler may have refused the event permanently; otherwise raise the receiver's limit, or make the event smaller"))
 	case isRedirect(status):

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -162,7 +163,7 @@ func (o Outbox) CheckErased(ctx context.Context, op Operation) error {
 		err = o.everywhere(ctx, Filter{EventIDs: ids}, func(e Event) bool {
 			if !e.Omitted {
 				left = relay.Hint(fmt.Errorf("event %s still has its payload in %s, where it is %s", e.Identity, DescribeTopic(e.Topic, e.Branch), e.State),
-					"cancel it if it waits, and erase it again with no other filter than --id")
+					advice.CancelToErase(advice.Event{ID: e.Identity, Branch: e.Branch}))
 			}
 			return left == nil
 		})

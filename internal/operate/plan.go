@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -314,7 +315,7 @@ func (pl Planner) refuseUndelivered(ctx context.Context, f Filter) error {
 				standing += fmt.Sprintf(" in branch %q", e.Branch)
 			}
 			return relay.Hint(fmt.Errorf("event %s is %s: without its payload it would be sent as a tombstone", e.Identity, standing),
-				`erase it once it is delivered, or after "postrider cancel --id"`)
+				advice.CancelToErase(advice.Event{ID: e.Identity, Branch: e.Branch}))
 		}
 	}
 	return nil

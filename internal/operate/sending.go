@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -125,10 +126,10 @@ func (s *sending) refuseUnsent() error {
 		switch topic, branch := relay.CutBranch(stored); {
 		case s.copied[topic]:
 		case s.names.Of(topic).Source == FromRecord:
-			return Refuse(`use the relay's configuration; or, if a route has the branch under "formerly", select it with --branch`,
+			return Refuse(advice.UnknownSuccessor,
 				"%s is gone, and no route is known to take its copies", DescribeTopic(topic, branch))
 		default:
-			return Refuse(`name the branch under "formerly" in the route that should get its events, or select a later period with --since`,
+			return Refuse(advice.FormerBranch(branch)+", or select a later period with --since",
 				"%s is gone, and no route takes its copies", DescribeTopic(topic, branch))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
@@ -32,7 +33,7 @@ func (o *operated) Allows(a operate.Action) error {
 		}
 		return o.keepsSent()
 	}
-	return operate.Refuse(`change or delete the row with the application's own means; "postrider dead discard" removes the copy in a dead letter`,
+	return operate.Refuse(`change or delete the row with the application's own means; `+advice.DiscardAdoptedCopy,
 		"%s: Postrider changes no payload in table %s", a, o.table.Source)
 }
 

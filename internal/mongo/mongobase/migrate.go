@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -232,7 +233,7 @@ func (db *DB) refuseLoss(ctx context.Context) error {
 		return err
 	}
 	return relay.Hint(fmt.Errorf("collection %q still holds events", used),
-		"let a relay deliver the pending events, and retry or discard the dead letters")
+		"let a relay deliver the pending events; for dead letters, "+advice.DeadLetters)
 }
 
 // firstUsed returns the name of the first collection that has a document, or "".

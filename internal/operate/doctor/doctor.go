@@ -16,6 +16,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/conn/schemachoice"
 	"github.com/postrider/postrider/relay"
 )
@@ -235,7 +236,7 @@ func (e *exam) backlog(ctx context.Context) (found Findings, _ error) {
 			"the oldest pending event is %s old", time.Duration(r.OldestPendingSeconds)*time.Second)
 	}
 	if r.BlockedKeys > 0 {
-		found.add(Action, `"postrider events --state held" lists them; "postrider retry" or "postrider skip" lets one go on`,
+		found.add(Action, `"postrider events --state held" lists them. `+advice.Blocked,
 			"keys that wait for an operator: %d", r.BlockedKeys)
 	}
 	if r.DeadEvents > 0 {

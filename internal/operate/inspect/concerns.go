@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
@@ -92,15 +93,15 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 	if s.BlockedKeys > 0 {
 		all = append(all, Concern{
 			Kind: "stuck", Text: counted(s.BlockedKeys, "key is", "keys are") + " blocked by a failed event", State: "held", Held: string(relay.HeldBlocked),
-			Hint: "Fix the cause and retry the failed event, or skip it to release the later events of its key.",
+			Hint: advice.Blocked,
 		})
 	} else if s.HeldEvents > 0 {
 		c := Concern{
 			Kind: "note", Text: counted(s.HeldEvents, "event is", "events are") + " held for a retry", State: "held",
-			Hint: "The relay retries automatically. If the events stay held, check the cause.",
+			Hint: "The relay retries automatically. If the events stay held, check the cause. " + advice.Retrying,
 		}
 		if len(s.Pauses) > 0 {
-			c.Hint = "The relay retries those that no pause holds. If the events stay held, check the cause."
+			c.Hint = "The relay retries those that no pause holds. If the events stay held, check the cause. " + advice.Retrying
 		}
 		all = append(all, c)
 	}
@@ -117,13 +118,13 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 	if ofCustomers > 0 {
 		all = append(all, Concern{
 			Kind: "note", Text: counted(ofCustomers, "event for a customer is a dead letter", "events for customers are dead letters"), State: "dead",
-			Hint: "Retry them when their customer is back, or discard them.",
+			Hint: "Retry them when their customer is back.",
 		})
 	}
 	if s.DeadEvents > ofCustomers {
-		hint := "Dead letters were not delivered and are kept with their payloads. Fix the cause and retry them, or discard them."
+		hint := "Dead letters were not delivered and are kept with their payloads. " + capital(advice.DeadLetters) + "."
 		if len(s.Rewinding) > 0 {
-			hint = `Those of the class "withdrawn" wait for the rewind, which removes them. Neither retry nor discard them before it has finished.`
+			hint = `Those of the class "withdrawn" wait for the rewind, which removes them. Leave them alone until it has finished.`
 		}
 		all = append(all, Concern{Kind: "dead", Text: counted(s.DeadEvents-ofCustomers, "event is a dead letter", "events are dead letters"), State: "dead", Hint: hint})
 	}

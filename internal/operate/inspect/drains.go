@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -62,7 +63,7 @@ func formerBranchReasons(topic string, recorded []string, r Relay) (reasons []Re
 	}
 	for _, d := range r.report.Drains {
 		if of, branch := relay.CutBranch(d.Copies); of == topic {
-			add(branch, fmt.Sprintf(`they are delivered first; if that lasts, see "postrider events%s"`, BranchFlag(branch)))
+			add(branch, fmt.Sprintf(`they are delivered first; if that lasts, see "postrider events --topic %s%s"`, escape.Shell(topic), BranchFlag(branch)))
 		}
 	}
 	return reasons

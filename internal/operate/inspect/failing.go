@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 )
@@ -68,7 +69,7 @@ func (f failingDestination) concern() Concern {
 	switch {
 	case f.AtFault > 0:
 		conclusion = counted(int64(f.AtFault), "event is", "events are") + " at fault"
-		c.Hint = "An event that is at fault uses attempts until the route's max_attempts. Fix the receiver, or skip the event."
+		c.Hint = "An event that is at fault uses attempts until the route's max_attempts. " + advice.OrSkip("Fix the receiver") + "."
 	case f.Crashing > 0:
 		conclusion = counted(int64(f.Crashing), "event is", "events are") + " suspected of crashing it"
 		c.Hint = "The relay retries such an event until that is certain. See the receiver's log."

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/stored/sourcereport"
@@ -268,7 +269,6 @@ func noRoute(e Event) Reason {
 	}
 }
 
-// cancelHint names the event by its id, because every outbox has the same row numbers.
-func cancelHint(e Event) string {
-	return fmt.Sprintf(`if the event must not be sent, "postrider cancel --id %s"`, selector(e))
-}
+func cancelHint(e Event) string { return advice.CancelEvent(advised(e)) }
+
+func advised(e Event) advice.Event { return advice.Event{ID: e.EventID, Branch: e.Branch} }

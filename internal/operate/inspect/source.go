@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/stored/sourcereport"
 	"github.com/postrider/postrider/relay"
 )
@@ -59,7 +60,7 @@ func (s *Status) fullIntake(late time.Duration) []Concern {
 	if t.Branch != "" {
 		c.Text = fmt.Sprintf("The consumer has stopped reading for all handlers, because its backlog is full, and %q has the most events", t.Branch)
 		c.Hint = `Further messages wait in the broker while each handler has max_backlog events, or all together have max_stored. ` +
-			`If that lasts, fix that handler, or raise the limit. To go on without it, give its branch "drop: true", and replay its events within the retention.`
+			`If that lasts, fix that handler, or raise the limit. ` + advice.DropSlowHandler
 	}
 	if seconds(t.OldestPendingSeconds) >= late {
 		c.Kind = "late"

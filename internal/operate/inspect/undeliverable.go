@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
 )
@@ -148,7 +149,7 @@ func (s *Status) lackedRoutes(r Relay) (all []Concern) {
 func unroutedTopic(topic string) Concern {
 	return Concern{
 		Kind: "stuck", Text: fmt.Sprintf("No route matches topic %q", topic), State: "pending", Topic: topic,
-		Hint: "Its events wait in the outbox. Add a route, or cancel them if the topic is a mistake.",
+		Hint: advice.NoRoute,
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -127,7 +128,7 @@ func headReasons(e, head Event) []Reason {
 		return []Reason{{
 			Code: code + "_blocked",
 			Text: fmt.Sprintf("%s blocks the key after %s, queued %s: %s", subject, english.Plural(head.Attempts, "attempt", ""), ago(head.QueuedSeconds), head.Cause),
-			Hint: fmt.Sprintf(`fix the cause, then "postrider retry --id %[1]s"; or give it up with "postrider skip --id %[1]s"`, selector(head)),
+			Hint: advice.RetryOrSkip(advised(head)),
 		}}
 	case relay.HeldRetry:
 		if note, cause, ok := waitnote.Cut(head.Cause); ok && note.Until.After(note.Due()) {
@@ -145,7 +146,7 @@ func headReasons(e, head Event) []Reason {
 		return []Reason{{
 			Code: code + "_retry",
 			Text: fmt.Sprintf("%s %s, next try %s: %s", subject, failures(head.Attempts), when, head.Cause),
-			Hint: fmt.Sprintf(`fix the cause, or give it up with "postrider skip --id %s"`, selector(head)),
+			Hint: advice.RetryOrSkip(advised(head)),
 		}}
 	}
 	if head.Cause != "" {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/advice"
 )
 
 // Reason is why a relay leaves all events to another.
@@ -39,26 +39,27 @@ func (s Standby) Unfit() bool {
 // ExplainLack returns the cause and the next step for branches that a topic's record has and a
 // relay's routes lack. holdsTopic says that the whole topic is known to wait.
 func ExplainLack(topic string, holdsTopic bool, branches ...string) (cause, hint string) {
-	waiting := "its events"
+	was, waiting := "was", "its events"
+	if len(branches) > 1 {
+		was, waiting = "were", "their events"
+	}
 	if holdsTopic {
 		waiting = "the topic's events"
 	}
-	return fmt.Sprintf("no route has the branch %q of topic %q, which was not retired, so %s wait", branches[0], topic, waiting), endBranches(topic, branches...)
+	return fmt.Sprintf("no route has %s, which %s not retired, so %s wait", describeBranches(topic, branches), was, waiting), advice.LackedBranches(topic, branches)
 }
 
-func endBranches(topic string, branches ...string) string {
-	return fmt.Sprintf(`bring the branch back, or end it with "%s"; if a branch or route takes over, give that "formerly: %s"`,
-		retireCommand(topic, branches...), branches[0])
+// ExplainOverruled is for all branches of a topic that an operator has retired while the routes still have them.
+func ExplainOverruled(topic string, branches []string) (cause, hint string) {
+	return fmt.Sprintf("an operator has retired %s, which the routes still have, so no new event goes there", describeBranches(topic, branches)),
+		advice.UndoRetirement(topic, branches)
 }
 
-// ExplainOverruled is for a branch that an operator has retired while the routes still have it.
-func ExplainOverruled(topic, branch string) (cause, hint string) {
-	return fmt.Sprintf("an operator has retired the branch %q of topic %q, so it takes no new events", branch, topic),
-		fmt.Sprintf(`roll out routes without it, or bring it back with "%s --undo"`, retireCommand(topic, branch))
-}
-
-func retireCommand(topic string, branches ...string) string {
-	return "postrider retire --topic " + escape.Shell(topic) + " --branch " + strings.Join(branches, " --branch ")
+func describeBranches(topic string, branches []string) string {
+	if len(branches) == 1 {
+		return fmt.Sprintf("the branch %q of topic %q", branches[0], topic)
+	}
+	return fmt.Sprintf(`the branches "%s" of topic %q`, strings.Join(branches, `", "`), topic)
 }
 
 // Explain returns the cause and the next step. cutBranch is relay.CutBranch, and lacks is [Announcement].Lacks.
@@ -76,10 +77,10 @@ func (s Standby) Explain(cutBranch func(stored string) (topic, branch string), l
 		}
 		slices.Sort(branches)
 		branches = slices.Compact(branches)
-		return fmt.Sprintf("no route has the branch %q of topic %q, which the relay on %s serves", branch, topic, s.Host), endBranches(topic, branches...)
+		return fmt.Sprintf("no route has %s, which the relay on %s serves", describeBranches(topic, branches), s.Host), advice.LackedBranches(topic, branches)
 	case s.Reason == NoRoute:
 		return fmt.Sprintf("no route matches topic %q, for which the relay on %s has events and a route", topic, s.Host),
-			`correct the routes, and reload or restart the relay; to stop delivering the topic on purpose, give it a route with "drop: true"`
+			"correct the routes, and reload or restart the relay; " + advice.SecondWorker
 	case s.Reason == NoDatabase:
 		return fmt.Sprintf("database %q not opened yet, although the relay on %s serves it", s.Subject, s.Host),
 			"compare the database's URL, login and network rules with those of the other relay"
@@ -87,6 +88,9 @@ func (s Standby) Explain(cutBranch func(stored string) (topic, branch string), l
 		return "the database refuses what the routes need: " + s.Subject,
 			`correct the query or grant the privilege; for branches, run "postrider migrate up" and apply "postrider grants" again`
 	}
-	return fmt.Sprintf("this relay and the one on %s send %s", s.Host, s.Subject),
-		"it takes over when the last relay with the other routes has stopped or was reloaded"
+	hint = "it takes over when the last relay with the other routes has stopped or was reloaded"
+	if strings.Contains(s.Subject, HandlerKind) {
+		hint += "; " + advice.SecondWorker
+	}
+	return fmt.Sprintf("this relay and the one on %s send %s", s.Host, s.Subject), hint
 }

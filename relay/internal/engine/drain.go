@@ -126,5 +126,9 @@ func (p *pump) Obstacles() (left []spec.Leftover) {
 		cause, _ := selfreport.ExplainLock(lock.Holder)
 		left = append(left, spec.Leftover{What: naming.Plural(lock.Keys, "key", "keys") + " of " + naming.TopicLabel(lock.Topic), Why: cause})
 	}
-	return append(left, p.registry.Leftovers()...)
+	for _, l := range p.registry.Leftovers() {
+		l.Why = p.scoped(l.Why)
+		left = append(left, l)
+	}
+	return left
 }

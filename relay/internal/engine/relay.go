@@ -104,7 +104,7 @@ func (r *Relay) Ready() error {
 	complete := false
 	for _, p := range r.topology.Load().pumps {
 		if err := p.doubt(); err != nil {
-			return p.named(err)
+			return p.named(p.scopedError(err))
 		}
 		complete = complete || p.Health.Orphans() == nil
 		missing = fmt.Errorf(`database %q: lanes cannot be claimed: run "postrider migrate up"`, p.db.Name)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
@@ -170,8 +171,8 @@ func (t *topology) checkStranded(cfg *spec.Config, next routing.Table) error {
 		}
 		if stranded := t.routes.Stranded(next, p.outbox, report); stranded != "" {
 			topic, branch := naming.CutBranch(stranded)
-			return p.named(fmt.Errorf(`events of topic %q wait for the branch %q, which the new routes remove together with its broker `+
-				`(keep the broker until they are delivered, or give a successor "formerly: %[2]s")`, topic, branch))
+			return p.named(fmt.Errorf(`events of topic %q wait for the branch %q, which the new routes remove together with its broker (%s)`,
+				topic, branch, advice.RemovedBroker(branch)))
 		}
 	}
 	return nil

@@ -84,7 +84,7 @@ func (s selfReporter) announcement(now time.Time) *selfreport.Announcement {
 func (s selfReporter) unready() error {
 	for _, p := range s.topology.Load().pumps {
 		if err := p.doubt(); err != nil && !errors.Is(err, readiness.ErrNotAsked) {
-			return p.named(err)
+			return p.named(p.scopedError(err))
 		}
 	}
 	return nil

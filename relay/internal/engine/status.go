@@ -3,9 +3,11 @@ package engine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -99,6 +101,9 @@ func (p *pump) describe(d *spec.DatabaseStatus) {
 	d.InMemory, d.MemoryBytes = p.buffer.Len(), p.buffer.Memory.Used()
 	d.Destinations, d.Failing = p.breaker.Unavailable(), p.breaker.Failing()
 	d.BranchWaits = p.registry.Waits()
+	for i, w := range d.BranchWaits {
+		d.BranchWaits[i].Hint = p.scoped(w.Hint)
+	}
 	for t := range p.router.Topics() {
 		if t.Route == nil && t.Branch == "" {
 			d.NoRoute = append(d.NoRoute, t.Name)
@@ -114,3 +119,19 @@ func (p *pump) describe(d *spec.DatabaseStatus) {
 
 // Delivered implements relay.Relay.Delivered.
 func (r *Relay) Delivered() int64 { return r.delivered.Load() }
+
+// scoped makes the steps in a text select this database, if the relay has several. Any goroutine may call it.
+func (p *pump) scoped(text string) string {
+	if t := p.topology.Load(); t == nil || len(t.pumps) < 2 {
+		return text
+	}
+	return advice.Scope{Only: p.db.Name}.Steps(text)
+}
+
+// scopedError does that for an error that has its hint in its text.
+func (p *pump) scopedError(err error) error {
+	if text := p.scoped(err.Error()); text != err.Error() {
+		return errors.New(text)
+	}
+	return err
+}

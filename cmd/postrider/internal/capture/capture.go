@@ -24,6 +24,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
@@ -379,7 +380,11 @@ func (d *Database) Check(ctx context.Context, tables []config.Capture) (found do
 	}
 	for _, t := range diff.surplus {
 		if !slices.ContainsFunc(diff.missing, t.sameTable) {
-			add(fmt.Sprintf("table %s has a trigger that the configuration does not list", t.table), `list it under capture, or run "postrider capture install --prune"`)
+			hint := install // it drops a second trigger of a listed table
+			if _, listed := diff.rows[t.table]; !listed {
+				hint = advice.UnlistedTriggers(diff.unlisted())
+			}
+			add(fmt.Sprintf("table %s has a trigger that the configuration does not list", t.table), hint)
 		}
 	}
 	return found, nil

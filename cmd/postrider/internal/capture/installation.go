@@ -11,9 +11,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
@@ -46,11 +48,9 @@ func (d *Database) installation(ctx context.Context, tables []config.Capture, pr
 		return r, err
 	}
 	diff.surplus = slices.DeleteFunc(diff.surplus, func(t trigger) bool { return spared[t.table] })
-	for _, t := range diff.surplus {
-		if _, listed := diff.rows[t.table]; !listed && !prune {
-			return r, relay.Hint(fmt.Errorf("the outbox also captures table %s, which the configuration does not list", t.table),
-				`give each configuration its own --prefix, or drop that trigger with "postrider capture install --prune"`)
-		}
+	if unlisted := diff.unlisted(); len(unlisted) > 0 && !prune {
+		return r, relay.Hint(fmt.Errorf("the outbox also captures table %s, which the configuration does not list", strings.Join(unlisted, " and ")),
+			advice.UnlistedTriggers(unlisted))
 	}
 	var unmapped []relay.Finding
 	if len(diff.wanted) > 0 {
@@ -82,6 +82,16 @@ func (d *Database) installation(ctx context.Context, tables []config.Capture, pr
 		r.Statements = append(r.Statements, d.kind.change(outbox, unchanged)...)
 	}
 	return r, nil
+}
+
+// unlisted returns the tables that have a trigger and are not wanted.
+func (diff difference) unlisted() (tables []string) {
+	for _, t := range diff.surplus {
+		if _, listed := diff.rows[t.table]; !listed {
+			tables = append(tables, t.table.String())
+		}
+	}
+	return slices.Compact(tables)
 }
 
 // steps returns a step for each wanted table, and then one for each table that only loses triggers.

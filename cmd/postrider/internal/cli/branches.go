@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/stored/selfreport"
@@ -120,11 +121,11 @@ func withoutEmpty(column string, rows [][]any) [][]any {
 // branchNotes says what a plan leaves out, or cannot send, because of branches.
 func branchNotes(p *operate.Plan, f operate.Filter) (notes []string) {
 	for _, branch := range p.FormerBranches {
-		notes = append(notes, fmt.Sprintf(`%q is no longer a branch of its topic; its copies will wait unless a route names it in "formerly"`, branch))
+		notes = append(notes, fmt.Sprintf(`%q is no longer a branch of its topic; its copies will wait; %s`, branch, advice.FormerBranch(branch)))
 	}
 	for _, branch := range slices.Sorted(maps.Keys(p.Unrouted)) {
-		notes = append(notes, fmt.Sprintf(`%s left out, because no route is known to have the branch %q or to name it in "formerly"`,
-			english.Plural(int(p.Unrouted[branch]), "copy is", "copies are"), branch))
+		notes = append(notes, fmt.Sprintf(`%s left out, because no route is known to have the branch %q; %s`,
+			english.Plural(int(p.Unrouted[branch]), "copy is", "copies are"), branch, advice.FormerBranch(branch)))
 	}
 	if p.Unsplit > 0 {
 		remedy := "if the branch still takes new events, pause it and repeat the command, or leave out --branch"

@@ -1,11 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/handlerstream"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -93,12 +94,22 @@ func (l *configLoader) loadFile(read *config.File) (*config.Config, error) {
 	}
 	if l.flags.consumer != "" || l.consumerFlags != nil {
 		l.flags.consumer = cfg.Consumers[0].Name
-		// During a reload, other goroutines read the scope.
-		if scope := l.flags.scope(config.Database{}, cfg); !reflect.DeepEqual(scope, l.term.scope) {
-			l.term.scope = scope
-		}
+	}
+	// During a reload, other goroutines read the scope.
+	if scope := l.scope(cfg); scope != l.term.scope {
+		l.term.scope = scope
 	}
 	return cfg, nil
+}
+
+// scope returns the flags with which an operator selects the same outboxes. A library passes its
+// database in an environment that the operator's shell does not have.
+func (l *configLoader) scope(cfg *config.Config) advice.Scope {
+	scope := l.flags.scope(config.Database{}, cfg)
+	if l.ofApplication && len(cfg.Databases) == 1 {
+		scope.Database = cmp.Or(l.term.scope.Database, advice.DatabaseArgument(cfg.Databases[0].URL))
+	}
+	return scope
 }
 
 var errNoDatabase = errors.New("no database is configured")

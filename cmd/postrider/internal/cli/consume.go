@@ -306,10 +306,10 @@ func (f globalFlags) storedIDs(typed []string) ([]string, error) {
 	return ids, nil
 }
 
-// scoped makes the commands that a text suggests act on the selected consumer, if there is one.
+// scoped makes the commands that a text suggests act on the selected outbox or consumer.
 func (t *terminal) scoped(text string) string {
 	if t.scope.Consumer == "" {
-		return text
+		return t.scope.Steps(text)
 	}
 	text = prefixAdvice.ReplaceAllString(text, ", or check the consumer's name")
 	return t.scope.Hint(text)

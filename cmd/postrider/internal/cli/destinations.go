@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/operate"
@@ -127,7 +128,7 @@ func foldPauses(concerns []inspect.Concern) []inspect.Concern {
 	}
 	return slices.Insert(rest, slices.IndexFunc(concerns, isPaused), inspect.Concern{
 		Kind: "paused", Text: fmt.Sprintf("%d destinations are paused", paused),
-		Hint: `Their events wait for "postrider resume --destination NAME" or "postrider cancel --destination NAME". --json lists them.`,
+		Hint: advice.PausedDestinations + " --json lists them.",
 	})
 }
 
@@ -156,5 +157,5 @@ func destinationSteps(c inspect.Concern) []string {
 	if c.Kind == "note" {
 		return steps
 	}
-	return append(steps, "only if it must not get them: postrider cancel"+flag)
+	return append(steps, advice.CancelDestinationLine(c.Destination, c.Branch))
 }

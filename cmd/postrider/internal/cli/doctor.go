@@ -31,11 +31,11 @@ import (
 type checkup struct {
 	Name string `json:"name"`
 	// State is "fine", "findings", or "unreachable", which includes a refused login.
-	State    string         `json:"state"`
-	Error    string         `json:"error,omitempty"`
-	Hint     string         `json:"hint,omitempty"`
-	Findings []advice       `json:"findings"`
-	Topics   []topicCheckup `json:"topics"`
+	State    string          `json:"state"`
+	Error    string          `json:"error,omitempty"`
+	Hint     string          `json:"hint,omitempty"`
+	Findings []brokerFinding `json:"findings"`
+	Topics   []topicCheckup  `json:"topics"`
 
 	checksDestinations bool
 }
@@ -45,8 +45,8 @@ type topicCheckup struct {
 	Topic  string `json:"topic"`
 	Branch string `json:"branch,omitempty"`
 	// State is "fine", "findings", or "unknown": only an event can show it.
-	State    string   `json:"state"`
-	Findings []advice `json:"findings"`
+	State    string          `json:"state"`
+	Findings []brokerFinding `json:"findings"`
 }
 
 // subject names the topic, and the branch if there is one.
@@ -57,8 +57,8 @@ func (t topicCheckup) subject() string {
 	return fmt.Sprintf("topic %q, branch %q", oneLine(t.Topic), t.Branch)
 }
 
-// advice is something that needs action.
-type advice struct {
+// brokerFinding is something that needs action.
+type brokerFinding struct {
 	Problem string `json:"problem"`
 	Hint    string `json:"hint,omitempty"`
 }
@@ -116,7 +116,7 @@ func (c *doctorCommand) run(cmd *cobra.Command, _ []string) error {
 		outboxes[i] = examineDatabase(cmd.Context(), c.conn, cfg, d, time.Duration(c.maxAge))
 		outboxes[i].Hint = c.term.scoped(outboxes[i].Hint)
 		for j, f := range outboxes[i].Findings {
-			outboxes[i].Findings[j].Hint = c.term.scoped(f.Hint)
+			outboxes[i].Findings[j].Hint = c.term.scoped(c.loader.flags.scope(d, cfg).Steps(f.Hint))
 		}
 		if len(c.topics) == 0 && len(cfg.Brokers) > 0 && outboxes[i].Server != "" && !d.IsPattern() {
 			// The database's own checks report why its events cannot be read.
@@ -159,7 +159,7 @@ func connectAndExamine(ctx context.Context, term *terminal, cfg *config.Config, 
 // examineBroker checks a broker and the destinations of topics. If the broker can check a
 // destination without an event, it also checks its share of the addresses in use.
 func examineBroker(ctx context.Context, cfg *config.Config, b config.Broker, broker relay.Broker, topics []string, send bool, inUse ...address) checkup {
-	found := checkup{Name: b.Name, State: "fine", Findings: []advice{}, Topics: []topicCheckup{}}
+	found := checkup{Name: b.Name, State: "fine", Findings: []brokerFinding{}, Topics: []topicCheckup{}}
 	ctx, cancel := context.WithTimeout(ctx, checkupTime)
 	defer cancel()
 	if err := found.checkServer(ctx, broker); err != nil {
@@ -176,7 +176,7 @@ func examineBroker(ctx context.Context, cfg *config.Config, b config.Broker, bro
 	}
 	if found.checksDestinations && len(all) > 0 { // the broker now knows which streams the topics go to
 		if err := found.checkServer(ctx, broker); err != nil {
-			found.Findings = append(found.Findings, advice{oneLine(err.Error()), relay.HintOf(err)})
+			found.Findings = append(found.Findings, brokerFinding{oneLine(err.Error()), relay.HintOf(err)})
 		}
 	}
 	found.Findings = append(found.Findings, examineRegistries(ctx, cfg, b.Name, all)...)
@@ -196,23 +196,23 @@ func (b *checkup) checkServer(ctx context.Context, broker relay.Broker) error {
 	if err != nil {
 		return err
 	}
-	b.Findings = slices.DeleteFunc(advices(findings), func(a advice) bool {
+	b.Findings = slices.DeleteFunc(advices(findings), func(a brokerFinding) bool {
 		return slices.ContainsFunc(b.Topics, func(t topicCheckup) bool { return slices.Contains(t.Findings, a) })
 	})
 	return nil
 }
 
-func advices(findings []relay.Finding) []advice {
-	out := make([]advice, len(findings))
+func advices(findings []relay.Finding) []brokerFinding {
+	out := make([]brokerFinding, len(findings))
 	for i, f := range findings {
-		out[i] = advice{oneLine(f.Problem), oneLine(f.Hint)}
+		out[i] = brokerFinding{oneLine(f.Problem), oneLine(f.Hint)}
 	}
 	return out
 }
 
 func (c *doctorCommand) printCheckups(checkups []checkup) {
 	say := func(indent, text string) { fmt.Fprintln(c.term.stdout, indent+c.term.secrets.Scrub(text)) }
-	advise := func(indent string, all []advice) {
+	advise := func(indent string, all []brokerFinding) {
 		for _, a := range all {
 			say(indent, a.Problem)
 			if a.Hint != "" {
@@ -224,7 +224,7 @@ func (c *doctorCommand) printCheckups(checkups []checkup) {
 		switch b.State {
 		case "unreachable":
 			say("", fmt.Sprintf("broker %q: cannot be used", b.Name))
-			advise("  ", []advice{{b.Error, b.Hint}})
+			advise("  ", []brokerFinding{{b.Error, b.Hint}})
 		case "fine":
 			say("", fmt.Sprintf("broker %q: fine", b.Name))
 		default:
@@ -472,7 +472,7 @@ func (a address) event(broker relay.Broker) (e relay.Event, static bool, err err
 
 // examine finds out whether the topic's destination takes events.
 func (a address) examine(ctx context.Context, broker relay.Broker, send bool) topicCheckup {
-	found := topicCheckup{Topic: a.topic, Branch: a.route.Condition.Name, State: "unknown", Findings: []advice{}}
+	found := topicCheckup{Topic: a.topic, Branch: a.route.Condition.Name, State: "unknown", Findings: []brokerFinding{}}
 	e, static, err := a.event(broker)
 	checker, ok := broker.(relay.DestinationChecker)
 	var findings []relay.Finding

@@ -16,7 +16,7 @@ func (a address) examineWithSchema(ctx context.Context, broker relay.Broker, sch
 	}
 	found := a.examine(ctx, broker, false)
 	if send {
-		found.Findings = append(found.Findings, advice{"no test event was sent, because it would not fit the Avro schema", "leave out --send"})
+		found.Findings = append(found.Findings, brokerFinding{"no test event was sent, because it would not fit the Avro schema", "leave out --send"})
 	}
 	if e, static, err := a.event(broker); err == nil {
 		found.Findings = appendProblem(found.Findings, schemas.Check(ctx, a.route.Avro, e, static))
@@ -29,7 +29,7 @@ func (a address) examineWithSchema(ctx context.Context, broker relay.Broker, sch
 
 // examineRegistries checks the registries of a broker's routers, and of its routes that no examined topic has used.
 // If the broker is a consumer's destination, it checks that consumer's registry.
-func examineRegistries(ctx context.Context, cfg *config.Config, broker string, examined []address) (findings []advice) {
+func examineRegistries(ctx context.Context, cfg *config.Config, broker string, examined []address) (findings []brokerFinding) {
 	seen := map[config.Registry]bool{}
 	for _, a := range examined {
 		seen[a.route.Avro.Registry] = true
@@ -56,9 +56,9 @@ func examineRegistries(ctx context.Context, cfg *config.Config, broker string, e
 	return findings
 }
 
-func appendProblem(findings []advice, err error) []advice {
+func appendProblem(findings []brokerFinding, err error) []brokerFinding {
 	if err == nil {
 		return findings
 	}
-	return append(findings, advice{oneLine(err.Error()), relay.HintOf(err)})
+	return append(findings, brokerFinding{oneLine(err.Error()), relay.HintOf(err)})
 }

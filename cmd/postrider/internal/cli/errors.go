@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -45,7 +46,7 @@ func eachDatabase(term *terminal, databases []config.Database, do func(config.Da
 		if quiet, ok := errors.AsType[silent](err); ok {
 			code = max(code, quiet)
 		} else {
-			term.printError(err)
+			term.printError(relay.Hint(err, advice.Scope{Only: d.Name}.Steps(relay.HintOf(err))))
 		}
 	}
 	if code == exitFine {

@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/debezium/connectorfile"
 	"github.com/postrider/postrider/cmd/postrider/internal/debezium/importer"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/operate/dbapi"
@@ -211,7 +212,7 @@ func (c *importCommand) save(text []byte) error {
 		return mistake{err}
 	}
 	if old, err := input.ReadBytes(c.path); !c.force && !errors.Is(err, os.ErrNotExist) && !bytes.Equal(old, text) {
-		return wrongWithHint("pass --force to replace it, or name another file with --write", "%s already exists, with another content", c.path)
+		return wrongWithHint(advice.ReplaceFile("--write"), "%s already exists, with another content", c.path)
 	}
 	if err := os.WriteFile(c.path, text, 0o644); err != nil {
 		return err

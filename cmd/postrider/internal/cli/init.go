@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/config/setup"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/relay"
@@ -136,11 +137,11 @@ func (c *initCommand) checkBroker(ctx context.Context, cfg *config.Config, file 
 			cmp.Or(found.Hint, "check that the broker runs and that its URL is right"))
 	}
 	fmt.Fprintf(c.term.stdout, "broker %q: usable\n", found.Name)
-	warn := func(about string, all []advice) {
+	warn := func(about string, all []brokerFinding) {
 		for _, a := range all {
 			fmt.Fprintln(c.term.stderr, c.term.secrets.Scrub("warning: "+about+": "+a.Problem))
 			if file.NATS && strings.Contains(a.Hint, "create_stream") {
-				a.Hint = "create a JetStream stream for it, or run init again with --create-stream --force"
+				a.Hint = advice.CreateStream
 			}
 			if a.Hint != "" {
 				fmt.Fprintln(c.term.stderr, c.term.secrets.Scrub("hint: "+a.Hint))

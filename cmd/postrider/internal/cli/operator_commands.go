@@ -20,6 +20,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
@@ -279,7 +280,7 @@ func nothingNamed(p *operate.Plan, f operate.Filter) error {
 	}
 	hint := `"postrider events" and "postrider why" say where it is`
 	if p.Action == operate.Skip {
-		hint += `; skip takes only failed events, so use "postrider cancel" for one that is pending or scheduled`
+		hint += "; " + advice.SkipNeedsAFailure
 	}
 	return relay.Hint(fmt.Errorf("%s: the command applies to no event with this id or key", p.Action), hint)
 }
@@ -323,10 +324,12 @@ func (c *actionCommand) printPlan(p *operate.Plan, f operate.Filter) {
 		printInFlight(c.term.stdout, p)
 	}
 	if p.KeptWaiting > 0 {
-		fmt.Fprintf(c.term.stdout, "note: the key also has %s, which prune keeps; \"postrider cancel --key\" stops the delivery\n", english.Plural(int(p.KeptWaiting), "waiting event", ""))
+		fmt.Fprintf(c.term.stdout, "note: the key also has %s, which prune keeps; %s\n",
+			english.Plural(int(p.KeptWaiting), "waiting event", ""), c.term.scoped(advice.CancelKey(f.Topic, f.Branch)))
 	}
 	if p.KeptDead > 0 {
-		fmt.Fprintf(c.term.stdout, "note: the key also has %s, which only \"postrider dead discard --key\" removes\n", english.Plural(int(p.KeptDead), "dead letter", ""))
+		fmt.Fprintf(c.term.stdout, "note: the key also has %s, which prune keeps; %s\n",
+			english.Plural(int(p.KeptDead), "dead letter", ""), c.term.scoped(advice.DiscardKey(f.Topic, f.Branch)))
 	}
 	for _, note := range branchNotes(p, f) {
 		fmt.Fprintln(c.term.stdout, "note: "+oneLine(note))

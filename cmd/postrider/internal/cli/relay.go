@@ -295,7 +295,7 @@ func (c adminListener) listen(ctx context.Context, cfg *config.Config, parts *as
 		Payloads:       a.Payloads == "show",
 		PlainKeys:      cfg.Log.Keys == "plain",
 		UserHeader:     a.UserHeader,
-		Scrub:          func(text string) string { return c.term.secrets.Scrub(c.term.scope.Hint(text)) },
+		Scrub:          func(text string) string { return c.term.secrets.Scrub(c.term.scoped(text)) },
 		Doctor:         func(ctx context.Context) []admin.Checkup { return c.pageDoctor(ctx, parts.adapters.Load()) },
 	})
 	server := adminServer(handler, log)

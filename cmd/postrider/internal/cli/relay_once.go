@@ -64,7 +64,7 @@ func (p pass) print(term *terminal) error {
 	}
 	fmt.Fprintln(term.stderr, p.summary())
 	for _, l := range p.report.Left {
-		fmt.Fprintln(term.stderr, term.secrets.Scrub(oneLine(fmt.Sprintf("left: database %q: %s: %s", l.Database, l.What, l.Why))))
+		fmt.Fprintln(term.stderr, term.secrets.Scrub(oneLine(fmt.Sprintf("left: database %q: %s: %s", l.Database, l.What, term.scoped(l.Why)))))
 	}
 	if p.err != nil || len(p.report.Left) == 0 {
 		return p.err

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/relay"
@@ -129,7 +129,7 @@ func (c *retireCommand) checkLasts(ctx context.Context, o operate.Outbox, relays
 func (c *retireCommand) checkNames(done []retiredBranch) error {
 	for _, name := range c.retirement.Branches {
 		if !slices.ContainsFunc(done, func(b retiredBranch) bool { return b.Branch == name }) {
-			return relay.Hint(fmt.Errorf("no selected topic has a branch %q", name), `it may have ended already; "postrider retire --all --dry-run" lists the branches`)
+			return relay.Hint(fmt.Errorf("no selected topic has a branch %q", name), "it may have ended already; "+advice.ListBranches)
 		}
 	}
 	return nil
@@ -146,14 +146,12 @@ func (c *retireCommand) print(done []retiredBranch, several bool) {
 		if b.Waiting == 0 || c.retirement.Undo {
 			continue
 		}
-		cancel := "postrider cancel " + target.Flags()
+		var scope advice.Scope
 		if several {
-			cancel += " --only " + escape.Shell(b.Database)
+			scope.Only = b.Database
 		}
-		const note = `note: %s for it, ahead of any plain route or new branch; ` +
-			`give the route that sends to its destination "formerly: %s", or if there is none, run "%s"`
 		waiting := english.Plural(int(b.Waiting), "copy still waits", "copies still wait")
-		fmt.Fprintln(c.term.stdout, c.term.scoped(fmt.Sprintf(note, waiting, b.Branch, cancel)))
+		fmt.Fprintf(c.term.stdout, "note: %s for it; %s\n", waiting, c.term.scoped(scope.Steps(advice.StrandedCopies(b.Topic, b.Branch))))
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
@@ -25,7 +26,7 @@ import (
 // outboxStatus is one database in "status --json".
 type outboxStatus struct {
 	inspect.Status
-	scope inspect.Scope
+	scope advice.Scope
 }
 
 // statusCommand reports the backlog and the relays of each database.
@@ -78,10 +79,12 @@ func (c *statusCommand) run(cmd *cobra.Command, _ []string) error {
 		assessment.AddStatus(&statuses[i].Status)
 	}
 	verdict := assessment.Verdict()
+	guide := adviser{c.term, c.conn, databases, statuses, len(cfg.Databases) > 1, c.branch, len(cfg.Brokers) > 0}
 	if c.asJSON {
+		guide.completeSteps(verdict.Concerns)
 		err = c.term.printJSON(map[string]any{"verdict": verdict.Headline, "concerns": verdict.Concerns, "databases": statuses})
 	} else {
-		adviser{c.term, c.conn, databases, statuses, len(cfg.Databases) > 1, c.branch, len(cfg.Brokers) > 0}.print(cmd.Context(), verdict)
+		guide.print(cmd.Context(), verdict)
 		err = c.printStatus(statuses)
 	}
 	if err != nil {
@@ -538,17 +541,34 @@ func (a adviser) printConcern(ctx context.Context, indent string, c inspect.Conc
 	if cause != "" {
 		c.Text += ": " + cause
 	}
-	if say(indent, c.Text); c.Hint != "" {
-		say("  ", targets[0].scope.Hint(c.Hint))
+	say(indent, targets[0].scope.Steps(c.Text))
+	var hints []string
+	for _, t := range targets[:min(len(targets), screenSchemas)] {
+		hints = append(hints, t.scope.Hint(c.Hint))
+	}
+	if c.Hint != "" {
+		steps = append(slices.Compact(hints), steps...)
 	}
 	for _, step := range steps {
 		say("  ", step)
 	}
 }
 
+// completeSteps makes the steps in the hints select their outbox, where that is a single one.
+func (a adviser) completeSteps(concerns []inspect.Concern) {
+	for i, c := range concerns {
+		targets := a.locate(c)
+		scope := targets[0].scope
+		if len(targets) > 1 {
+			scope.Only = c.Database
+		}
+		concerns[i].Hint, concerns[i].Cause = scope.Steps(c.Hint), scope.Steps(c.Cause)
+	}
+}
+
 // scope returns the flags with which another command selects the outbox d.
-func (f globalFlags) scope(d config.Database, cfg *config.Config) inspect.Scope {
-	s := inspect.Scope{Config: f.config, ByURL: f.database != "", Schema: f.schema, Table: f.table, Prefix: f.prefix, Only: f.only, Consumer: f.consumer}
+func (f globalFlags) scope(d config.Database, cfg *config.Config) advice.Scope {
+	s := advice.Scope{Config: f.config, Database: advice.DatabaseArgument(f.database), Schema: f.schema, Table: f.table, Prefix: f.prefix, Only: f.only, Consumer: f.consumer}
 	if strings.Contains(d.Name, "/") || s.Only == "" && len(cfg.Databases) > 1 {
 		s.Only = d.Name
 	}
@@ -558,7 +578,7 @@ func (f globalFlags) scope(d config.Database, cfg *config.Config) inspect.Scope 
 // adviceTarget is an outbox that a concern is about, with the concern's topic in that outbox.
 type adviceTarget struct {
 	database config.Database
-	scope    inspect.Scope
+	scope    advice.Scope
 	topic    string
 }
 
@@ -674,13 +694,11 @@ func (a adviser) nextSteps(c inspect.Concern, example operate.Event) (steps []st
 	}
 	switch {
 	case c.State == "scheduled":
-		steps = append(steps, "if one is a mistake: postrider cancel --id ID")
-	case topic == "" || c.Kind == "late" || strings.Contains(c.Topic, "*"): // a pattern would select other topics too
+		steps = append(steps, advice.CancelScheduledLine)
+	case c.Kind == "late", c.Kind == "loss":
 	case c.Shared: // the topic would select events that have no trouble too
-	case c.Branch != "":
-		steps = append(steps, "only if the branch must not get them: postrider cancel"+topic+inspect.BranchFlag(c.Branch))
 	default:
-		steps = append(steps, "only if the topic is a mistake: postrider cancel"+topic)
+		steps = append(steps, advice.CancelTopicLine(c.Topic, c.Branch)...)
 	}
 	return steps
 }

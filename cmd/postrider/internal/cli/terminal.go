@@ -16,10 +16,10 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -28,9 +28,8 @@ type terminal struct {
 	stdin          io.Reader
 	stdout, stderr io.Writer
 	secrets        *config.Scrubber // removed from everything that is printed
-	// scope completes the commands in hints while a consumer is selected. Without its flags,
-	// they would act on the application's outbox.
-	scope inspect.Scope
+	// scope completes the commands in hints. Without its flags, they would act on another outbox.
+	scope advice.Scope
 }
 
 // printError prints an error as one line and its hint as another. A
@@ -113,19 +112,11 @@ func (t *terminal) logger(l config.Log) *slog.Logger {
 		level = slog.LevelInfo // the configuration allows only names that it knows
 	}
 	options := &slog.HandlerOptions{Level: level}
-	if t.scope.Consumer != "" {
-		options.ReplaceAttr = func(_ []string, a slog.Attr) slog.Attr {
-			if a.Key == "hint" || a.Key == "error" {
-				return slog.String(a.Key, t.scoped(a.Value.String()))
-			}
-			return a
-		}
-	}
 	out := scrubbing{escaping{t.stderr}, t.secrets}
 	if l.Format == "json" {
-		return slog.New(slog.NewJSONHandler(out, options))
+		return advice.Logger(slog.New(slog.NewJSONHandler(out, options)), t.scoped)
 	}
-	return slog.New(slog.NewTextHandler(out, options))
+	return advice.Logger(slog.New(slog.NewTextHandler(out, options)), t.scoped)
 }
 
 // oneLine joins the lines of a text and takes out what a terminal would obey:

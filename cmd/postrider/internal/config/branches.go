@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -130,7 +131,7 @@ func (r Route) checkBranches(path string, problems *Problems) {
 		problems.add(path+".formerly", "not beside branches (put it on the branch that takes over)")
 	}
 	if !r.Drop && !slices.ContainsFunc(r.Branches, func(b Branch) bool { return !b.Retired }) {
-		problems.add(path+".branches", "all are retired, so every new event would fail (keep one, or set drop: true)")
+		problems.add(path+".branches", "all are retired, so every new event would fail (%s)", advice.AllRetired)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/outage"
@@ -109,7 +110,7 @@ func (r *rewinder) prepare(ctx context.Context) ([]sourcelog.Partition, error) {
 	if unplaced := len(slices.DeleteFunc(slices.Clone(r.waiting), hasMark)); unplaced > 0 {
 		return nil, relay.Hint(
 			fmt.Errorf("the rewound events would follow %s whose place in the source is unknown, as after an upgrade", english.Plural(unplaced, "waiting event", "")),
-			fmt.Sprintf(`wait for their delivery, or run "postrider cancel --topic %s" and rewind to before the oldest of them`, Topic))
+			advice.CancelBeforeRewind(Topic))
 	}
 	return all, nil
 }

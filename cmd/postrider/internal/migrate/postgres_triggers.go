@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox"
 )
@@ -49,7 +50,7 @@ BEGIN
     SELECT id INTO invalid FROM {{outbox}} WHERE held IS NULL AND available_at > queued_at
         AND (octet_length(topic) NOT BETWEEN 1 AND 255 OR octet_length(key) > 1024 OR jsonb_typeof(headers) <> 'object');
     IF FOUND THEN
-        RAISE EXCEPTION 'scheduled event %% has an invalid topic, key or headers: first correct it, or run "postrider cancel --id %%"', invalid, invalid;
+        RAISE EXCEPTION 'scheduled event %% has an invalid topic, key or headers: ` + advice.InvalidScheduledEvent + `', invalid, invalid;
     END IF;
 END $postrider$`
 

@@ -35,7 +35,7 @@ type conditions struct {
 	due       map[string]conditionCall      // by topic
 	sent      map[string]bool               // the topics of the call in flight whose result still counts; nil without a call
 	failed    map[string]bool               // the topics to review at retryAt
-	overruled map[string]string             // by topic, the first branch that an operator has retired against the route
+	overruled map[string][]string           // by topic, the branches that an operator has retired against the route
 
 	retryAt time.Time
 	pauses  backoff.Backoff
@@ -52,7 +52,7 @@ type conditionCall struct {
 
 func (c *conditions) reset() {
 	c.stored, c.due, c.sent, c.failed = map[string]ability.Conditions{}, map[string]conditionCall{}, nil, map[string]bool{}
-	c.overruled = map[string]string{}
+	c.overruled = map[string][]string{}
 	c.pauses = backoff.Backoff{Base: time.Second, Cap: time.Minute}
 }
 
@@ -93,9 +93,9 @@ func (c *conditions) forkOf(t *destinations.Topic, record string) *routing.Fork 
 func (c *conditions) noteOverruled(topic string, branches []string) {
 	if len(branches) == 0 {
 		delete(c.overruled, topic)
-	} else if c.overruled[topic] != branches[0] {
-		c.overruled[topic] = branches[0]
-		cause, hint := selfreport.ExplainOverruled(topic, branches[0])
+	} else if !slices.Equal(c.overruled[topic], branches) {
+		c.overruled[topic] = branches
+		cause, hint := selfreport.ExplainOverruled(topic, branches)
 		c.Log.Warn("branch retired", "cause", cause, errclass.HintAttr(hint))
 	}
 }

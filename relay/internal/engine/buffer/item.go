@@ -3,8 +3,10 @@ package buffer
 import (
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/judge"
 )
 
@@ -123,4 +125,10 @@ func (s EventSet) add(it *Item) bool {
 	before := len(s)
 	s[it.name()] = true
 	return len(s) > before
+}
+
+// RetryOrSkip returns the operator's steps for the event after a failure.
+func (it *Item) RetryOrSkip() string {
+	topic := it.Queue.Topic
+	return advice.RetryOrSkip(advice.Event{ID: routing.IdentityOf(&it.Row), Schema: topic.Schema, Branch: topic.Branch})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay/driver"
@@ -122,13 +123,13 @@ func (s *Screen) Problem(row *driver.Row) error {
 	case row.Unloaded > 0:
 		mebibytes := (row.Unloaded + 1<<20 - 1) >> 20 * int64(s.share.Databases)
 		return errclass.Hint(fmt.Errorf("too large: the event has %d bytes, and relay.memory admits %d", row.Unloaded, s.share.Limits.RowBytes),
-			fmt.Sprintf("set relay.memory to %dMiB or more, or skip or delete the event", mebibytes))
+			advice.OrSkip(fmt.Sprintf("set relay.memory to %dMiB or more", mebibytes)))
 	case len(row.Type) > maxNameBytes:
 		flaw = fmt.Sprintf("its type is longer than %d bytes", maxNameBytes)
 	case len(row.ContentType) > maxNameBytes:
 		flaw = fmt.Sprintf("its content_type is longer than %d bytes", maxNameBytes)
 	}
-	return errclass.Hint(errors.New("the event cannot be sent: "+flaw), `correct the event and run "postrider retry", or remove it with "postrider skip"`)
+	return errclass.Hint(errors.New("the event cannot be sent: "+flaw), advice.OrSkip("correct its row"))
 }
 
 // LogExpired reports the events that have expired together.

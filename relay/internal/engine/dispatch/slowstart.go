@@ -102,13 +102,13 @@ func (s *slowStart) sentence(it *buffer.Item) (m driver.Mark, held bool) {
 		m = it.WithError(fmt.Sprintf("suspect: alone in flight when a relay died, %d times", marker.Sudden()))
 		m.Held = driver.HeldBlocked
 		s.Log.Warn("key blocked: suspect", naming.TopicAttr(it.Row.Topic), "key", s.Redact.Key(it.Row.Key.Key), "event", it.Row.EventID, "crashes", marker.Sudden(),
-			"hint", `this event was alone in flight at each of these crashes: look at it, then "postrider retry" or "postrider skip" with its --id or --key`)
+			"hint", "this event was alone in flight at each of these crashes; "+it.RetryOrSkip())
 		return m, true
 	case marker.Sudden() == 0 && marker.Sends > 1 && !marker.Waited:
 		m = it.WithError(marker.Held().String())
 		m.Held, m.After = driver.HeldRetry, routing.RetryDelay(marker.Sends/2)
 		s.Log.Warn("event held: it was in flight at several crashes", naming.TopicAttr(it.Row.Topic), "key", s.Redact.Key(it.Row.Key.Key), "event", it.Row.EventID,
-			"crashes", marker.Sends, "hint", `it is sent again soon; if the relay dies of it each time, remove it with "postrider skip"`)
+			"crashes", marker.Sends, "hint", "it is sent again soon; "+it.RetryOrSkip())
 		return m, true
 	}
 	return m, false

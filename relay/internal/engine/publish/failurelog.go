@@ -3,10 +3,8 @@ package publish
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/env"
-	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/naming"
 )
 
@@ -31,7 +29,7 @@ func (l *failureLog) first(it *buffer.Item, cause string) {
 		return
 	}
 	row := &it.Row
-	hint := `give it up with "` + skipCommand(it) + `"`
+	hint := it.RetryOrSkip()
 	if row.Key.Key != "" {
 		hint = "later events of its key wait; " + hint
 	}
@@ -42,16 +40,4 @@ func (l *failureLog) first(it *buffer.Item, cause string) {
 	l.Log.Warn("event failed, and will be retried", attrs...)
 	l.logged++
 	l.omitted = 0
-}
-
-func skipCommand(it *buffer.Item) string {
-	topic := it.Queue.Topic
-	skip := "postrider skip --id " + escape.Shell(routing.IdentityOf(&it.Row))
-	if topic.Schema != "" {
-		skip += " --schema " + escape.Shell(topic.Schema)
-	}
-	if topic.Branch != "" {
-		skip += " --branch " + escape.Shell(topic.Branch)
-	}
-	return skip
 }

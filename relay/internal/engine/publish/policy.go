@@ -224,7 +224,7 @@ func (p *Policy) count(it *buffer.Item, err error) buffer.Verdict {
 		p.Log.Warn("dead letter", attrs...)
 		return buffer.Verdict{Death: &driver.Death{Ref: row.Ref, Attempts: m.Attempts, Class: string(errclass.ClassOf(err)), Cause: m.Error}}
 	}
-	p.Log.Warn("key blocked", append(attrs, "hint", `see "postrider why", then "postrider retry" or "postrider skip" with its --id or --key`)...)
+	p.Log.Warn("key blocked", append(attrs, "hint", it.RetryOrSkip())...)
 	m.Held = driver.HeldBlocked
 	return buffer.Verdict{Mark: m}
 }

@@ -2,6 +2,7 @@ package readiness
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -55,7 +56,7 @@ var ErrNotAsked = errors.New("the other relays have not been asked yet")
 // nothing about other relays, and so does not. shared says that its store has leases.
 func (d *Doubts) Unready(checks *BrokerChecks, health *env.Health, routes routing.Table, shared bool) error {
 	if lack := d.lack.Load(); lack != nil && *lack != nil {
-		return errors.New(errclass.CauseOf(*lack)) // with the line to add
+		return fmt.Errorf("%s (hint: %s)", errclass.SafeError(*lack), errclass.HintOf(*lack)) // a command that is cut would not work
 	}
 	unreached := func(broker string) bool {
 		s := checks.state(broker, time.Time{})

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -163,8 +163,7 @@ const topicLengthRule = "a topic and the name of a branch may have 253 bytes tog
 func shortestMatch(pattern string) string { return strings.ReplaceAll(pattern, "*", "") }
 
 var (
-	errUntaken = errclass.Permanent(errclass.Hint(errors.New("no branch takes the event"),
-		`add a branch for it, or "drop: true" to its route, and then retry the event`))
+	errUntaken   = errclass.Permanent(errclass.Hint(errors.New("no branch takes the event"), advice.Untaken))
 	errLongTopic = errclass.Permanent(errclass.Hint(fmt.Errorf("the topic is too long for its branches: %s", topicLengthRule),
 		"shorten the names of the branches, or give the topic a route without branches, and then retry the event"))
 )
@@ -219,7 +218,6 @@ func within(b spec.Branch, r spec.Route) spec.Route {
 func MissingBranch(topic, branch string) driver.Finding {
 	return driver.Finding{
 		Problem: fmt.Sprintf("events of topic %q wait for the branch %q, which no route has", topic, branch),
-		Hint: fmt.Sprintf(`bring the branch back (with "retired: true" it takes no new events), give its successor "formerly: %s", `+
-			`or remove the events with "postrider cancel --branch %[1]s --topic %[2]s"`, branch, escape.Shell(topic)),
+		Hint:    advice.StrandedCopies(topic, branch),
 	}
 }

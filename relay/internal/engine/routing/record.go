@@ -186,6 +186,6 @@ func (f *Fork) WhyHeld(topic, record string, stored ability.Conditions) (branch 
 		return branch, errclass.Hint(fmt.Errorf("topic %q waits until the relay has read whether an operator retired its branch %q", topic, branch),
 			"if that lasts, see the relay's log")
 	}
-	cause, hint := selfreport.ExplainOverruled(topic, branch)
+	cause, hint := selfreport.ExplainOverruled(topic, f.Overruled(record, stored))
 	return branch, errclass.Hint(errors.New(cause+", and no other branch is left"), hint)
 }

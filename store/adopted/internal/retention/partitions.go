@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
@@ -188,7 +189,7 @@ func (pr *Pruner) expired(ctx context.Context, p Partition, now time.Time) (bool
 		Obstacle
 	}{
 		{pr.table.State.Undelivered(), Obstacle{"it has unsent rows", `"postrider status" says what they wait for`}},
-		{pr.table.IsDead(), Obstacle{"it has rows that are dead letters", "retry or discard them"}},
+		{pr.table.IsDead(), Obstacle{"it has rows that are dead letters", advice.DeadLetters}},
 		{odd, Obstacle{"it has rows with a time or a flag that no relay writes", "correct or delete them"}},
 		{row: since(now.Add(-pr.retention))},
 	} {

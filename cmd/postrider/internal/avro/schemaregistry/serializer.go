@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/avro/avrojson"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -105,7 +106,7 @@ func (s serializer) encode(ctx context.Context, e relay.Event) ([]byte, error) {
 	case lookup != nil:
 		return nil, relay.Unavailable(fmt.Errorf("%w; the earlier versions cannot be looked up: %w", err, lookup))
 	}
-	return nil, relay.Rejected(relay.Hint(err, "register a version of the schema that fits, or skip the event"))
+	return nil, relay.Rejected(relay.Hint(err, advice.OrSkip("register a version of the schema that fits")))
 }
 
 // frameEarlier uses the newest version before the latest that the payload fits, because waiting events

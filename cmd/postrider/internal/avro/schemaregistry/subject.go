@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/avro/avrojson"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -49,7 +50,7 @@ func (s Subject) Frame(ctx context.Context, d Datum, register bool) ([]byte, err
 	case version != nil:
 		return append(version.header(len(d.Data)), d.Data...), nil
 	case errors.Is(err, errRefused):
-		return nil, relay.Rejected(relay.Hint(err, "change the subject's compatibility level, or skip the event"))
+		return nil, relay.Rejected(relay.Hint(err, advice.OrSkip("change the subject's compatibility level")))
 	case err != nil:
 		return nil, relay.Unavailable(err)
 	}

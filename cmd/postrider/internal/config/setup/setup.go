@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/relay"
 )
@@ -53,7 +54,7 @@ func CheckPath(path string, force bool) error {
 }
 
 func exists(path string) error {
-	return relay.Hint(fmt.Errorf("%s already exists", path), "pass --force to replace it, or name another file with --config")
+	return relay.Hint(fmt.Errorf("%s already exists", path), advice.ReplaceFile("--config"))
 }
 
 // Write creates the file. It replaces an existing file only with force.

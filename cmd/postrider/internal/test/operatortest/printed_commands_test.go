@@ -20,7 +20,7 @@ func TestPrintedCommands_SelectTheSameOutbox(t *testing.T) {
 
 	clitest.Contains(t, clitest.Must(t, nil, "status", "--config", file), "postrider cancel --id ID"+flags+"\n", `"postrider relay --config `+file+`"`)
 	clitest.Contains(t, clitest.Must(t, b.Env(), "why", "1"), `"postrider cancel --id `+id+`"`)
-	clitest.Contains(t, clitest.Must(t, nil, "why", id, "--database", b.URL), `"postrider cancel --id `+id+` --database URL"`)
+	clitest.Contains(t, clitest.Must(t, nil, "why", id, "--database", b.URL), `"postrider cancel --id `+id+` --database `+b.URL+`"`)
 	clitest.Exits(t, clitest.ExitMistake, b.Env(), "cancel", "--id", id, "--database", "URL")
 	clitest.Contains(t, clitest.Fails(t, b.Env(), "skip", id), "postrider cancel")
 
