@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay"
@@ -20,27 +21,60 @@ type RecordWriter interface {
 	ChangeOverruled(ctx context.Context, topic string, change func(list string) string) error
 }
 
-// Retirement ends branches by name, as "retired: true" in their route would. Their copies stay.
+// Retirement ends branches by name. Their copies stay. Its effect on a branch depends on the living relays:
+//
+//	a relay lacks it   a relay has it
+//	yes                yes              permitted: routes may leave it out, and those that have it keep it
+//	no                 yes              overruled: it gets no copies, although the routes have it
+//	either             no               retired, until a relay has it again
+//
+// If a relay lacks any selected branch, this is a rollback, and the other branches are spared.
 type Retirement struct {
 	// Topic is a pattern, or empty for all topics. Without Branches, it is about all of them.
 	Topic    string
 	Branches []string
-	// Overrule tells where it must hold against relays whose routes still have the branch. It may be nil.
-	Overrule func(topic, branch string) bool
+	// Stances has one entry for each living relay.
+	Stances func(topic, branch string) []Stance
+	// Rollback says that a relay lacks a selected branch, possibly in another outbox.
+	Rollback bool
 	Undo     bool
 	DryRun   bool
 }
+
+// Stance is what a relay's routes say about a branch.
+type Stance struct {
+	Host       string
+	Has, Lacks bool
+	// Without these, the relay is of an earlier release, and records the branch anew.
+	KeepsRetired, KeepsPermitted bool
+}
+
+// Effect is what a [Retirement] makes of a branch.
+type Effect string
+
+// The effects. The last is that of an undo.
+const (
+	BranchPermitted Effect = "permitted"
+	BranchOverruled Effect = "overruled"
+	BranchRetired   Effect = "retired"
+	BranchSpared    Effect = "spared"
+	BranchActive    Effect = "active"
+)
 
 // Retired is a recorded branch that a [Retirement] has selected.
 type Retired struct {
 	Topic   string `json:"topic"`
 	Branch  string `json:"branch"`
 	Changed bool   `json:"changed"`
+	Effect  Effect `json:"effect"`
+	// Lacked says that the branch makes the retirement a rollback.
+	Lacked bool `json:"-"`
 }
 
 var errRecordChanged = relay.Hint(errors.New("a relay has changed the topic's branches meanwhile"), "repeat the command")
 
-// Retire carries out a retirement. After an error, it returns what was done until then.
+// Retire carries out a retirement. After an error, it returns what was done until then, or in a dry
+// run what it has selected.
 func (o Outbox) Retire(ctx context.Context, r Retirement, by Actor) (done []Retired, _ error) {
 	writer, ok := o.Backend.Writer().(RecordWriter)
 	if !ok || o.Backend.Traits().Adopted {
@@ -49,26 +83,33 @@ func (o Outbox) Retire(ctx context.Context, r Retirement, by Actor) (done []Reti
 	if err := o.Journal.admit(ctx, by); err != nil {
 		return nil, err
 	}
+	now, err := o.Backend.Events().Now(ctx)
+	if err != nil {
+		return nil, err
+	}
 	controls, err := o.Backend.Monitor().Controls(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, record := range controls {
-		next, selected := r.apply(record)
-		if next != record.Reason && !r.DryRun {
-			target := TopicTarget(record.Name, changedNames(selected))
+	changes, refused := r.plan(controls, now)
+	if refused != nil && !r.DryRun {
+		return nil, refused
+	}
+	for _, c := range changes {
+		if names := changedNames(c.selected); names != "" && !r.DryRun {
+			target := TopicTarget(c.topic, names)
 			// The list comes first, because relays read it when they see the new record.
-			if err := writer.ChangeOverruled(ctx, record.Name, func(list string) string { return r.overruled(list, selected) }); err != nil {
+			if err := writer.ChangeOverruled(ctx, c.topic, c.overruled); err != nil {
 				return done, fmt.Errorf("%s %s: %w", r.action(), target, err)
 			}
-			changed, err := writer.ReplaceRecord(ctx, r.action(), target, record.Reason, next, by)
+			changed, err := writer.ReplaceRecord(ctx, r.action(), target, c.old, c.next, by)
 			if !changed || err != nil {
 				return done, fmt.Errorf("%s %s: %w", r.action(), target, cmp.Or(err, errRecordChanged))
 			}
 		}
-		done = append(done, selected...)
+		done = append(done, c.selected...)
 	}
-	return done, nil
+	return done, refused
 }
 
 func (r Retirement) action() string {
@@ -78,29 +119,101 @@ func (r Retirement) action() string {
 	return "retire"
 }
 
-// apply returns the reason that a control is to have, and the branches that it selects there.
-func (r Retirement) apply(c relay.Control) (record string, selected []Retired) {
-	record = c.Reason
-	if c.Kind != relay.ControlBranches || !relay.MatchTopic(cmp.Or(r.Topic, "*"), c.Name) {
-		return record, nil
-	}
-	for _, name := range branchrecord.Names(c.Reason) {
-		if len(r.Branches) > 0 && !slices.Contains(r.Branches, name) {
-			continue
-		}
-		before := record
-		record = branchrecord.With(record, branchrecord.Retired(name), !r.Undo)
-		selected = append(selected, Retired{c.Name, name, record != before})
-	}
-	return record, selected
+// recordChange is a retirement's part in one topic.
+type recordChange struct {
+	topic, old, next string
+	selected         []Retired
 }
 
-// overruled returns a topic's list of overruled branches after the retirement.
-func (r Retirement) overruled(list string, selected []Retired) string {
-	for _, s := range selected {
+// plan decides on each selected branch. Its error says that a relay would undo a change at once.
+func (r Retirement) plan(controls []relay.Control, now time.Time) (changes []*recordChange, refused error) {
+	for _, c := range controls {
+		if c.Kind != relay.ControlBranches || !relay.MatchTopic(cmp.Or(r.Topic, "*"), c.Name) {
+			continue
+		}
+		change := &recordChange{topic: c.Name, old: c.Reason, next: branchrecord.At(c.Reason, now)}
+		change.selected = r.selectIn(c.Name, change.next)
+		r.Rollback = r.Rollback || slices.ContainsFunc(change.selected, func(s Retired) bool { return s.Lacked })
+		changes = append(changes, change)
+	}
+	for _, c := range changes {
+		for i := range c.selected {
+			s := &c.selected[i]
+			s.Effect = r.effectOn(*s, c.next)
+			next := s.Effect.record(c.next, s.Branch, now)
+			s.Changed = next != c.next
+			c.next = next
+			refused = cmp.Or(refused, r.checkLasts(*s))
+		}
+	}
+	return changes, refused
+}
+
+// selectIn counts a branch that has a permission as lacked, so that repeating a command takes nothing.
+func (r Retirement) selectIn(topic, record string) (selected []Retired) {
+	permissions := branchrecord.Permissions(record)
+	for _, name := range branchrecord.Names(record) {
+		if len(r.Branches) == 0 || slices.Contains(r.Branches, name) {
+			lacked := slices.ContainsFunc(r.Stances(topic, name), func(s Stance) bool { return s.Lacks })
+			selected = append(selected, Retired{Topic: topic, Branch: name, Lacked: lacked || !permissions[name].IsZero()})
+		}
+	}
+	return selected
+}
+
+func (r Retirement) effectOn(s Retired, record string) Effect {
+	had := slices.ContainsFunc(r.Stances(s.Topic, s.Branch), func(s Stance) bool { return s.Has })
+	ended := branchrecord.Has(record, branchrecord.Retired(s.Branch)) && branchrecord.Permissions(record)[s.Branch].IsZero()
+	switch {
+	case r.Undo:
+		return BranchActive
+	case r.Rollback && !s.Lacked:
+		return BranchSpared
+	case !had, ended:
+		return BranchRetired
+	case s.Lacked:
+		return BranchPermitted
+	}
+	return BranchOverruled
+}
+
+// record returns a topic's record after the effect on one branch.
+func (e Effect) record(record, branch string, now time.Time) string {
+	var entries []string
+	switch e {
+	case BranchSpared:
+		return record
+	case BranchPermitted:
+		entries = branchrecord.Permission(branch, now.Add(branchrecord.PermissionLife))
+	case BranchRetired, BranchOverruled:
+		entries = []string{branchrecord.Retired(branch)}
+	case BranchActive:
+	}
+	record = branchrecord.Activate(record, branch)
+	for _, entry := range entries {
+		record = branchrecord.With(record, entry, true)
+	}
+	return record
+}
+
+// checkLasts fails if a relay would undo the effect at once.
+func (r Retirement) checkLasts(s Retired) error {
+	for _, live := range r.Stances(s.Topic, s.Branch) {
+		undoesRetirement := s.Effect == BranchOverruled && !live.KeepsRetired
+		undoesPermission := s.Effect == BranchPermitted && !live.KeepsPermitted
+		if live.Has && (undoesRetirement || undoesPermission) {
+			return relay.Hint(fmt.Errorf("the relay on %s is of an earlier release, and would bring back the %s", live.Host, DescribeTopic(s.Topic, s.Branch)),
+				`stop or upgrade that relay first, or give the branch "retired: true" in its routes`)
+		}
+	}
+	return nil
+}
+
+// overruled returns the topic's list of overruled branches after the change.
+func (c *recordChange) overruled(list string) string {
+	for _, s := range c.selected {
 		if s.Changed {
-			holds := !r.Undo && r.Overrule != nil && r.Overrule(s.Topic, s.Branch)
-			list = branchrecord.With(list, s.Branch, holds)
+			list = branchrecord.With(list, s.Branch, s.Effect == BranchOverruled)
 		}
 	}
 	return list

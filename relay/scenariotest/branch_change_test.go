@@ -140,7 +140,7 @@ func TestBranches_CopiesOfAMissingBranchWaitAndAreReported(t *testing.T) {
 				w := copiesWait(t)
 				w.retire("a", "b")
 				report := w.drainWith(test.routes)
-				if len(report.Left) != 1 || !strings.Contains(report.Left[0].Why, "cancel --branch a --topic orders") {
+				if len(report.Left) != 1 || !strings.Contains(report.Left[0].Why, "cancel --topic orders --branch a") {
 					t.Errorf("%+v", report)
 				}
 				var log testutil.Buffer
@@ -164,8 +164,9 @@ func TestBranches_CopiesOfAMissingBranchWaitAndAreReported(t *testing.T) {
 	}
 }
 
-// The record "a,c" is also what an earlier release has stored for a retired branch c.
-func TestBranches_ARetirementAndItsEndWaitForNoRemovedBranch(t *testing.T) {
+// The record "a,c" is also what an earlier release has stored for a retired branch c. When c
+// returns, it may send to the place of b, as a new branch may.
+func TestBranches_OnlyTheEndOfARetirementWaitsForARemovedBranch(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		w.db.Pause(relay.BranchRecord("orders", []string{"a", "c"}))
@@ -174,12 +175,14 @@ func TestBranches_ARetirementAndItsEndWaitForNoRemovedBranch(t *testing.T) {
 			routes := branched(branchTo("a"), c)
 			w.put("orders", "k", fmt.Sprint(i))
 			for _, m := range w.preview(relay.PreviewOptions{}, routes) {
-				if m.Branch != "b" && m.Outcome != relay.OutcomeSend {
+				if m.Branch != "b" && (m.Outcome == relay.OutcomeSend) != c.Retired {
 					t.Errorf("retired %t: %+v", c.Retired, m)
 				}
 			}
 			w.drainWith(routes)
 		}
+		w.wantAt("a", "0")
+		w.drainWith(branched(branchTo("a"), retired("b"), branchTo("c")))
 		w.wantAt("a", "0", "1")
 		w.wantAt("c", "1")
 	})

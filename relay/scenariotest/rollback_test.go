@@ -19,13 +19,6 @@ import (
 
 var onlyToA = branched(branchTo("a"))
 
-// retireByCommand does what "postrider retire" does.
-func (w *world) retireByCommand(r operate.Retirement) {
-	w.t.Helper()
-	_, err := operate.New(w.db.OperatorBackend(), false).Retire(w.t.Context(), r, operate.Actor{Name: "test"})
-	testutil.Must(w.t, err)
-}
-
 func TestRollback_AMissingBranchDelaysOnlyItself(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w, a, b := newWorld(t, memory.ServerConfig{}), branchTo("a"), branchTo("b")
@@ -205,7 +198,7 @@ func TestRollback_ACommandEndsTheBranch(t *testing.T) {
 				old := w.node(nil, test.before)
 				time.Sleep(time.Millisecond)
 				old.neverReady(defaultLease)
-				w.retireByCommand(operate.Retirement{Branches: test.ends, Overrule: func(_, _ string) bool { return test.rolling }})
+				w.retireByCommand(operate.Retirement{Branches: test.ends})
 				w.put("orders", "k", "2")
 				w.until(3*defaultLease, "readiness", old.ready)
 				if test.rolling {
@@ -217,7 +210,11 @@ func TestRollback_ACommandEndsTheBranch(t *testing.T) {
 				w.put("orders", "k", "3")
 				w.drainWith(toAAndB)
 				w.wantAt("a", "1", "2", "3")
-				w.wantAt("b", "1", "3")
+				if test.rolling { // the deployed relay has kept the branch until its stop
+					w.wantAt("b", "1", "2", "3")
+				} else {
+					w.wantAt("b", "1", "3")
+				}
 			})
 		})
 	}
@@ -228,7 +225,7 @@ func TestRollback_ARetirementOutlastsARestartUntilItIsUndone(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		w.put("orders", "k", "1")
 		w.drainWith(toAAndB)
-		w.retireByCommand(operate.Retirement{Branches: []string{"b"}, Overrule: func(_, _ string) bool { return true }})
+		w.retireByCommand(operate.Retirement{Branches: []string{"b"}, Stances: besideARelayThatHasIt})
 		if record := w.db.Controls()[0].Reason; strings.Contains(record, "operator") {
 			t.Errorf("the record is %q", record)
 		}
@@ -249,7 +246,7 @@ func TestRollback_ARetirementHoldsWhileItCannotBeRead(t *testing.T) {
 		failing := w.failingConditions()
 		w.putTypes("1")
 		w.drainWith(toAAndB)
-		w.retireByCommand(operate.Retirement{Branches: []string{"b"}, Overrule: func(_, _ string) bool { return true }})
+		w.retireByCommand(operate.Retirement{Branches: []string{"b"}, Stances: besideARelayThatHasIt})
 		failing.Store(true)
 		w.putTypes("2")
 		w.drainWith(toAAndB)
@@ -353,7 +350,7 @@ func TestRollback_AReloadUndoesNoRetirementOfASilentTopic(t *testing.T) {
 		w.deployToSilentTopics()
 		n := w.reloading(fault.Random(1, fault.Rates{Delay: 1, MaxDelay: 40 * time.Millisecond}), toAAndB)
 		time.Sleep(2 * time.Minute)
-		w.retireByCommand(operate.Retirement{Branches: []string{"b"}, Overrule: func(_, _ string) bool { return true }})
+		w.retireByCommand(operate.Retirement{Branches: []string{"b"}, Stances: besideARelayThatHasIt})
 		time.Sleep(time.Second)
 		n.reload(withTypeAtB("b*"))
 		time.Sleep(time.Minute)

@@ -46,6 +46,7 @@ type Relay struct {
 	epoch       int64
 	attends     bool
 	expired     bool // it has been silent for a whole lease
+	lacksMore   bool // its list of the branches that it lacks may be cut
 	report      selfreport.Report
 	unreachable []string // as in relay.Member
 	source      string   // why its consumer takes no messages
@@ -71,6 +72,8 @@ func (o Outbox) Relays(ctx context.Context) ([]Relay, Lanes, error) {
 		r.report, r.source = sourcereport.Cut(r.report)
 		if says := r.report.Fleet; says != nil {
 			r.NotReady = cmp.Or(says.Unready, says.Failed) // an earlier release says only the second
+			_, encoded := selfreport.Detach(l.Unreachable) // with all schemas of a pattern
+			r.lacksMore = len(selfreport.Decode(encoded).Fleet.Lacks) >= selfreport.ListedLacks
 		}
 		if lease := o.Lease; lease > 0 {
 			if r.report.Fleet != nil {
@@ -214,6 +217,7 @@ func ofSchema(r selfreport.Report, schema string) selfreport.Report {
 	r.Locks = locks
 	if r.Outages, r.Drains, r.NoRoute = outages, drains, own(r.NoRoute); r.Fleet != nil {
 		r.Fleet.Routed, r.Fleet.Lacks, r.Fleet.Carries = own(r.Fleet.Routed), own(r.Fleet.Lacks), own(r.Fleet.Carries)
+		r.Fleet.Skips = own(r.Fleet.Skips)
 	}
 	return r
 }

@@ -18,7 +18,7 @@ func (s *Status) undeliverable() (all []Concern) {
 			continue
 		}
 		stuck, _ := s.lackedBranches(r)
-		for _, c := range slices.Concat(stuck, s.lackedRoutes(r), s.failedTrial(r)) {
+		for _, c := range slices.Concat(stuck, s.skippedBranches(r), s.lackedRoutes(r), s.failedTrial(r)) {
 			if !slices.Contains(all, c) {
 				all = append(all, c)
 			}
@@ -70,54 +70,25 @@ func (s *Status) idleLacks() (all []Concern) {
 
 // missingBranches returns, by topic, the branches that the relay announces it lacks.
 func (r Relay) missingBranches() map[string][]string {
-	missing := map[string][]string{}
 	if r.report.Fleet == nil {
-		return missing
+		return nil
 	}
-	for _, stored := range r.report.Fleet.Lacks {
-		if topic, branch := relay.CutBranch(stored); branch != "" {
-			missing[topic] = append(missing[topic], branch)
+	return branchesByTopic(r.report.Fleet.Lacks)
+}
+
+func branchesByTopic(stored []string) map[string][]string {
+	all := map[string][]string{}
+	for _, name := range stored {
+		if topic, branch := relay.CutBranch(name); branch != "" {
+			all[topic] = append(all[topic], branch)
 		}
 	}
-	return missing
+	return all
 }
 
 // carries reports whether the relay makes the copies for those branches, so that their topic flows.
 func (r Relay) carries(topic string) bool {
 	return r.report.Fleet != nil && slices.Contains(r.report.Fleet.Carries, topic)
-}
-
-// KeepsRetired reports whether the relay is alive, may have a recorded branch, and obeys an
-// operator who retires that.
-func (r Relay) KeepsRetired(topic, branch string) bool {
-	return !r.expired && r.report.Fleet.KeepsSeals() && !r.mayLack(topic, branch)
-}
-
-// Revives reports whether the relay is alive, has a branch, and is of a release that records it anew
-// after an operator has retired it.
-func (r Relay) Revives(topic, branch string) bool {
-	if r.expired || r.report.Fleet == nil || r.report.Fleet.Seals {
-		return false
-	}
-	for _, route := range r.report.Fleet.Names {
-		if route.Schema == "" && relay.MatchTopic(route.Topic, topic) {
-			return slices.ContainsFunc(route.Exits, func(x selfreport.Exit) bool { return x.Name == branch && !x.Retired })
-		}
-		if relay.MatchTopic(route.Topic, topic) { // it may be for another schema
-			break
-		}
-	}
-	return len(r.missingBranches()[topic]) == 0 // such a release lists only one for each topic
-}
-
-// mayLack goes by the branch's name alone if the relay's list may have been cut.
-func (r Relay) mayLack(topic, branch string) bool {
-	for listed, names := range r.missingBranches() {
-		if slices.Contains(names, branch) && (listed == topic || len(r.report.Fleet.Lacks) >= selfreport.ListedLacks) {
-			return true
-		}
-	}
-	return false
 }
 
 // remarks is about background work that fails, although events flow.

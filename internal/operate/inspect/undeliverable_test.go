@@ -64,13 +64,6 @@ func TestStatus_NamesTheHolderOfALockedRow(t *testing.T) {
 	}
 }
 
-func TestRelay_LacksOnlyTheBranchesThatItLists(t *testing.T) {
-	r := Relay{report: selfreport.Report{Fleet: &selfreport.Announcement{Lacks: []string{relay.CopyTopic("orders", "search")}}}}
-	if !r.mayLack("orders", "search") || r.mayLack("orders", "mail") || r.mayLack("users", "search") {
-		t.Errorf("judged wrongly by %q", r.report.Fleet.Lacks)
-	}
-}
-
 func TestStatus_ShowsTroubleOfBackgroundWork(t *testing.T) {
 	report := selfreport.Report{Locks: []selfreport.Lock{{Holder: "pid 7"}}, Remarks: []selfreport.Remark{{Problem: "the clean-up is delayed"}}}
 	got := concernsOf(branchedStatus("", current(report)))
@@ -96,21 +89,5 @@ func TestStatus_BlamesNoTopicForALockOrALackedBranch(t *testing.T) {
 	got := append(s.Unassigned(), lockedRows(s.Relays)...)
 	if len(got) != 3 || slices.ContainsFunc(got, func(c Concern) bool { return !c.Shared }) {
 		t.Errorf("status would offer to cancel all that these select: %+v", got)
-	}
-}
-
-func TestRelay_OfAnEarlierReleaseRevivesOnlyItsOwnBranches(t *testing.T) {
-	fleet := &selfreport.Announcement{Names: []selfreport.RouteNames{
-		{Topic: "bills", Exits: []selfreport.Exit{{}}},
-		{Topic: "*", Exits: []selfreport.Exit{{Name: "a"}, {Name: "b", Retired: true}}},
-	}}
-	r := Relay{report: selfreport.Report{Fleet: fleet}}
-	got := []bool{r.Revives("orders", "a"), r.Revives("orders", "b"), r.Revives("bills", "a"), r.KeepsRetired("orders", "a")}
-	if !slices.Equal(got, []bool{true, false, false, false}) {
-		t.Errorf("of an earlier release: %v", got)
-	}
-	fleet.Seals = true
-	if r.Revives("orders", "a") || !r.KeepsRetired("orders", "a") {
-		t.Error("a current relay is taken for an earlier one")
 	}
 }

@@ -53,6 +53,10 @@ type Announcement struct {
 	Carries []string `json:"carries,omitempty"`
 	// Seals says that this relay keeps the seals in a record of branches, and an operator's retirement.
 	Seals bool `json:"seals,omitempty"`
+	// Permits says that it goes on making the copies of a branch that routes are only permitted to leave out.
+	Permits bool `json:"permits,omitempty"`
+	// Skips is like Lacks, for the branches that an operator has retired against this relay's routes.
+	Skips []string `json:"skips,omitempty"`
 	// Routed lists topics for which this relay has a route: those for which another relay has none,
 	// and some of those that have events.
 	Routed []string `json:"routed,omitempty"`

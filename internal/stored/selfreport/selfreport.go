@@ -176,6 +176,9 @@ func (r Report) encode() string {
 			r.Fleet = new(*r.Fleet)
 			r.Fleet.Proven, r.Fleet.Suspected, r.Fleet.Refused, r.Fleet.Carries = nil, nil, nil, nil
 			r.Fleet.Lacks = r.Fleet.Lacks[:min(len(r.Fleet.Lacks), 1)]
+		case r.Fleet != nil && len(r.Fleet.Skips) > 0:
+			r.Fleet = new(*r.Fleet)
+			r.Fleet.Skips = nil
 		default:
 			r = Report{Fleet: r.Fleet}
 		}

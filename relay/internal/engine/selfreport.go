@@ -106,6 +106,9 @@ func (s selfReporter) routed(now time.Time) (names []string) {
 		}
 	}
 	for _, name := range slices.Concat(lacked, busy) {
+		if s.registry.Deviations().Permits(name) { // a relay without that branch is fit
+			continue
+		}
 		if len(names) < routedTopics && !slices.Contains(names, name) && events(s).Routes(name) {
 			names = append(names, name)
 		}
@@ -192,9 +195,9 @@ func (s selfReporter) outages(now time.Time) (all []selfreport.Outage, partial b
 func (p events) Describe(a *selfreport.Announcement) {
 	a.Routes, a.Branches, a.Standby = p.rerouter.plan.Announced, p.rerouter.plan.Branches, p.membership.Balancer().Verdict()
 	a.Branches.Refused, a.Denied, a.Unopened = p.registry.Misconfigured(), errclass.SafeError(p.privileges.Denied()), nil
-	a.Competes, a.Lacks, a.Carries = p.competes(), p.registry.Lacks(), p.registry.Carries()
-	a.Seals = true
 	a.Types = p.rerouter.plan.Routes.AnnouncedTypes(p.cfg.Targets)
+	a.Competes = p.competes()
+	p.registry.Deviations().Announce(a)
 	if unfit := p.membership.Balancer().Unfit(); unfit.Reason == selfreport.NoRoute {
 		a.Lacks = append(slices.Clip(a.Lacks), unfit.Subject)
 	}

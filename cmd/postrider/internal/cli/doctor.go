@@ -316,6 +316,9 @@ func examineDatabase(ctx context.Context, conn connector, cfg *config.Config, d 
 		patient.More = []doctor.Check{{Name: "routes", Run: routes.run, OfTables: true}}
 	}
 	patient.More = append(patient.More, doctor.Check{Name: "rows", Run: db.outbox().CheckLocks, OfTables: true})
+	if _, splits := store.(relay.Splitter); splits {
+		patient.More = append(patient.More, doctor.Check{Name: "retirements", Run: tables.CheckRetirements, OfTables: true})
+	}
 	if d.Columns != nil {
 		patient.Adopted = &doctor.Adopted{Table: d.Table, Faults: func(ctx context.Context) (doctor.Findings, error) { return faultsOf(ctx, d, db) }}
 	}

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/operate/doctor"
@@ -42,6 +43,7 @@ func (c routesCheck) run(ctx context.Context) (found doctor.Findings, unread err
 			if record.Kind != relay.ControlBranches || !c.routed(topic, "") {
 				continue
 			}
+			record.Reason = branchrecord.At(record.Reason, time.Now())
 			if lacked := branchrecord.Lacked(record.Reason, func(name string) bool { return c.routed(topic, name) }); len(lacked) > 0 {
 				lacksAll := len(lacked) == len(branchrecord.Active(record.Reason))
 				cause, hint := selfreport.ExplainLack(topic, lacksAll, lacked...)

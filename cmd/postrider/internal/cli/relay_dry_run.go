@@ -95,6 +95,13 @@ func (c *dryRun) run(ctx context.Context, cfg *config.Config) error {
 	var results []dryRunResult
 	var errs []error
 	for i, p := range a.relay.Preview(ability.WithShortPreview(ctx), relay.PreviewOptions{Limit: c.limit, Content: c.payload}) {
+		scope := c.term.scope
+		if len(cfg.Databases) > 1 {
+			scope.Only = cfg.Databases[i].Name
+		}
+		for j, m := range p.Messages {
+			p.Messages[j].Reason = scope.Steps(m.Reason)
+		}
 		r := newDryRunResult(cfg.Databases[i], p)
 		if noBroker {
 			r.Warnings = append(r.Warnings, dryRunWarning{

@@ -64,10 +64,17 @@ func (c *retireCommand) run(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
+	lease := time.Duration(cfg.Relay.Lease)
+	if len(databases) > 1 && !r.Undo {
+		r.Rollback, err = c.findsRollback(ctx, databases, lease)
+		if err != nil {
+			return err
+		}
+	}
 	done := []retiredBranch{}
 	err = eachDatabase(c.term, databases, func(d config.Database) error {
 		return c.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
-			some, err := c.retire(ctx, o, d, time.Duration(cfg.Relay.Lease))
+			some, err := c.retire(ctx, o, d, lease)
 			done = append(done, some...)
 			return err
 		})
@@ -80,16 +87,9 @@ func (c *retireCommand) run(cmd *cobra.Command, _ []string) error {
 
 func (c *retireCommand) retire(ctx context.Context, o operate.Outbox, d config.Database, lease time.Duration) (done []retiredBranch, err error) {
 	r, view := c.retirement, inspect.Outbox{Backend: o.Backend, Hub: d.Hub, Lease: lease}
-	relays, _, err := view.Relays(ctx)
+	r.Stances, err = view.Stances(ctx)
 	if err != nil {
 		return nil, err
-	}
-	r.Overrule = func(topic, branch string) bool {
-		return slices.ContainsFunc(relays, func(live inspect.Relay) bool { return live.KeepsRetired(topic, branch) })
-	}
-	refused := c.checkLasts(ctx, o, relays)
-	if refused != nil && !r.DryRun { // a dry run lists the branches first
-		return nil, refused
 	}
 	selected, err := o.Retire(ctx, r, c.by())
 	if len(selected) == 0 {
@@ -103,26 +103,36 @@ func (c *retireCommand) retire(ctx context.Context, o operate.Outbox, d config.D
 		}
 		done = append(done, b)
 	}
-	return done, cmp.Or(err, refused, uncounted)
+	return done, cmp.Or(err, uncounted)
 }
 
-// checkLasts fails if a relay would undo the retirement at once.
-func (c *retireCommand) checkLasts(ctx context.Context, o operate.Outbox, relays []inspect.Relay) error {
-	trial := c.retirement
-	if trial.Undo {
-		return nil
-	}
+// findsRollback reports whether a relay lacks a selected branch in any outbox. An outbox that cannot be
+// read might be that one, so it is an error if the command would take a branch from running relays.
+func (c *retireCommand) findsRollback(ctx context.Context, databases []config.Database, lease time.Duration) (found bool, unread error) {
+	trial, overrules := c.retirement, false
 	trial.DryRun = true
-	selected, err := o.Retire(ctx, trial, c.by())
-	for _, s := range selected {
-		for _, r := range relays {
-			if s.Changed && r.Revives(s.Topic, s.Branch) {
-				return relay.Hint(fmt.Errorf("the relay on %s is of an earlier release, and would bring back the %s", r.Host, operate.DescribeTopic(s.Topic, s.Branch)),
-					`stop or upgrade that relay first, or give the branch "retired: true" in its routes`)
+	for _, d := range databases {
+		err := c.conn.withOutbox(ctx, d, func(o operate.Outbox) (err error) {
+			trial.Stances, err = inspect.Outbox{Backend: o.Backend, Hub: d.Hub, Lease: lease}.Stances(ctx)
+			if err != nil {
+				return err
 			}
-		}
+			selected, err := o.Retire(ctx, trial, c.by())
+			for _, s := range selected {
+				found = found || s.Lacked
+				overrules = overrules || s.Effect == operate.BranchOverruled
+			}
+			if len(selected) > 0 { // a refusal is reported with the real run
+				return nil
+			}
+			return err
+		})
+		unread = cmp.Or(unread, err)
 	}
-	return err
+	if found || !overrules || unread == nil {
+		return found, nil
+	}
+	return false, relay.Hint(unread, "nothing was retired; repeat the command when all databases answer, or select one with --only")
 }
 
 // checkNames fails for a branch that no record has.
@@ -141,9 +151,11 @@ func (c *retireCommand) print(done []retiredBranch, several bool) {
 		fmt.Fprintln(c.term.stdout, "no branch was found")
 	}
 	for _, b := range done {
-		target := operate.TopicTarget(b.Topic, b.Branch)
-		fmt.Fprintf(c.term.stdout, "%s: %s %s\n", b.Database, target, c.outcome(b.Changed))
-		if b.Waiting == 0 || c.retirement.Undo {
+		fmt.Fprintf(c.term.stdout, "%s: %s %s\n", b.Database, operate.TopicTarget(b.Topic, b.Branch), c.outcome(b.Retired))
+		if b.Effect == operate.BranchOverruled {
+			fmt.Fprintln(c.term.stdout, `note: the routes of running relays still have it; no replay brings back the events that it misses, and "postrider status" fails meanwhile`)
+		}
+		if b.Waiting == 0 || b.Effect != operate.BranchRetired {
 			continue
 		}
 		var scope advice.Scope
@@ -151,17 +163,23 @@ func (c *retireCommand) print(done []retiredBranch, several bool) {
 			scope.Only = b.Database
 		}
 		waiting := english.Plural(int(b.Waiting), "copy still waits", "copies still wait")
-		fmt.Fprintf(c.term.stdout, "note: %s for it; %s\n", waiting, c.term.scoped(scope.Steps(advice.StrandedCopies(b.Topic, b.Branch))))
+		fmt.Fprintf(c.term.stdout, "note: %s for it; if no route has it, %s\n", waiting, c.term.scoped(scope.Steps(advice.StrandedCopies(b.Topic, b.Branch))))
 	}
 }
 
-func (c *retireCommand) outcome(changed bool) string {
+func (c *retireCommand) outcome(b operate.Retired) string {
 	state := "retired"
-	if c.retirement.Undo {
+	switch b.Effect {
+	case operate.BranchSpared:
+		return "stays as it is, because the rollback does not remove it"
+	case operate.BranchPermitted:
+		state = "free to be left out for an hour; relays that have it keep sending to it"
+	case operate.BranchActive:
 		state = "active"
+	case operate.BranchRetired, operate.BranchOverruled:
 	}
 	switch {
-	case !changed:
+	case !b.Changed:
 		return "is already " + state
 	case c.retirement.DryRun:
 		return "would be " + state

@@ -695,7 +695,7 @@ func (a adviser) nextSteps(c inspect.Concern, example operate.Event) (steps []st
 	switch {
 	case c.State == "scheduled":
 		steps = append(steps, advice.CancelScheduledLine)
-	case c.Kind == "late", c.Kind == "loss":
+	case c.Kind == "late":
 	case c.Shared: // the topic would select events that have no trouble too
 	default:
 		steps = append(steps, advice.CancelTopicLine(c.Topic, c.Branch)...)

@@ -22,9 +22,18 @@ type RecordRead struct {
 	found  []driver.Control
 }
 
-// beginLookUp returns a read that asks for the given topics, and for those that wait or lack a branch.
+// beginLookUp returns a read that asks for the given topics, and for those whose record this relay
+// or another one waits for.
 func (r *Registry) beginLookUp(topics []string) *RecordRead {
-	watched := slices.AppendSeq(slices.Collect(maps.Keys(r.changes)), maps.Keys(r.lacking))
+	watched := slices.AppendSeq(r.deviations.awaitingOperator(), maps.Keys(r.writer.changes))
+	for _, other := range r.lease.Balancer().Others() {
+		if other.Says == nil {
+			continue
+		}
+		if topic, branch := naming.CutBranch(other.Says.Standby.Subject); branch != "" {
+			watched = append(watched, topic)
+		}
+	}
 	return &RecordRead{lookUp: r.bulk.Records, topics: append(watched, topics...)}
 }
 

@@ -10,10 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
-	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -35,7 +33,7 @@ import (
 //	                           └──────────┘ copies of former branches wait
 //
 // Only a relay whose routes are in force changes a record (package lanes), and it keeps each
-// branch that they do not end by name (registry_lack.go).
+// branch that they do not end by name (deviations.go).
 //
 // A branch may take over from one that has already left the record, so that the store sees no change.
 // A topic whose branches name former ones therefore also waits until this relay has seen that their
@@ -45,33 +43,24 @@ type Registry struct {
 	store      *adapter.Store
 	bulk       bulk
 	timeout    time.Duration // of one call
-	sweep      time.Duration
+	connection *storeconn.Connection
 	lease      *membership.Lease
 	router     *destinations.Router
 	buffer     *buffer.Buffer
 	poller     *poll.Poller
+
 	check      *ReadCheck
-	expiry     *recordExpiry
+	surveyor   *surveyor
 	conditions *conditions
-	events     Events
+	deviations *Deviations
+	writer     *recordWriter
+	expiry     *recordExpiry
 
 	listed  map[string]string         // by topic, as of the last read or the last change
 	known   map[string]time.Time      // the topics that have had a record during this run, and when this relay last wrote it
 	cleared map[string]*routing.Route // by topic, the route whose former branches had no copies under the listed record
-	changes map[string]*recordChange  // the topics that wait
-	next    time.Time                 // of the first call that is due
 	many    bool                      // the last whole list had more than fewRecords, and no new one is wanted
-	running bool
-	failing bool
-	current bool // a read has listed the records since this relay last gained lanes or doubted them
-
-	amended     forks               // those that are not the route's own
-	lacking     map[string][]string // by topic, the recorded branches that its route lacks
-	lacks       []string
-	loggedHold  bool // the last warning of a lack said that the whole topic waits
-	wantsSurvey bool
-	surveying   bool
-	nextSurvey  time.Time
+	current bool                      // a read has listed the records since this relay last gained lanes or doubted them
 }
 
 // Settings are the two that the registry needs.
@@ -82,11 +71,14 @@ func NewRegistry(cfg Settings, store *adapter.Store, c *storeconn.Connection, le
 	router *destinations.Router, b *buffer.Buffer, poller *poll.Poller, events Events,
 ) *Registry {
 	r := &Registry{
-		Env: c.Env, store: store, bulk: bulk{store.Bulk, store.Splitter}, timeout: cfg.PublishTimeout, sweep: cfg.SweepInterval,
-		lease: lease, router: router, buffer: b, poller: poller, events: events,
+		Env: c.Env, store: store, bulk: bulk{store.Bulk, store.Splitter}, timeout: cfg.PublishTimeout,
+		connection: c, lease: lease, router: router, buffer: b, poller: poller,
 	}
 	r.check, r.expiry = &ReadCheck{registry: r}, &recordExpiry{Env: c.Env, store: store, registry: r, connection: c}
 	r.conditions = &conditions{Env: c.Env, store: store.Conditions, registry: r}
+	r.surveyor = &surveyor{registry: r}
+	r.deviations = &Deviations{Env: c.Env, router: router, events: events}
+	r.writer = &recordWriter{Env: c.Env, registry: r, sweep: cfg.SweepInterval}
 	r.Reset()
 	return r
 }
@@ -94,36 +86,19 @@ func NewRegistry(cfg Settings, store *adapter.Store, c *storeconn.Connection, le
 // Check returns what each read must ask before its rows count.
 func (r *Registry) Check() *ReadCheck { return r.check }
 
-// recordChange is a topic that waits for its record.
-type recordChange struct {
-	due      time.Time
-	pauses   backoff.Backoff
-	waiting  []string // the former branches whose copies wait
-	err      error
-	failures int
-	// finished is the number of events that had left the outbox before the last call, or -1.
-	finished int64
-}
-
-const (
-	// recordRound bounds the calls whose results are applied together.
-	recordRound = 250 * time.Millisecond
-	// recordPause spaces the changes of one record, because relays without leases do not hear of each other.
-	recordPause = 500 * time.Millisecond
-	// recordsPerCall bounds the records of one transaction.
-	recordsPerCall = 500
-)
+// Deviations returns the topics whose record says more than their route.
+func (r *Registry) Deviations() *Deviations { return r.deviations }
 
 // Reset forgets all records, after a change of the server.
 func (r *Registry) Reset() {
 	r.check.reset()
 	r.expiry.reset()
 	r.conditions.reset()
-	r.amended = forks{}
-	r.listed, r.known, r.changes = map[string]string{}, map[string]time.Time{}, map[string]*recordChange{}
-	r.cleared, r.running, r.failing, r.many = map[string]*routing.Route{}, false, false, false
-	r.lacking, r.current, r.wantsSurvey, r.surveying = map[string][]string{}, false, true, false
-	r.reportLacks()
+	r.surveyor.reset()
+	r.writer.reset()
+	r.listed, r.known, r.cleared = map[string]string{}, map[string]time.Time{}, map[string]*routing.Route{}
+	r.many, r.current = false, false
+	r.deviations.reset()
 }
 
 // Read takes the controls of a read that lists all records, before its rows. A store that is no [driver.Splitter]
@@ -212,17 +187,18 @@ func (r *Registry) knows(topic string) bool {
 
 // Rerouted is told that the router has other routes.
 func (r *Registry) Rerouted(now time.Time) {
-	for _, c := range r.changes {
-		c.restart(now)
-	}
-	r.next = now
+	r.writer.restart(now)
+	r.reviewAll()
+	r.surveyor.again(now)
+}
+
+func (r *Registry) reviewAll() {
 	if r.many { // the records of silent topics may be outdated, so none is written before the next list
 		r.current = false
 		r.poller.ReadAgain(cadence.Unblocked)
 	}
 	r.listAgain()
-	r.review(slices.AppendSeq(slices.Collect(maps.Keys(r.listed)), maps.Keys(r.changes)))
-	r.surveyAgain(now)
+	r.review(slices.AppendSeq(slices.Collect(maps.Keys(r.listed)), maps.Keys(r.writer.changes)))
 }
 
 // review compares the records of some topics with their routes. That a record is not listed proves
@@ -231,23 +207,23 @@ func (r *Registry) review(topics []string) {
 	began, ended, news := false, false, false
 	for _, name := range topics {
 		t, record := r.router.Topic(name), r.listed[name]
-		fork := r.conditions.forkOf(t, record)
-		if r.noteFork(t, record, fork) { // the wait begins anew, or a record that is no longer listed would be overwritten
-			news, ended = true, r.end(name) || ended
+		decision := r.conditions.decide(t, record)
+		if r.deviations.note(t, decision) { // the wait begins anew, or a record that is no longer listed would be overwritten
+			news, ended = true, r.writer.end(name) || ended
 		}
 		switch {
-		case r.amended.holds(name):
+		case r.deviations.holds(name):
 			began = true
-			r.begin(name, time.Now())
-		case t.Route == nil, !t.Fits(), record == fork.Record && !r.inherits(t):
-			ended = r.end(name) || ended
+			r.writer.begin(name, time.Now())
+		case t.Route == nil, !t.Fits(), record == decision.Fork.Record && !r.inherits(t):
+			ended = r.writer.end(name) || ended
 		case record != "":
 			began = true
-			r.begin(name, time.Now())
+			r.writer.begin(name, time.Now())
 		}
 	}
 	if news {
-		r.reportLacks()
+		r.deviations.report()
 	}
 	if began || news {
 		r.buffer.DropWaitingTopics()
@@ -267,7 +243,7 @@ func (r *Registry) inherits(t *destinations.Topic) bool {
 // topic with branches, which would fail.
 func (r *Registry) Meet(t *destinations.Topic) {
 	if t.Route.Record != "" && !r.knows(t.Name) && t.Fits() {
-		r.begin(t.Name, time.Now())
+		r.writer.begin(t.Name, time.Now())
 	}
 }
 
@@ -277,39 +253,35 @@ func (r *Registry) refused(t *destinations.Topic) {
 	if r.listed[t.Name] == r.conditions.inUse(t).Record {
 		due = due.Add(recordPause)
 	}
-	r.begin(t.Name, due)
+	r.writer.begin(t.Name, due)
 }
 
-func (r *Registry) begin(topic string, due time.Time) {
-	if r.changes[topic] != nil {
-		return
-	}
-	due = instant.Later(due, r.known[topic].Add(recordPause))
-	r.changes[topic] = &recordChange{due: due, finished: -1, pauses: backoff.Backoff{Base: 50 * time.Millisecond, Cap: r.sweep}}
-	r.next = instant.Earlier(r.next, due)
-	r.router.SetWait(topic, destinations.ForRecord, true)
-}
+// isCurrent reports whether the relay fetches, and has listed the records since it last gained lanes.
+func (r *Registry) isCurrent() bool { return r.current && r.lease.Delivers() }
 
-// end reports whether the topic was waiting.
-func (r *Registry) end(topic string) bool {
-	c := r.changes[topic]
-	if c == nil {
+func (r *Registry) mayWrite(now time.Time) bool {
+	if r.Loop.Stopping() || r.router.Moving() {
 		return false
 	}
-	if len(c.waiting) > 0 {
-		r.Log.Info("topic no longer waits for a change of its branches", "topic", topic)
-	}
-	delete(r.changes, topic)
-	r.router.SetWait(topic, destinations.ForRecord, false)
-	if len(r.changes) == 0 {
-		r.noteHealth(nil)
-	}
-	return true
+	return r.isCurrent() && r.lease.MayPublish(now)
 }
 
-func (r *Registry) noteHealth(err error) {
-	if err != nil || r.failing {
-		r.Health.Note("branches", err)
+// Step makes the calls that are due.
+func (r *Registry) Step(now time.Time) {
+	if r.deviations.permissionEnded(now, r.connection.InDatabase(now).Sub(now)) {
+		r.reviewAll()
 	}
-	r.failing = err != nil
+	r.surveyor.step(now)
+	r.conditions.step(now)
+	r.writer.step(now)
 }
+
+// recorded is told that the writer has stored a record.
+func (r *Registry) recorded(call *recordCall, now time.Time) {
+	r.list(call.topic, call.fork.Record)
+	r.known[call.topic] = now
+	r.cleared[call.topic] = call.route
+}
+
+// Busy reports whether a Drain must wait for another call.
+func (r *Registry) Busy() bool { return r.writer.busy() || r.conditions.busy() }

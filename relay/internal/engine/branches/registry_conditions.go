@@ -31,11 +31,10 @@ type conditions struct {
 	registry *Registry
 	seals    bool
 
-	stored    map[string]ability.Conditions // by topic, as last read or written
-	due       map[string]conditionCall      // by topic
-	sent      map[string]bool               // the topics of the call in flight whose result still counts; nil without a call
-	failed    map[string]bool               // the topics to review at retryAt
-	overruled map[string][]string           // by topic, the branches that an operator has retired against the route
+	stored map[string]ability.Conditions // by topic, as last read or written
+	due    map[string]conditionCall      // by topic
+	sent   map[string]bool               // the topics of the call in flight whose result still counts; nil without a call
+	failed map[string]bool               // the topics to review at retryAt
 
 	retryAt time.Time
 	pauses  backoff.Backoff
@@ -52,7 +51,6 @@ type conditionCall struct {
 
 func (c *conditions) reset() {
 	c.stored, c.due, c.sent, c.failed = map[string]ability.Conditions{}, map[string]conditionCall{}, nil, map[string]bool{}
-	c.overruled = map[string][]string{}
 	c.pauses = backoff.Backoff{Base: time.Second, Cap: time.Minute}
 }
 
@@ -63,22 +61,18 @@ func (c *conditions) forget(topic string) {
 	delete(c.failed, topic)
 }
 
-// forkOf returns the result of [routing.Fork.Under] for a topic, and plans the call that it needs.
-func (c *conditions) forkOf(t *destinations.Topic, record string) *routing.Fork {
+// decide returns the decision for a topic, which is zero without a route, and plans the call that it needs.
+func (c *conditions) decide(t *destinations.Topic, record string) routing.Decision {
 	delete(c.due, t.Name)
 	if t.Route == nil {
-		delete(c.overruled, t.Name)
-		return nil
+		return routing.Decision{}
 	}
 	stored, known := c.stored[t.Name]
-	fork := t.Route.Under(record, stored, c.seals)
-	c.noteOverruled(t.Name, t.Route.Overruled(record, stored))
+	d := t.Route.Decide(routing.Stored{Record: record, Conditions: stored, Unread: c.store != nil && !known, Seals: c.seals}, c.registry.connection.Now())
 	if c.store == nil || record == "" {
-		return fork
+		return d
 	}
-	if !known && len(t.Route.Revived(record)) > 0 { // an operator may have retired them
-		fork = nil
-	}
+	fork := d.Fork
 	recorded := fork != nil && fork.Record == record
 	switch {
 	case c.failed[t.Name]:
@@ -87,22 +81,15 @@ func (c *conditions) forkOf(t *destinations.Topic, record string) *routing.Fork 
 	case recorded && fork.ToStore(stored) != stored:
 		c.due[t.Name] = conditionCall{schema: t.Schema, value: fork.ToStore(stored)}
 	}
-	return fork
+	return d
 }
 
-func (c *conditions) noteOverruled(topic string, branches []string) {
-	if len(branches) == 0 {
-		delete(c.overruled, topic)
-	} else if !slices.Equal(c.overruled[topic], branches) {
-		c.overruled[topic] = branches
-		cause, hint := selfreport.ExplainOverruled(topic, branches)
-		c.Log.Warn("branch retired", "cause", cause, errclass.HintAttr(hint))
-	}
-}
+// forks has, by topic, results of inUse.
+type forks map[string]*routing.Fork
 
 // inUse returns the fork by which a topic that has a route is recorded and split.
 func (c *conditions) inUse(t *destinations.Topic) *routing.Fork {
-	return cmp.Or(c.registry.amended[t.Name], t.Route.Own(c.seals))
+	return cmp.Or(c.registry.deviations.byTopic[t.Name].Fork, t.Route.Own(c.seals))
 }
 
 func (c *conditions) busy() bool { return c.sent != nil || len(c.due) > 0 }
@@ -182,20 +169,11 @@ const (
 	noConditionsHint = `if this lasts, run "postrider migrate up", and apply "postrider grants" again`
 )
 
-// RemarksOf tells an operator that the conditions cannot be stored, before a rollback needs them, and
-// names the first branches that are retired against the routes.
+// RemarksOf tells an operator that the conditions cannot be stored, before a rollback needs them.
 func RemarksOf(r *Registry) (all []selfreport.Remark) {
 	c := r.conditions
 	if c.failing && (len(c.failed) > 0 || c.sent != nil) {
 		all = append(all, selfreport.Remark{Problem: noConditions, Hint: noConditionsHint})
-	}
-	if !r.isCurrent() {
-		return all
-	}
-	topics := slices.Sorted(maps.Keys(c.overruled))
-	for _, topic := range topics[:min(len(topics), selfreport.ListedLacks)] {
-		cause, hint := selfreport.ExplainOverruled(topic, c.overruled[topic])
-		all = append(all, selfreport.Remark{Problem: cause, Hint: hint})
 	}
 	return all
 }

@@ -4,53 +4,124 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
+	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
 
-func (r *Registry) mayWrite(now time.Time) bool {
-	if r.Loop.Stopping() || r.router.Moving() {
-		return false
-	}
-	return r.isCurrent() && r.lease.MayPublish(now)
+// recordWriter owns the topics that wait for their record, and writes those records.
+type recordWriter struct {
+	*env.Env
+	registry *Registry
+	sweep    time.Duration // the longest pause between two calls for a topic
+
+	changes map[string]*recordChange
+	next    time.Time // of the first call that is due
+	running bool
+	failing bool
 }
 
-// Step writes the records that are due.
-func (r *Registry) Step(now time.Time) {
-	r.stepSurvey(now)
-	r.conditions.step(now)
-	if len(r.changes) == 0 || r.running {
+// recordChange is a topic that waits for its record.
+type recordChange struct {
+	due      time.Time
+	pauses   backoff.Backoff
+	waiting  []string // the former branches whose copies wait
+	err      error
+	failures int
+	// finished is the number of events that had left the outbox before the last call, or -1.
+	finished int64
+}
+
+const (
+	// recordRound bounds the calls whose results are applied together.
+	recordRound = 250 * time.Millisecond
+	// recordPause spaces the changes of one record, because relays without leases do not hear of each other.
+	recordPause = 500 * time.Millisecond
+	// recordsPerCall bounds the records of one transaction.
+	recordsPerCall = 500
+)
+
+func (w *recordWriter) reset() {
+	w.changes = map[string]*recordChange{}
+	w.running, w.failing = false, false
+}
+
+// restart makes all calls due.
+func (w *recordWriter) restart(now time.Time) {
+	for _, c := range w.changes {
+		c.restart(now)
+	}
+	w.next = now
+}
+
+func (w *recordWriter) begin(topic string, due time.Time) {
+	if w.changes[topic] != nil {
 		return
 	}
-	if !r.mayWrite(now) || !r.Loop.Reached(r.next, now) {
+	due = instant.Later(due, w.registry.known[topic].Add(recordPause))
+	w.changes[topic] = &recordChange{due: due, finished: -1, pauses: backoff.Backoff{Base: 50 * time.Millisecond, Cap: w.sweep}}
+	w.next = instant.Earlier(w.next, due)
+	w.registry.router.SetWait(topic, destinations.ForRecord, true)
+}
+
+// end reports whether the topic was waiting.
+func (w *recordWriter) end(topic string) bool {
+	c := w.changes[topic]
+	if c == nil {
+		return false
+	}
+	if len(c.waiting) > 0 {
+		w.Log.Info("topic no longer waits for a change of its branches", "topic", topic)
+	}
+	delete(w.changes, topic)
+	w.registry.router.SetWait(topic, destinations.ForRecord, false)
+	if len(w.changes) == 0 {
+		w.noteHealth(nil)
+	}
+	return true
+}
+
+func (w *recordWriter) noteHealth(err error) {
+	if err != nil || w.failing {
+		w.Health.Note("branches", err)
+	}
+	w.failing = err != nil
+}
+
+// step writes the records that are due.
+func (w *recordWriter) step(now time.Time) {
+	if len(w.changes) == 0 || w.running {
+		return
+	}
+	if !w.registry.mayWrite(now) || !w.Loop.Reached(w.next, now) {
 		return
 	}
 	var calls []*recordCall
-	r.next = now.Add(time.Hour)
-	for name, c := range r.changes {
-		if r.amended.holds(name) {
+	w.next = now.Add(time.Hour)
+	for name, c := range w.changes {
+		if w.registry.deviations.holds(name) {
 			continue
 		}
 		if !now.Before(c.due) {
-			t := r.router.Topic(name)
-			first := t.Route.BeforeMerge(strings.Split(r.listed[name], ","))
-			calls = append(calls, &recordCall{topic: name, route: t.Route, fork: r.conditions.inUse(t), group: r.bulk.groupOf(t, c.failures), first: first})
+			t := w.registry.router.Topic(name)
+			fork := w.registry.conditions.inUse(t)
+			calls = append(calls, &recordCall{topic: name, route: t.Route, fork: fork, group: w.registry.bulk.groupOf(t, c.failures), first: fork.Interim(w.registry.listed[name])})
 		}
-		r.next = instant.Earlier(r.next, c.due)
+		w.next = instant.Earlier(w.next, c.due)
 	}
 	if len(calls) == 0 {
-		r.Loop.WakeBy(r.next)
+		w.Loop.WakeBy(w.next)
 		return
 	}
-	slices.SortFunc(calls, func(a, b *recordCall) int { return r.changes[a.topic].due.Compare(r.changes[b.topic].due) })
-	r.write(calls, now)
+	slices.SortFunc(calls, func(a, b *recordCall) int { return w.changes[a.topic].due.Compare(w.changes[b.topic].due) })
+	w.write(calls, now)
 }
 
 // recordCall is one attempt to write a record.
@@ -66,8 +137,8 @@ type recordCall struct {
 }
 
 // call writes the records of one group. It runs outside the loop.
-func (r *Registry) call(ctx context.Context, group []*recordCall) {
-	ctx, cancel := context.WithTimeout(silence.WithServer(ctx, r.timeout), r.timeout)
+func (w *recordWriter) call(ctx context.Context, group []*recordCall) {
+	ctx, cancel := context.WithTimeout(silence.WithServer(ctx, w.registry.timeout), w.registry.timeout)
 	defer cancel()
 	first, final, inherits := map[string][]string{}, map[string][]string{}, false
 	for _, c := range group {
@@ -77,9 +148,9 @@ func (r *Registry) call(ctx context.Context, group []*recordCall) {
 		final[c.topic], inherits = c.fork.Entries, inherits || len(c.route.Former) > 0
 	}
 	var results map[string]ability.RecordResult
-	_, err := r.bulk.setGroup(ctx, first, false)
+	_, err := w.registry.bulk.setGroup(ctx, first, false)
 	if err == nil {
-		results, err = r.bulk.setGroup(ctx, final, inherits)
+		results, err = w.registry.bulk.setGroup(ctx, final, inherits)
 	}
 	for _, c := range group {
 		c.answer(results[c.topic], err)
@@ -98,50 +169,48 @@ func (c *recordCall) answer(result ability.RecordResult, err error) {
 }
 
 // write makes as many of the calls as fit into a round. The others stay due.
-func (r *Registry) write(calls []*recordCall, now time.Time) {
-	r.running = true
-	finished := r.Metrics.Finished()
-	r.Loop.Query(eventloop.MaintenanceTimeout, func(ctx context.Context) func() {
+func (w *recordWriter) write(calls []*recordCall, now time.Time) {
+	w.running = true
+	finished := w.Metrics.Finished()
+	w.Loop.Query(eventloop.MaintenanceTimeout, func(ctx context.Context) func() {
 		var made []*recordCall
 		for _, group := range grouped(calls, recordsPerCall, func(c *recordCall) callGroup { return c.group }) {
-			r.call(ctx, group)
+			w.call(ctx, group)
 			made = append(made, group...)
 			if time.Since(now) >= recordRound {
 				break
 			}
 		}
 		return func() {
-			r.running = false
+			w.running = false
 			// Topics that keep waiting get a tenth of a connection's time together.
-			r.written(made, finished, 10*time.Since(now)/time.Duration(len(made))*time.Duration(len(r.changes)))
+			w.written(made, finished, 10*time.Since(now)/time.Duration(len(made))*time.Duration(len(w.changes)))
 		}
 	})
 }
 
-func (r *Registry) written(calls []*recordCall, finished int64, rest time.Duration) {
+func (w *recordWriter) written(calls []*recordCall, finished int64, rest time.Duration) {
 	var recorded []string
 	now := time.Now()
 	for _, call := range calls {
-		c := r.changes[call.topic]
+		c := w.changes[call.topic]
 		switch {
 		case call.err == nil && len(call.waiting) == 0:
-			r.list(call.topic, call.fork.Record)
-			r.known[call.topic] = now
-			r.cleared[call.topic] = call.route
+			w.registry.recorded(call, now)
 			recorded = append(recorded, call.topic)
-		case c == nil || r.router.Topic(call.topic).Route != call.route: // the answer is outdated
+		case c == nil || w.registry.router.Topic(call.topic).Route != call.route: // the answer is outdated
 		case c.postpone(call, finished, now, rest):
-			r.logWaits(call.topic, c)
+			w.registry.logWaits(call.topic, c)
 		}
 	}
-	r.review(recorded)
+	w.registry.review(recorded)
 	var failure error
-	for _, c := range r.changes {
+	for _, c := range w.changes {
 		if c.err != nil {
 			failure = c.err
 		}
 	}
-	r.noteHealth(failure)
+	w.noteHealth(failure)
 }
 
 func (c *recordChange) restart(now time.Time) {
@@ -163,12 +232,12 @@ func (c *recordChange) postpone(call *recordCall, finished int64, now time.Time,
 	return news
 }
 
-// Busy reports whether a Drain must wait for another call: events have left the outbox since the last.
-func (r *Registry) Busy() bool {
-	for name, c := range r.changes {
-		if !r.amended.holds(name) && (c.err != nil || c.finished != r.Metrics.Finished()) {
+// busy reports whether a Drain must wait for another call: events have left the outbox since the last.
+func (w *recordWriter) busy() bool {
+	for name, c := range w.changes {
+		if !w.registry.deviations.holds(name) && (c.err != nil || c.finished != w.Metrics.Finished()) {
 			return true
 		}
 	}
-	return r.running || r.conditions.busy()
+	return w.running
 }

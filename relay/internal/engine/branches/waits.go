@@ -16,18 +16,18 @@ func (r *Registry) Waits() (all []spec.BranchWait) {
 	if !r.lease.Delivers() {
 		return nil
 	}
-	for name, c := range r.changes {
+	for name, c := range r.writer.changes {
 		all = append(all, r.waitsOf(name, c)...)
 	}
-	for topic, branches := range r.lacking {
-		if !r.amended.holds(topic) {
-			err := routing.LackedBranches(topic, false, branches)
-			all = append(all, spec.BranchWait{Topic: topic, Branch: branches[0], NoRoute: true, Problem: err.Error(), Hint: errclass.HintOf(err)})
+	for topic, d := range r.deviations.byTopic {
+		if d.Fork != nil && len(d.Lacked) > 0 {
+			branch, err := d.Explain(topic)
+			all = append(all, spec.BranchWait{Topic: topic, Branch: branch, NoRoute: true, Problem: err.Error(), Hint: errclass.HintOf(err)})
 		}
 	}
 	for t := range r.router.Topics() {
-		c := r.changes[t.Base]
-		listed := slices.Contains(r.lacking[t.Base], t.Branch) || c != nil && slices.Contains(c.waiting, t.Branch)
+		c := r.writer.changes[t.Base]
+		listed := slices.Contains(r.deviations.byTopic[t.Base].Lacked, t.Branch) || c != nil && slices.Contains(c.waiting, t.Branch)
 		if t.Route == nil && t.Branch != "" && !listed {
 			f := routing.MissingBranch(t.Base, t.Branch)
 			all = append(all, spec.BranchWait{Topic: t.Base, Branch: t.Branch, NoRoute: true, Problem: f.Problem, Hint: f.Hint})
@@ -41,8 +41,8 @@ func (r *Registry) Waits() (all []spec.BranchWait) {
 
 // waitsOf describes what a topic waits for.
 func (r *Registry) waitsOf(topic string, c *recordChange) (all []spec.BranchWait) {
-	if r.amended.holds(topic) {
-		branch, err := r.router.RouteOf(topic).WhyHeld(topic, r.listed[topic], r.conditions.stored[topic])
+	if r.deviations.holds(topic) {
+		branch, err := r.deviations.byTopic[topic].Explain(topic)
 		return []spec.BranchWait{{Topic: topic, Branch: branch, HoldsTopic: true, NoRoute: true, Problem: err.Error(), Hint: errclass.HintOf(err)}}
 	}
 	for _, branch := range c.waiting {
@@ -75,7 +75,7 @@ func (r *Registry) logWaits(topic string, c *recordChange) {
 
 // Misconfigured reports whether a topic waits because the database refuses its record.
 func (r *Registry) Misconfigured() bool {
-	for _, c := range r.changes {
+	for _, c := range r.writer.changes {
 		if errclass.IsMisconfigured(c.err) {
 			return r.lease.Delivers()
 		}

@@ -214,14 +214,14 @@ func (v *previewer) messages(ctx context.Context, t *destinations.Topic, row *dr
 	v.readConditions(ctx, t)
 	own := v.message(ctx, t, row)
 	leaves := own.Outcome == spec.OutcomeSend || own.Outcome == spec.OutcomeDrop
-	if leaves && v.forkOf(t) == nil {
-		_, why := t.Route.WhyHeld(t.Name, v.records[t.Name], v.conditions[t.Name])
+	if leaves && v.decide(t).Fork == nil {
+		_, why := v.decide(t).Explain(t.Name)
 		own.Outcome, own.Reason = spec.OutcomeNoRoute, errclass.CauseOf(why)
 	}
 	if t.Route == nil || t.Route.Adapter != routing.Splits || own.Outcome != spec.OutcomeSend {
 		return []spec.PreviewMessage{own}
 	}
-	branches, _ := t.BranchesOf(v.forkOf(t), row) // message has reported an error
+	branches, _ := t.BranchesOf(v.decide(t).Fork, row) // message has reported an error
 	for _, branch := range branches {
 		copied := *row
 		copied.Topic, copied.Attempts, copied.LastError = naming.CopyTopic(t.Name, branch), 0, ""
@@ -237,7 +237,7 @@ func (v *previewer) sinkOutcome(m *spec.PreviewMessage, t *destinations.Topic, r
 		reason = "its branch drops the event"
 	}
 	if t.Route.Adapter == routing.Splits {
-		if branches, err := t.BranchesOf(cmp.Or(v.forkOf(t), &t.Route.Fork), row); err != nil || len(branches) > 0 {
+		if branches, err := t.BranchesOf(cmp.Or(v.decide(t).Fork, &t.Route.Fork), row); err != nil || len(branches) > 0 {
 			return err
 		}
 		reason = "no branch takes the event, and its route drops such events"
@@ -255,9 +255,8 @@ func (v *previewer) readConditions(ctx context.Context, t *destinations.Topic) {
 	v.conditions[t.Name] = found[t.Name]
 }
 
-// forkOf returns nil for a topic that would wait for an operator.
-func (v *previewer) forkOf(t *destinations.Topic) *routing.Fork {
-	return t.Route.Under(v.records[t.Name], v.conditions[t.Name], false)
+func (v *previewer) decide(t *destinations.Topic) routing.Decision {
+	return t.Route.Decide(routing.Stored{Record: v.records[t.Name], Conditions: v.conditions[t.Name]}, v.connection.Now())
 }
 
 // awaitFormerBranches corrects the messages of the topics that would wait for the copies of a former
@@ -272,7 +271,7 @@ func (v *previewer) awaitFormerBranches(report driver.Report) {
 		if rt == nil || rt.Record == v.records[name] || slices.Contains(rt.Names, branch) {
 			continue
 		}
-		if !branchrecord.NeedsDrain(recorded, rt.Entries) && rt.BeforeMerge(recorded) == nil {
+		if !branchrecord.NeedsDrain(recorded, rt.Entries) && rt.Interim(v.records[name]) == nil {
 			continue
 		}
 		for i, stored := range v.sources {

@@ -168,22 +168,6 @@ var (
 		"shorten the names of the branches, or give the topic a route without branches, and then retry the event"))
 )
 
-// BeforeMerge returns the record to write before the route's own, or nil. A recorded branch may
-// take over from another. The store waits for that one's copies only if the record gains a name, so
-// the successor must leave the record first.
-func (f *Fork) BeforeMerge(recorded []string) []string {
-	rest := slices.Clone(recorded)
-	for _, name := range recorded {
-		if b := f.Takers[name]; b != nil && b.Rule.Owner != name {
-			rest = slices.DeleteFunc(rest, func(other string) bool { return other == b.Rule.Owner })
-		}
-	}
-	if len(rest) == len(recorded) {
-		return nil
-	}
-	return rest
-}
-
 // Sends reports whether the route itself hands events to a broker.
 func Sends(r spec.Route) bool { return len(r.Branches) == 0 && !r.Drop }
 

@@ -1,0 +1,80 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/doctor"
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay"
+)
+
+// This file tells "retire" which relays have a branch, and reports a retirement that holds against them.
+
+// Stances returns what [operate.Retirement] must know about the living relays.
+func (o Outbox) Stances(ctx context.Context) (func(topic, branch string) []operate.Stance, error) {
+	relays, _, err := o.Relays(ctx)
+	return func(topic, branch string) (all []operate.Stance) {
+		for _, r := range relays {
+			if !r.expired && r.report.Fleet != nil {
+				all = append(all, r.stance(o.Backend.Traits().Schema, topic, branch))
+			}
+		}
+		return all
+	}, err
+}
+
+// stance goes by the relay's route for the topic, and by the branches that it says it lacks. If both
+// lists are cut, the relay counts as having and as lacking the branch, so that nothing is taken from it.
+func (r Relay) stance(schema, topic, branch string) operate.Stance {
+	says := r.report.Fleet
+	s := operate.Stance{Host: r.Host, KeepsRetired: says.Seals, KeepsPermitted: says.Permits}
+	listed := r.missingBranches()[topic]
+	at := slices.IndexFunc(says.Names, func(route selfreport.RouteNames) bool {
+		return relay.MatchTopic(route.Topic, topic) && relay.MatchTopic(cmp.Or(route.Schema, "*"), schema)
+	})
+	switch {
+	case slices.Contains(listed, branch):
+		s.Lacks = true
+	case at >= 0:
+		exit, named := operate.Routing{Exits: says.Names[at].Exits}.Resolve(branch)
+		s.Lacks, s.Has = !named, exit.Name == branch && !exit.Retired
+	case len(listed) > 0:
+		s.Has = says.Seals // an earlier release lists only one branch for each topic
+	default:
+		s.Lacks, s.Has = r.lacksMore, true
+	}
+	return s
+}
+
+// skippedBranches is about branches that get no copies although a relay's routes have them.
+func (s *Status) skippedBranches(r Relay) (all []Concern) {
+	if r.report.Fleet == nil {
+		return nil
+	}
+	skipped := branchesByTopic(r.report.Fleet.Skips)
+	for _, topic := range slices.Sorted(maps.Keys(skipped)) {
+		if s.only == "" || slices.Contains(skipped[topic], s.only) {
+			cause, hint := selfreport.ExplainOverruled(topic, skipped[topic])
+			all = append(all, Concern{Kind: "loss", Text: capital(cause), Hint: capital(hint) + "."})
+		}
+	}
+	return all
+}
+
+// CheckRetirements is a check for "doctor", which needs no routes of its own for it.
+func (o Outbox) CheckRetirements(ctx context.Context) (found doctor.Findings, _ error) {
+	relays, _, err := o.Relays(ctx)
+	for _, r := range relays {
+		for _, c := range new(Status).skippedBranches(r) {
+			f := doctor.Finding{Severity: doctor.Action, Problem: c.Text, Hint: c.Hint}
+			if r.delivers() && !slices.Contains(found, f) {
+				found = append(found, f)
+			}
+		}
+	}
+	return found, err
+}

@@ -1,0 +1,184 @@
+package routing
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/stored/branchrecord"
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay/internal/errclass"
+)
+
+// This file decides how a route splits a topic whose record may say otherwise. It reads no clock and
+// no database. docs/internals/branches.md has the same rules as a table.
+
+// Stored is what a relay knows of one topic's branches from the database.
+type Stored struct {
+	Record     string
+	Conditions ability.Conditions
+	// Unread says that the store keeps conditions, and that they have yet to be read.
+	Unread bool
+	// Seals says that all relays keep seals, so that a record may gain them.
+	Seals bool
+}
+
+// Decision is the result of [Fork.Decide].
+type Decision struct {
+	// Fork is how the topic is recorded and split. It is nil if the whole topic must wait.
+	Fork *Fork
+	// Lacked branches take new events by the record, and the route does not name them.
+	Lacked []string
+	// Overruled branches take new events by the route, and an operator has retired them against it.
+	Overruled []string
+	// Revived branches take new events by the route, and are retired only by the record, which gives way.
+	Revived []string
+	// Permitted branches may be left out until the given time.
+	Permitted map[string]time.Time
+	// MayOvertake says that the route may send new events to the place of a lacked branch.
+	MayOvertake bool
+}
+
+// Decide compares a route's branches with what is stored. now is by the database's clock.
+func (f *Fork) Decide(s Stored, now time.Time) Decision {
+	s.Record = branchrecord.At(s.Record, now)
+	d := f.compare(s)
+	keepsPermission := slices.ContainsFunc(f.Names, d.Permits)
+	switch {
+	case d.MayOvertake:
+	case s.Unread && len(d.Revived) > 0: // they may be overruled
+	case len(d.Lacked)+len(d.Overruled) > 0 || keepsPermission:
+		d.Fork = f.merged(d, s)
+	default:
+		isSealed := s.Record != "" && s.Record == f.sealed.Record
+		d.Fork = f.Own(s.Seals || isSealed)
+	}
+	return d
+}
+
+// compare returns a decision without its fork.
+func (f *Fork) compare(s Stored) Decision {
+	d := Decision{
+		Lacked:    branchrecord.Lacked(s.Record, func(name string) bool { return f.Takers[name] != nil }),
+		Permitted: branchrecord.Permissions(s.Record),
+	}
+	for _, b := range f.BranchRoutes {
+		switch name := b.Rule.Name; {
+		case b.Rule.Retired, d.Permits(name), !branchrecord.Has(s.Record, branchrecord.Retired(name)):
+		case branchrecord.Has(s.Conditions.Retired, name):
+			d.Overruled = append(d.Overruled, name)
+		default:
+			d.Revived = append(d.Revived, name)
+		}
+	}
+	if len(d.Lacked) > 0 {
+		flowing := f.flowing(d, s.Record)
+		beginsToSend := func(b *Route) bool {
+			sends := !b.Rule.Retired && !b.Drop && !slices.Contains(d.Overruled, b.Rule.Name)
+			return sends && !flowing[b.Rule.Name]
+		}
+		d.MayOvertake = len(f.Names) == 0 || slices.ContainsFunc(f.BranchRoutes, beginsToSend)
+	}
+	return d
+}
+
+// flowing returns the route's branches that already take new events by a record, under any of their names.
+func (f *Fork) flowing(d Decision, record string) map[string]bool {
+	all := map[string]bool{}
+	for _, name := range slices.AppendSeq(branchrecord.Active(record), maps.Keys(d.Permitted)) {
+		if b := f.Takers[name]; b != nil {
+			all[b.Rule.Owner] = true
+		}
+	}
+	return all
+}
+
+// merged returns the route's branches together with what the record adds to them. It returns nil if the
+// conditions of a lacked branch are not proven, or if no branch would take new events.
+func (f *Fork) merged(d Decision, s Stored) *Fork {
+	var branches []*Route
+	var entries []string
+	flowing := f.flowing(d, s.Record)
+	for _, b := range f.BranchRoutes {
+		rule := b.Rule
+		switch {
+		case rule.Retired:
+		case slices.Contains(d.Overruled, rule.Name):
+			rule.Retired = true
+			entries = append(entries, branchrecord.Retired(rule.Name))
+		case d.Permits(rule.Name):
+			entries = append(entries, branchrecord.Permission(rule.Name, d.Permitted[rule.Name])...)
+		case len(d.Lacked) > 0 && !flowing[rule.Name]: // it only drops, and must count as new when it begins to send
+			entries = append(entries, branchrecord.Retired(rule.Name))
+		}
+		branches = append(branches, &Route{Rule: rule})
+	}
+	stored := parseConditions(s.Conditions.Text)
+	for _, name := range d.Lacked {
+		rule, seal := provenRule(name, s.Record, stored[name])
+		if seal == "" {
+			return nil
+		}
+		branches = append(branches, &Route{Rule: rule})
+		entries = append(entries, name, seal)
+	}
+	takesEvents := slices.ContainsFunc(branches, func(b *Route) bool { return !b.Rule.Retired })
+	if len(d.Overruled) > 0 && !takesEvents {
+		return nil
+	}
+	fork := f.sealed.withEntries(entries)
+	fork.BranchRoutes, fork.Conditions = branches, conditionsOf(branches)
+	return fork
+}
+
+// Permits reports whether routes may leave out a branch that still takes new events.
+func (d Decision) Permits(branch string) bool { return !d.Permitted[branch].IsZero() }
+
+// Deviates reports whether the topic is not simply split as its route says, or has a permission.
+func (d Decision) Deviates() bool {
+	return d.Fork == nil || len(d.Lacked)+len(d.Overruled)+len(d.Permitted) > 0
+}
+
+// Explain says why a topic or some of its copies wait, and returns the first branch that this is about.
+func (d Decision) Explain(topic string) (branch string, why error) {
+	var cause, hint string
+	switch {
+	case len(d.Lacked) > 0:
+		branch = d.Lacked[0]
+		cause, hint = selfreport.ExplainLack(topic, d.Fork == nil, d.Lacked...)
+	case len(d.Overruled) > 0:
+		branch = d.Overruled[0]
+		cause, hint = selfreport.ExplainOverruled(topic, d.Overruled)
+		cause += ", and no other branch is left"
+	default:
+		branch = d.Revived[0]
+		cause = fmt.Sprintf("topic %q waits until the relay has read whether an operator retired its branch %q", topic, branch)
+		hint = "if that lasts, see the relay's log"
+	}
+	return branch, errclass.Hint(errors.New(cause), hint)
+}
+
+// Interim returns the record to write before the fork's own, or nil. The store waits for the copies of
+// former branches only if the record gains a name. So a recorded branch must leave the record first
+// if it could overtake such copies: if it takes over from another branch, or ends its retirement.
+func (f *Fork) Interim(record string) []string {
+	recorded, permitted := strings.Split(record, ","), branchrecord.Permissions(record)
+	leaving := map[string]bool{}
+	for _, name := range recorded {
+		b, retired := f.Takers[name], branchrecord.Retired(name)
+		wasRetired := slices.Contains(recorded, retired) && permitted[name].IsZero()
+		returns := wasRetired && !slices.Contains(f.Entries, retired) && slices.Contains(f.Names, name)
+		if b != nil && (b.Rule.Owner != name || returns) {
+			leaving[b.Rule.Owner] = true
+		}
+	}
+	rest := slices.DeleteFunc(slices.Clone(recorded), func(entry string) bool { return leaving[entry] })
+	if len(rest) == len(recorded) {
+		return nil
+	}
+	return rest
+}
