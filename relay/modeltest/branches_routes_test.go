@@ -36,6 +36,9 @@ type limb struct {
 
 func branchName(place, renames int) string { return fmt.Sprint(places[place], renames) }
 
+// placeOf returns the place of a branch, or of a plain route for "".
+func placeOf(branch string) string { return (branch + places[0])[:1] }
+
 // formerNames returns the names of a place's branch before the given number of renames.
 func formerNames(place, renames int) (names []string) {
 	for i := range renames {
@@ -66,6 +69,15 @@ func (v *version) routes() []relay.Route {
 		}
 	}
 	return []relay.Route{r}
+}
+
+func (v *version) String() string {
+	r := v.routes()[0]
+	text := fmt.Sprintf("from %s, plain %t, formerly %v, drop %t", v.from.Format(time.StampMilli), v.plain, r.Formerly, r.Drop)
+	for _, b := range r.Branches {
+		text += fmt.Sprintf("; %s %q %v formerly %v retired %t", b.Name, b.Type, b.WhenHeaders, b.Formerly, b.Retired)
+	}
+	return text + "\n"
 }
 
 // placesOf returns where the version sends an event.
@@ -118,6 +130,14 @@ func (v version) changed(r *rand.Rand) *version {
 	return &v
 }
 
+// namedAs returns the version with the names of a later one, because a branch can only name lower numbers as former.
+func (v version) namedAs(later *version) *version {
+	for i, l := range later.branches {
+		v.branches[i].renames, v.branches[i].formerly = l.renames, l.formerly
+	}
+	return &v
+}
+
 // remedied returns the version in which every branch that there ever was has a route.
 func (v version) remedied() *version {
 	v.plain = false
@@ -131,6 +151,7 @@ func (v version) remedied() *version {
 // rerouting gives the relays of a world their routes, and changes them.
 type rerouting struct {
 	world    *world
+	operator *operator
 	versions []*version
 	given    *version // what relays get in place of the latest version, or nil
 	has      map[*process]*version
@@ -142,7 +163,7 @@ func newRerouting(w *world, seed uint64) *rerouting {
 	for range r.IntN(6) {
 		v = v.changed(r)
 	}
-	return &rerouting{world: w, versions: []*version{v}, has: map[*process]*version{}, configs: map[*process]relay.Config{}}
+	return &rerouting{world: w, operator: newOperator(w), versions: []*version{v}, has: map[*process]*version{}, configs: map[*process]relay.Config{}}
 }
 
 func (o *rerouting) latest() *version { return o.versions[len(o.versions)-1] }
@@ -165,6 +186,9 @@ func (o *rerouting) play(ctx context.Context, s step) {
 	r := rand.New(rand.NewPCG(s.seed, 64))
 	if s.op == "edit routes" {
 		o.add(o.latest().changed(r))
+	}
+	if s.op == "revert routes" && len(o.versions) > 1 { // a rollback, or after one a fix forward
+		o.add(o.versions[len(o.versions)-2].namedAs(o.latest()))
 	}
 	outdated := slices.DeleteFunc(o.world.live(), func(p *process) bool { return o.has[p] == o.latest() })
 	if len(outdated) == 0 {
@@ -191,7 +215,8 @@ func (o *rerouting) reload(p *process) {
 
 // finish ends the rollout. Events may then wait only for a branch that the routes lack,
 // and only until an operator brings that back.
-func (o *rerouting) finish() (breaches []string) {
+func (o *rerouting) finish(ctx context.Context) (breaches []string) {
+	o.operator.finish(ctx)
 	for _, p := range o.world.live() {
 		o.reload(p)
 	}

@@ -21,20 +21,29 @@ import (
 //     version of the routes sends its event there.
 //  2. Nothing lost: some version that was in force while an event waited has been carried out in
 //     full. Each of its places has the event, or has refused it for good. If it has no place, the
-//     event is dropped or a dead letter, as that version says.
-//  3. In order: at each place, first deliveries keep the order of model_test.go.
+//     event is dropped or a dead letter, as that version says, unless a missing branch has taken it.
+//     So a branch that all versions have never misses an event, whatever step an operator follows.
+//  3. In order: at each place, first deliveries keep the order of model_test.go. That holds for the
+//     events which the routes that settled them send there. A relay without a lease may still be
+//     sending an event by a plain route after another relay's branches have passed it over.
 //  4. Without a fault, no place gets an event twice. Changing the routes is no fault.
+//
+// A branch ends only by name. One that is merely missing from a version goes on taking events by its
+// earlier conditions. operator_test.go has what an operator can give up on purpose.
 func TestModel_BranchesKeepTheGuarantees(t *testing.T) {
 	t.Parallel()
-	editing := []string{"edit routes", "edit routes", "roll", "roll"}
+	editing := []string{"edit routes", "edit routes", "roll", "roll", "revert routes", "follow", "follow", "undo retire"}
 	rapid.Check(t, func(rt *rapid.T) {
 		var h history
-		switch rapid.SampledFrom([]string{"fixed routes", "restores", "faultless", "faults", "leaseless", "leaseless"}).Draw(rt, "kind") {
+		switch rapid.SampledFrom([]string{"fixed routes", "restores", "retirements", "faultless", "faults", "leaseless", "leaseless"}).Draw(rt, "kind") {
 		case "fixed routes":
 			h = drawHistory(rt, writing, joining, failing, breaking)
 			h.leases = true
 		case "restores":
 			h = drawHistory(rt, writing, joining, failing, []string{"backup", "backup", "restore", "restore", "promotion"})
+			h.leases = true
+		case "retirements":
+			h = drawHistory(rt, writing, joining, failing, []string{"retire", "retire", "follow"})
 			h.leases = true
 		case "faultless":
 			h = drawHistory(rt, writing, editing, joining, failing)
@@ -95,6 +104,7 @@ type arrival struct{ place, body string }
 type outcome struct {
 	gone          time.Time // its own row had left by then
 	dead, dropped bool
+	places        []string // to which the history says that it went
 }
 
 // check returns every breach of the rules.
@@ -104,8 +114,8 @@ func (o *rerouting) check() (breaches []string) {
 	for _, e := range w.model.events {
 		events[e.body()] = e
 	}
-	first := map[arrival]int{}
-	for i, a := range w.server.Log() {
+	first, log := map[arrival]int{}, w.server.Log()
+	for i, a := range log {
 		e, at := events[string(a.Payload)], arrival{a.Event.Destination, string(a.Payload)}
 		if first[at] == 0 {
 			first[at] = i + 1
@@ -118,7 +128,9 @@ func (o *rerouting) check() (breaches []string) {
 		case a.Topic != e.row.Topic || a.Event.Key != e.row.Key.Key || a.Identity != e.row.EventID.String():
 			breach("changed: %v arrived as topic %q, key %q", at, a.Topic, a.Event.Key)
 		case a.Branch != "" && !strings.HasPrefix(a.Branch, at.place),
-			!slices.ContainsFunc(o.inForce(e, a.At), func(v *version) bool { return slices.Contains(v.placesOf(e.row), at.place) }):
+			!slices.ContainsFunc(o.inForce(e, a.At), func(v *version) bool {
+				return slices.Contains(v.placesOf(e.row), at.place) || slices.Contains(o.carriedBy(v, e.row, a.At), at.place)
+			}):
 			breach("wrong place: %v by the branch %q", at, a.Branch)
 		}
 	}
@@ -128,14 +140,16 @@ func (o *rerouting) check() (breaches []string) {
 	}
 	for _, e := range w.model.events {
 		out := outcomes[e.body()]
+		has := func(place string) bool {
+			refused := out.dead && e.fate.final && place == fatedPlace(e.row.Topic)
+			return first[arrival{place, e.body()}] > 0 || refused || o.operator.gaveUp(e, place, out.gone)
+		}
 		carriedOut := func(v *version) bool {
 			all := v.placesOf(e.row)
 			if len(all) == 0 {
-				return v.drop && out.dropped || !v.drop && out.dead
+				return v.drop && out.dropped || !v.drop && out.dead || slices.ContainsFunc(o.carriedBy(v, e.row, out.gone), has)
 			}
-			return !slices.ContainsFunc(all, func(place string) bool {
-				return first[arrival{place, e.body()}] == 0 && !(out.dead && e.fate.final && place == fatedPlace(e.row.Topic))
-			})
+			return !slices.ContainsFunc(all, func(place string) bool { return !has(place) })
 		}
 		if !e.committed.IsZero() && !e.erased && !slices.ContainsFunc(o.inForce(e, out.gone), carriedOut) {
 			breach("lost: %s, of type %q with %v: %+v", e.body(), e.row.Type, e.row.Headers, out)
@@ -143,20 +157,30 @@ func (o *rerouting) check() (breaches []string) {
 	}
 	for _, place := range places {
 		arrived := slices.DeleteFunc(slices.Clone(w.model.events), func(e *written) bool {
-			return first[arrival{place, e.body()}] == 0 || outcomes[e.body()].dead
+			at, out := first[arrival{place, e.body()}], outcomes[e.body()]
+			if at == 0 || out.dead {
+				return true
+			}
+			passedOver := log[at-1].Branch == "" && !slices.Contains(out.places, place)
+			return passedOver && w.model.faulty
 		})
 		for _, a := range arrived {
 			for _, b := range arrived {
 				// Copies have other ids, so those no longer tell the order within one promotion.
 				together := scheduled(a) && scheduled(b) && (a.tx == b.tx || a.row.Queued.Equal(b.row.Queued))
 				if !together && a.precedes(b) && first[arrival{place, a.body()}] > first[arrival{place, b.body()}] {
-					breach("out of order at %s: %s after %s", place, a.body(), b.body())
+					late, early := log[first[arrival{place, a.body()}]-1], log[first[arrival{place, b.body()}]-1]
+					breach("out of order: at %s, %s by %q after %s by %q, on %s", place, a.body(), late.Branch, b.body(), early.Branch, early.At.Format(time.StampMilli))
 				}
 			}
 		}
 	}
 	for _, v := range w.server.Violations() {
 		breach("violation: %s", v)
+	}
+	breaches = append(breaches, o.operator.breaches...)
+	if len(breaches) > 0 {
+		breach("the versions of the routes:\n%v\nthe operator's commands:\n%s", o.versions, strings.Join(o.operator.ran, "\n"))
 	}
 	return breaches
 }
@@ -170,17 +194,23 @@ func (o *rerouting) outcomes(events map[string]*written, first map[arrival]int, 
 		if out.gone.IsZero() || at.Before(out.gone) {
 			out.gone = at
 		}
-		all[body], events[body].row.Queued = outcome{out.gone, out.dead || dead, out.dropped || dropped}, row.Queued
+		if _, branch := relay.CutBranch(row.Topic); !dead && !dropped {
+			out.places = append(out.places, placeOf(branch))
+		}
+		all[body], events[body].row.Queued = outcome{out.gone, out.dead || dead, out.dropped || dropped, out.places}, row.Queued
 	}
 	for _, d := range o.world.db.Delivered() {
 		_, branch := relay.CutBranch(d.Topic)
 		dropped := d.LastError == relay.DroppedNote
-		if note(d.Row, d.At, false, dropped); !dropped && first[arrival{(branch + places[0])[:1], string(d.Payload)}] == 0 {
+		if note(d.Row, d.At, false, dropped); !dropped && first[arrival{placeOf(branch), string(d.Payload)}] == 0 {
 			breach("lost: %s is in the history for the branch %q, and never was accepted", d.Payload, branch)
 		}
 	}
 	for _, d := range o.world.db.Dead() {
-		if note(d.Row, d.At, true, false); !events[string(d.Payload)].fate.final && !strings.Contains(d.Cause, "no branch takes") {
+		note(d.Row, d.At, true, false)
+		_, branch := relay.CutBranch(d.Topic)
+		cancelled := o.operator.cancelled[arrival{placeOf(branch), string(d.Payload)}]
+		if !events[string(d.Payload)].fate.final && !strings.Contains(d.Cause, "no branch takes") && !cancelled {
 			breach("dead without a reason: %s (%s)", d.Payload, d.Cause)
 		}
 	}
@@ -196,4 +226,23 @@ func (o *rerouting) inForce(e *written, until time.Time) []*version {
 	return slices.DeleteFunc(slices.Clone(o.versions), func(v *version) bool {
 		return v.from.After(until) || !o.world.model.faulty && !v.until.IsZero() && v.until.Before(e.committed)
 	})
+}
+
+// carriedBy returns the places of the branches that a version does not name, and that take an event
+// by another version which some relay has had until then. A deployer ends all branches by name.
+func (o *rerouting) carriedBy(v *version, row relay.Row, until time.Time) (all []string) {
+	if v.plain || o.world.deploy != nil {
+		return nil
+	}
+	for _, other := range o.versions {
+		if other.plain || other.from.After(until) {
+			continue
+		}
+		for _, place := range other.placesOf(row) {
+			if i := slices.Index(places[:], place); !v.knows(branchName(i, other.branches[i].renames)) {
+				all = append(all, place)
+			}
+		}
+	}
+	return all
 }

@@ -205,7 +205,7 @@ func drawHistory(rt *rapid.T, ops ...[]string) history {
 		case "outage", "pause", "errors", "losses", "rotate login", "lock":
 			s.lasts = between("lasts", 100*time.Millisecond, 40*time.Second)
 			s.seed = rapid.Uint64().Draw(rt, "seed")
-		case "failover", "promotion", "edit routes", "roll":
+		case "failover", "promotion", "edit routes", "revert routes", "roll", "retire", "roll back":
 			s.seed = rapid.Uint64().Draw(rt, "seed")
 		}
 		h.steps = append(h.steps, s)

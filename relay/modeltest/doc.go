@@ -7,5 +7,6 @@
 // The receiver files draw destinations that half work. receiver_rules_test.go states their rules.
 // The fleet files draw relays that differ, and rollouts. fleet_rules_test.go states their rules.
 // The branches files draw routes with branches, and changes of them. branches_test.go states their rules.
+// operator_test.go plays the operator who follows what "status" prints about them.
 // bad_rollout_test.go draws relays with a wrong configuration, and states its own rules.
 package modeltest

@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"pgregory.net/rapid"
 
+	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -21,9 +23,10 @@ import (
 //
 //  5. No hole: once a branch has had an event of a key, it gets every later one that it takes,
 //     until routes come into force that say otherwise.
+//  6. The printed steps let a rollback go ahead: its relay becomes ready.
 func TestModel_ARolloutChangesTheBranchesOnce(t *testing.T) {
 	t.Parallel()
-	rolling := []string{"surge", "surge", "reload", "replace", "replace", "undo", "relapse"}
+	rolling := []string{"surge", "surge", "reload", "replace", "replace", "undo", "relapse", "roll back"}
 	rapid.Check(t, func(rt *rapid.T) {
 		endings := rapid.SampledFrom([][]string{nil, {"kill"}}).Draw(rt, "endings")
 		h := drawHistory(rt, []string{"write", "write", "outage"}, rolling, endings)
@@ -119,6 +122,73 @@ func (d *deployer) play(ctx context.Context, s step) {
 		d.former.until = d.resumes
 		d.add(d.target)
 	}
+}
+
+// rollBack starts a relay whose routes lack branches, and follows the printed steps. Then it completes
+// the rollback, abandons it, or fixes forward.
+func (d *deployer) rollBack(ctx context.Context, s step) {
+	time.Sleep(time.Until(d.resumes))
+	w, r, old := d.world, rand.New(rand.NewPCG(s.seed, 80)), new(*d.latest())
+	stop := func(all ...*process) {
+		for _, p := range all {
+			w.disturb(ctx, p, step{op: "stop"})
+		}
+	}
+	traffic := func(length time.Duration) {
+		for range length / introduction {
+			w.play(ctx, step{op: "write", topic: "a", key: "k"})
+			w.play(ctx, step{op: "write", topic: "b", key: "k"})
+			time.Sleep(introduction)
+		}
+	}
+	stop(d.without(d.latest())...)
+	d.target, d.former = d.latest(), nil
+	traffic(introduction)
+	if !d.isSettled() {
+		return
+	}
+	old.plain, old.branches[1+r.IntN(2)].absent = r.IntN(2) == 0, true
+	deployed := w.live()
+	d.given = old
+	w.start(ctx)
+	d.given = nil
+	returned := w.relays[len(w.relays)-1]
+	for range 3 { // the status shows one topic at a time
+		traffic(2 * introduction)
+		d.operator.follow(ctx)
+	}
+	traffic(takeoverBound)
+	if err := returned.relay.Ready(); err != nil && strings.Contains(err.Error(), "not retired") {
+		d.operator.breaches = append(d.operator.breaches, "not ready after the printed steps: "+err.Error())
+	}
+	switch r.IntN(4) {
+	case 0:
+		stop(deployed...)
+		d.latest().until = time.Now().Add(takeoverBound)
+		d.add(old)
+		d.target = old
+	case 1:
+		stop(returned)
+		w.start(ctx)
+		traffic(introduction)
+		stop(deployed...)
+	case 2:
+		d.operator.play(ctx, step{op: "undo retire"})
+		fallthrough
+	default:
+		stop(returned)
+	}
+	d.resumes = time.Now().Add(takeoverBound)
+}
+
+// isSettled reports whether both topics have the record of the routes in force, and those have branches.
+func (d *deployer) isSettled() bool {
+	var names []string
+	for _, b := range d.latest().routes()[0].Branches {
+		names = append(names, b.Name)
+	}
+	records := d.world.db.(inMemory).Controls()
+	return len(records) == 2 && !slices.ContainsFunc(records, func(c relay.Control) bool { return !slices.Equal(branchrecord.Names(c.Reason), names) })
 }
 
 // holes returns the breaches of rule 5.

@@ -171,7 +171,7 @@ func (w *world) settleDown(ctx context.Context) (breaches []string) {
 		w.start(ctx)
 	}
 	if w.routes != nil {
-		breaches = w.routes.finish()
+		breaches = w.routes.finish(ctx)
 	}
 	// Quiet for longer than the longest backoff, so that no late outcome is on
 	// its way: a relay without a lease may change what another one wrote.
@@ -286,8 +286,12 @@ func (w *world) play(ctx context.Context, s step) {
 		w.admin.failOver(s)
 	case "backup", "restore", "promotion", "reset ids", "import", "swap", "rotate login":
 		w.admin.play(s)
-	case "edit routes", "roll":
+	case "edit routes", "revert routes", "roll":
 		w.routes.play(ctx, s)
+	case "follow", "retire", "undo retire":
+		w.routes.operator.play(ctx, s)
+	case "roll back":
+		w.deploy.rollBack(ctx, s)
 	case "surge", "reload", "replace", "kill", "undo", "relapse":
 		w.deploy.play(ctx, s)
 	case "switchover":
