@@ -17,19 +17,12 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-// A relay accepts the schema version after its own. The latest release must always be able to run.
-func TestReleases_RunOnTheCurrentTables(t *testing.T) {
+// A rollback returns to the last release, and leaves the tables as they are.
+func TestReleases_TheLastRunsOnTheCurrentTables(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	all := releases(t)
-	for i, r := range all {
-		if r.schema+1 >= outbox.SchemaVersion || i == len(all)-1 {
-			t.Run(r.name, func(t *testing.T) { runsOnTheCurrentTables(t, r) })
-		}
-	}
-}
-
-func runsOnTheCurrentTables(t *testing.T, r release) {
+	r := all[len(all)-1]
 	released := testenv.ReleasedCommand(t, r.commit)
 	if r.hasMongoDB() {
 		t.Run("mongodb", func(t *testing.T) { opensWholeOnMongoDB(t, released, r, true) })

@@ -12,7 +12,7 @@ import (
 )
 
 // Number is the place of this release in scripts/releases.txt, counted from 1.
-const Number = 8
+const Number = 9
 
 // Check returns a [relay.Misconfigured] error if an outbox needs a later release than this one.
 func Check(lowest int) error {

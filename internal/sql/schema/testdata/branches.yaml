@@ -11,4 +11,8 @@ routes:
     branches:
       - {name: kept, destination: retiring.kept}
       - {name: old, destination: retiring.old, retired: true}
+  - topic: overruled
+    branches:
+      - {name: kept, destination: overruled.kept}
+      - {name: skipped, destination: overruled.skipped, type: "order.*"}
   - topic: "*"

@@ -99,6 +99,19 @@ if [ -n "$retiring" ]; then
 	sed 's/retired: false/retired: true/' "$tmp/postrider.yaml" >"$tmp/retired.yaml"
 	"$postrider" relay --once --config "$tmp/retired.yaml" || [ $? = 1 ]
 fi
+# From the eighth release on, an operator can retire a branch against a running relay, which then skips it.
+if "$postrider" help | grep -q '^ *retire '; then
+	cat >"$tmp/overruled.yaml" <<YAML
+brokers: [{url: "file:$tmp/overruled.jsonl"}]
+routes: [{topic: overruled, branches: [{name: kept}, {name: skipped, type: "order.*"}]}]
+YAML
+	write overruled
+	"$postrider" relay --config "$tmp/overruled.yaml" &
+	until "$postrider" events --topic overruled | grep -q 'no pending'; do sleep 1; done
+	"$postrider" retire --topic overruled --branch skipped --by operator
+	kill $!; wait
+	write overruled
+fi
 sql 'DROP TABLE refusing'
 "$postrider" pause --topic paused --by operator --reason maintenance
 write paused

@@ -60,8 +60,8 @@ func newMariaDB(s *stage) *mariadb {
 	url := m.Database(s.T)
 	s.database = url[strings.LastIndexByte(url, '/')+1:]
 	s.writer, s.relayer = m.User(s.T), m.User(s.T)
-	s.install("migrate", "up", "--database", url)
-	m.Exec(s.T, "USE "+s.database+";"+s.install("grants", "--database", url, "--writer", s.writer, "--relay", s.relayer)+
+	postrider(s.T, "migrate", "up", "--database", url)
+	m.Exec(s.T, "USE "+s.database+";"+postrider(s.T, "grants", "--database", url, "--writer", s.writer, "--relay", s.relayer)+
 		"CREATE TABLE account (name VARCHAR(50) PRIMARY KEY, version BIGINT NOT NULL);"+
 		"CREATE TABLE truth (event_id VARCHAR(36) PRIMARY KEY, topic TEXT NOT NULL, `key` TEXT NOT NULL, version BIGINT NOT NULL, due DATETIME(6));"+
 		"GRANT SELECT, UPDATE ON account TO "+s.writer+"; GRANT INSERT ON truth TO "+s.writer)

@@ -38,13 +38,18 @@ func newDeployment(s *stage, first revision) *deployment {
 
 // surge starts a relay, and returns when it is ready.
 func (d *deployment) surge(to revision) {
+	p := d.start(to)
+	d.until(p.name+" is ready", p.ready)
+}
+
+func (d *deployment) start(to revision) *process {
 	name := fmt.Sprint("pod-", len(d.relays))
 	d.note("%s starts with %+v", name, to)
 	p := newProcess(d.T, d.dir, name, fmt.Sprintf("%s\nroutes: [{headers: {relay: %s}, %s}]\nadmin: {listen: \"127.0.0.1:0\"}\n", d.base, name, to.route))
 	p.program = to.program
 	d.relays, d.pods = append(d.relays, p), append(d.pods, p)
 	p.start()
-	d.until(name+" is ready", p.ready)
+	return p
 }
 
 // replace stops the pod i after it has run beside its successor for long enough to hand over lanes.

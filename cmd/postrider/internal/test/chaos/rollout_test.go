@@ -3,7 +3,6 @@
 package chaos
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -11,20 +10,8 @@ import (
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
-// The releases that the rounds roll from and back to.
-const (
-	fourthRelease  = "968f0876e9b6d3f46a70e58060c42036bd307c02"
-	fifthRelease   = "618293f9d0fccab52322906ded1dc7438a1bf156"
-	sixthRelease   = "eeae02dc922807cfd08a5bbd8f4cdbd447a3e206"
-	seventhRelease = "8e0487d699e7af792acd76b3dbdf06020059b73f"
-)
-
-// onSchema6 gives a round the newest tables on which the fourth and the fifth release run.
-func onSchema6(t *testing.T, p plan) plan {
-	t.Helper()
-	p.installer = testenv.ReleasedCommand(t, seventhRelease)
-	return p
-}
+// lastRelease is the only one beside which the current relays are tested.
+const lastRelease = "99a6e4488ea86c10f71c4f9b972ce037ea080cd9"
 
 // takeoverBound is the longest takeover that docs/guarantees.md names, on an overloaded machine.
 func (s *stage) takeoverBound() time.Duration {
@@ -34,29 +21,12 @@ func (s *stage) takeoverBound() time.Duration {
 	return 2800 * time.Millisecond
 }
 
+// The webhook is down through both rollouts, so each release takes over the copies that the other has left.
 func TestRollout_FromTheLastReleaseAndBack(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	rollWithBranches(t, rolloutPlan, seventhRelease)
-}
-
-func TestRollout_FromTheSixthReleaseAndBack(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	rollWithBranches(t, rolloutPlan, sixthRelease)
-}
-
-func TestRollout_FromTheFifthReleaseAndBack(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	rollWithBranches(t, onSchema6(t, rolloutPlan), fifthRelease)
-}
-
-// rollWithBranches keeps the webhook down through both rollouts, so each release takes over the
-// copies that the other has left.
-func rollWithBranches(t *testing.T, p plan, commit string) {
-	released := revision{testenv.ReleasedCommand(t, commit), withHook}
-	eachStore(t, p, func(s *stage) {
+	released := revision{testenv.ReleasedCommand(t, lastRelease), withHook}
+	eachStore(t, rolloutPlan, func(s *stage) {
 		d := newDeployment(s, released)
 		stop := s.write(s.plan.writers)
 		s.flow(50)
@@ -68,29 +38,6 @@ func rollWithBranches(t *testing.T, p plan, commit string) {
 			s.hook.Resume()
 			s.goesOn("the webhook", s.hook.read, 50)
 		}
-		s.finish(stop)
-		s.checkWaits(s.takeoverBound())
-	})
-}
-
-// The current relays stand by for as long as one of that release runs.
-func TestRollout_FromTheFourthReleaseAndBack(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	released := revision{program: testenv.ReleasedCommand(t, fourthRelease)}
-	eachStore(t, onSchema6(t, rolloutPlan), func(s *stage) {
-		s.hook.temporary = true // no route leads there
-		d := newDeployment(s, released)
-		stop := s.write(s.plan.writers)
-		s.flow(50)
-		d.replace(0, revision{})
-		current := d.pods[1]
-		current.awaitLine("is of an earlier release")
-		if slices.ContainsFunc(s.read(), func(m message) bool { return m.relay == current.name }) {
-			s.Error("a current relay has delivered beside the release")
-		}
-		d.replace(0, revision{})
-		d.roll(released)
 		s.finish(stop)
 		s.checkWaits(s.takeoverBound())
 	})

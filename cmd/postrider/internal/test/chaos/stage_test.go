@@ -70,8 +70,6 @@ type plan struct {
 	proxiedStream bool
 	// settings are added to PostgreSQL's.
 	settings map[string]string
-	// installer is the program that migrates the SQL tables and prints their grants. Default: the current one.
-	installer string
 	// changes lets an administrator change the database under the relays.
 	changes bool
 	// branches sends each event to the stream and to a webhook.
@@ -217,12 +215,6 @@ func (s *stage) withStream(do func(context.Context, jetstream.JetStream) error) 
 	}
 }
 
-// install runs a command of the plan's installer.
-func (s *stage) install(args ...string) string {
-	s.Helper()
-	return commandOf(s.T, cmp.Or(s.plan.installer, testenv.Command(s.T)), args...)
-}
-
 // makeTables makes the outbox and the application's tables, with roles that may
 // do what the documentation says and no more.
 func (s *stage) makeTables() {
@@ -232,8 +224,8 @@ func (s *stage) makeTables() {
 	s.database, _, _ = strings.Cut(s.database, "?")
 	s.writer, s.relayer = s.pg.Role(s.T, "LOGIN"), s.pg.Role(s.T, "LOGIN")
 	tail := fmt.Sprint("--tail=", s.plan.tail)
-	s.install("migrate", "up", tail, "--database", url)
-	s.pg.Exec(s.T, url, s.install("grants", tail, "--writer", s.writer, "--relay", s.relayer))
+	postrider(s.T, "migrate", "up", tail, "--database", url)
+	s.pg.Exec(s.T, url, postrider(s.T, "grants", tail, "--writer", s.writer, "--relay", s.relayer))
 	s.pg.Exec(s.T, url, `CREATE TABLE account (name text PRIMARY KEY, version bigint NOT NULL);
 		CREATE TABLE truth (event_id uuid PRIMARY KEY, topic text NOT NULL, key text NOT NULL, version bigint NOT NULL, due timestamptz);
 		INSERT INTO account SELECT 'account-' || n, 0 FROM generate_series(1, `+fmt.Sprint(accounts)+`) n;
