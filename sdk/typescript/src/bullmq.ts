@@ -9,6 +9,7 @@ import { endLapsedWindow, keyOf } from "./job-deduplication.js";
 import { inWritersTrace, telemetryOf } from "./job-trace.js";
 import { kindOf } from "./rules.js";
 import { hasMethod } from "./session.js";
+import { typeRules } from "./handlers.js";
 import { forwarders, noteForwarded, noteForwarder } from "./tasks.js";
 
 /** A `Queue` of BullMQ. */
@@ -106,6 +107,7 @@ export function forward<Result = true, Event extends ReceivedEvent = ReceivedEve
   };
   noteForwarder(queues, (event) => handle(event as Event)); // Only `otherwise` needs more than a ReceivedEvent.
   forwarders.set(handle, { onlyJobs: !otherwise });
+  typeRules.set(handle, otherwise && typeRules.get(otherwise));
   return handle;
 }
 

@@ -13,8 +13,9 @@ import { inspect, types } from "node:util";
 import { longestDelaySeconds } from "./answer.js";
 import type { ReceivedEvent, RelayedEvent } from "./cloudevent.js";
 import { NeverRetryError } from "./errors.js";
-import { verdictOf } from "./failure.js";
+import { StatementTimeoutError, verdictOf } from "./failure.js";
 import { type Frame, FrameReader, type FrameWriter, type Outcome } from "./frames.js";
+import { typeRules } from "./handlers.js";
 import { type Progress, requestProgress } from "./progress.js";
 import { hasMethod } from "./session.js";
 import { NotForwardedError, requireForwarding } from "./tasks.js";
@@ -51,6 +52,7 @@ class Call {
   readonly progress: Progress = {};
   #controller: AbortController | undefined; // Most handlers never ask for the signal, which is costly to make.
   #givenUp = false;
+  timedOut = false;
 
   get signal(): AbortSignal {
     this.#controller ??= new AbortController();
@@ -61,6 +63,11 @@ class Call {
   /** Reports whether the handler has a signal that has aborted. */
   get aborted(): boolean {
     return this.#controller?.signal.aborted ?? false;
+  }
+
+  timeOut(): void {
+    this.timedOut = true;
+    this.giveUp();
   }
 
   giveUp(): void {
@@ -101,7 +108,8 @@ export class Calls {
   serve(writer: FrameWriter, output: Readable, print: (text: Buffer) => void): Promise<void> {
     const { concurrency, jobConcurrency, defaultRetries } = this.settings;
     const running = [...this.#running.keys(), ...this.#outcomes.map(({ call }) => call)];
-    writer.send({ kind: "start", concurrency, job_concurrency: jobConcurrency, ahead: true, default_retries: defaultRetries, running });
+    const types = typeRules.get(this.handler);
+    writer.send({ kind: "start", concurrency, job_concurrency: jobConcurrency, ahead: true, default_retries: defaultRetries, running, types });
     const reader = new FrameReader();
     this.#relay = { writer, reader };
     this.#requestTurn();
@@ -130,7 +138,7 @@ export class Calls {
     if (frame.kind === "output") print(frame.text);
     else if (frame.kind === "event") this.#arrived.set(frame.call, { event: frame.event, at: performance.now() });
     else if (this.#arrived.has(frame.call)) this.#abort(frame.call);
-    else if (frame.kind === "timeout") this.#running.get(frame.call)?.giveUp();
+    else if (frame.kind === "timeout") this.#running.get(frame.call)?.timeOut();
   }
 
   #abort(name: string): void {
@@ -205,7 +213,8 @@ export class Calls {
     } catch {
       // An odd error or a failing log must not leave the call without an outcome.
     }
-    return outcome.kind === "failed" && call.aborted ? { kind: "aborted" } : outcome;
+    if (outcome.kind !== "failed" || !call.aborted) return outcome;
+    return call.timedOut ? { kind: "aborted", timeout: true } : { kind: "aborted" };
   }
 }
 
@@ -223,6 +232,7 @@ function outcomeOf(error: unknown): Outcome {
   if (!verdict) return { kind: "failed", class: classOf(error) };
   if (verdict instanceof NeverRetryError) return { kind: "never_retry", class: classOf(error) };
   if (verdict instanceof NotForwardedError) return { kind: "unforwarded" };
+  if (verdict instanceof StatementTimeoutError) return { kind: "retry_later", class: classOf(error), timeout: true };
   const seconds = Math.min((verdict.delay ?? 0) / 1000, longestDelaySeconds);
   return { kind: "retry_later", class: classOf(error), delay: seconds > 0 ? seconds : 0 };
 }

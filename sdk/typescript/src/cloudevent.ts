@@ -30,6 +30,10 @@ export interface RelayedEvent extends ReceivedEvent {
   topic: string;
   /** The same as `replay`, under the name that the other libraries use. */
   generation: number;
+  /** The number of this attempt, from 1. A relay always sets it. */
+  attempt?: number;
+  /** Whether the relay gives the event up if this attempt fails. A relay always sets it. */
+  lastAttempt?: boolean;
 }
 
 export type Fields = Map<string, string>;

@@ -1,4 +1,5 @@
 // Tells an outage from a failure of one event, so that an outage makes no dead letters. No driver is imported.
+// The tests compare the codes with sdk/vectors/errors.json, as those of the other languages do.
 import { NeverRetryError, RetryLaterError } from "./errors.js";
 
 const codes = [
@@ -18,7 +19,8 @@ const mysqlNumbers = new Set([
   1040, 1044, 1045, 1049, 1129, 1203, 1226, // no connection or no login
   1047, 1053, 1152, 1158, 1159, 1160, 1161, 1927, 4031, // a lost connection
   1021, 1041, 1114, 1290, 1792, 1836, // no resources, or a replica
-  1205, 1213, 1317, 1969, 3024, // a conflict or a timeout
+  1020, 1205, 1213, 3058, 3101, // a conflict
+  1317, 1969, 3024, // a kill or a timeout
   45009, 45012, 45013, 45026, 45028, // the same in MariaDB's connector
 ]);
 
@@ -57,13 +59,24 @@ function isOutage(error: Fields): boolean {
     [error.errorLabels].flat().some((label) => mongoLabels.includes(label as string));
 }
 
+const sqlTimeouts = new Set(["57014", "25P03", "25P04", "1969", "3024"]);
+const mongoTimeout = 50;
+
+/** The database or the event may be too slow. The relay decides that by what other events do. */
+export class StatementTimeoutError extends RetryLaterError {}
+
+function isTimeout(error: Fields): boolean {
+  if ("errmsg" in error) return error.code === mongoTimeout;
+  return [error.code, error.originalCode, error.errno].some((code) => sqlTimeouts.has(String(code))) || error.message === "Query read timeout";
+}
+
 /** Returns what an error or its causes say about a retry, or undefined for an ordinary failure. */
 export function verdictOf(error: unknown): RetryLaterError | NeverRetryError | undefined {
   const chain = new Set([error]); // The loop also visits what it adds, and nothing twice.
   for (const each of chain) {
     if (each instanceof RetryLaterError || each instanceof NeverRetryError) return each;
     if (typeof each !== "object" || each === null) continue;
-    if (isOutage(each as Fields)) return new RetryLaterError();
+    if (isOutage(each as Fields)) return isTimeout(each as Fields) ? new StatementTimeoutError() : new RetryLaterError();
     // Each ORM keeps the driver's error under another name.
     const { cause, errors, original, driverError, meta, driverAdapterError } = each as Fields;
     for (const inner of [cause, errors, original, driverError, meta, driverAdapterError].flat()) chain.add(inner);

@@ -12,11 +12,19 @@ export interface Outcome {
   kind: "delivered" | "failed" | "retry_later" | "never_retry" | "unforwarded" | "aborted";
   class?: string;
   delay?: number;
+  /** Says that a statement or the call itself has run out of time. */
+  timeout?: boolean;
+}
+
+/** One entry of a table of handlers. */
+export interface TypeRule {
+  type: string;
+  ignored: boolean;
 }
 
 /** A frame for the relay. */
 export type Message =
-  | { kind: "start"; concurrency: number; job_concurrency?: number | undefined; ahead: boolean; default_retries: boolean; running: string[] }
+  | { kind: "start"; concurrency: number; job_concurrency?: number | undefined; ahead: boolean; default_retries: boolean; running: string[]; types?: TypeRule[] | undefined }
   | { kind: "stop" }
   | (Outcome & { call: string });
 
@@ -104,6 +112,8 @@ function eventOf(head: Head, body: Buffer): RelayedEvent {
     created: created ? new Date(created) : null,
     replay: generation,
     generation,
+    attempt: as("number", head.attempt ?? 1),
+    lastAttempt: head.last_attempt === true,
     json: () => (payload ? (JSON.parse(payload.toString()) as unknown) : null),
   };
 }

@@ -12,6 +12,7 @@ import { writerArguments } from "./writers.js";
 
 export type { RelayedEvent } from "./cloudevent.js";
 export type { DrainReport, Leftover } from "./drain.js";
+export { byType, type ByTypeOptions } from "./handlers.js";
 export { RelayError } from "./errors.js";
 export type { Delivery, Handler, RelayHandler } from "./calls.js";
 

@@ -34,6 +34,7 @@ test.each(fromRelay)("frames are read however they are split: $name", ({ bytes: 
   const expected = events.map(({ content_type, schema_version, subject_version, ...e }: Case) => ({
     ...e, key: text(e.key).replace("\ud800", "\udcff"), contentType: content_type, schemaVersion: schema_version, subjectVersion: BigInt(subject_version),
     payload: e.payload === null ? undefined : bytes(e.payload).toString("hex"), created: e.created && new Date(e.created), replay: e.generation,
+    attempt: 1, lastAttempt: false,
   }));
   for (const size of [1, 7, 1 << 20]) expect(read(bytes(stream), size)).toEqual({ events: expected, output, broken });
 });
@@ -90,14 +91,14 @@ test.each<[string, Handler, string, string, number?]>([
   expect(log).toHaveBeenCalledOnce();
 });
 
-test("a call that fails after its signal has aborted uses no attempt", async () => {
+test("a call that fails after its signal has aborted has timed out", async () => {
   const { call, send } = serve(async (_, delivery) => {
     const { signal } = { ...delivery };
     send({ kind: "timeout", call: "c" });
     await once(signal, "abort");
     signal.throwIfAborted();
   });
-  expect(await call()).toEqual({ call: "c", kind: "aborted" });
+  expect(await call()).toEqual({ call: "c", kind: "aborted", timeout: true });
 });
 
 test("the outcome of a call that blocks the event loop does not wait for the next call", async () => {

@@ -21,6 +21,7 @@ from ._errors import (
     ValidationError,
 )
 from ._event import Event, new_id
+from ._handlers import Handlers
 from ._inbox import Inbox
 from ._names import Names
 from ._outbox import Outbox
@@ -35,6 +36,7 @@ __all__ = [
     "Error",
     "Event",
     "GapError",
+    "Handlers",
     "Inbox",
     "Leftover",
     "Names",

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 
 from ._errors import NeverRetryError
-from ._failure import verdict
+from ._failure import StatementTimeoutError, verdict
 from ._frames import FrameWriter, Head, event_of, read_frames
 from ._tasks import NotForwardedError, forwarders_cause, require_forwarding
 from ._wire import Received
@@ -29,14 +29,17 @@ class Calls:
         concurrency: int,
         job_concurrency: int,
         default_retries: bool,
+        types: list[dict[str, object]] | None = None,
     ) -> None:
         self._handler = handler
-        self._start = {
+        self._start: Head = {
             "kind": "start",
             "concurrency": concurrency,
             "job_concurrency": job_concurrency,
             "default_retries": default_retries,
         }
+        if types:
+            self._start["types"] = types
         self._waiting: queue.SimpleQueue[tuple[str, Received] | None] = queue.SimpleQueue()
         self._lock = threading.Lock()
         self._relay: FrameWriter | None = None
@@ -140,6 +143,9 @@ def _failure(error: BaseException, event: Received) -> Head:
         return {"kind": "unforwarded"}
     if cause := forwarders_cause(found):  # the forwarder logs its outages
         return {"kind": "retry_later", "cause": cause}
+    if isinstance(found, StatementTimeoutError):
+        _log.warning("a statement timed out for event %s", event.id, exc_info=error)
+        return {"kind": "retry_later", "timeout": True}
     _log.warning("an event cannot be applied now and will be retried", exc_info=error)
     delay = min(found.delay or 0, _LONGEST_DELAY)
     return {"kind": "retry_later", "delay": float(delay) if delay > 0 else 0}

@@ -2,12 +2,14 @@
 
 The exceptions' classes alone cannot tell. For example, PyMySQL raises OperationalError both for a
 lost connection and for a violated CHECK constraint. No driver is imported.
+The tests compare the codes with sdk/vectors/errors.json, as those of the other languages do.
 """
 
 import errno
 import re
 import socket
 from collections.abc import Iterator
+from typing import Any
 
 from ._errors import NeverRetryError, RetryLaterError
 
@@ -21,8 +23,11 @@ _MYSQL_CODES = {
     *(1040, 1044, 1045, 1049, 1129, 1203, 1226, 2002, 2003, 2005),  # no connection or no login
     *(1047, 1053, 1152, 1158, 1159, 1160, 1161, 1927, 2006, 2013, 2055, 4031),  # a lost connection
     *(1021, 1041, 1114, 1290, 1792, 1836),  # no resources, or a replica
-    *(1205, 1213, 1317, 1969, 3024),  # a conflict or a timeout
+    *(1020, 1205, 1213, 3058, 3101),  # a conflict
+    *(1317, 1969, 3024),  # a kill or a timeout
 }
+_SQL_TIMEOUTS = "57014", "25P03", "25P04", 1969, 3024
+_MONGODB_TIMEOUT = 50
 _SQLITE_MESSAGES = re.compile("is locked|readonly database|disk I/O|disk is full|unable to open database")
 _CLASSES = {
     "asyncio.TimeoutError",
@@ -54,13 +59,17 @@ _MONGODB_LABELS = "TransientTransactionError", "UnknownTransactionCommitResult",
 _UNREACHABLE = errno.EHOSTUNREACH, errno.EHOSTDOWN, errno.ENETUNREACH, errno.ENETDOWN, errno.EADDRNOTAVAIL
 
 
+class StatementTimeoutError(RetryLaterError):
+    """The database or the event may be too slow. The relay decides that by what other events do."""
+
+
 def verdict(error: BaseException) -> RetryLaterError | NeverRetryError | None:
     """Return what an exception or its causes say about a retry, or None for an ordinary failure."""
     for cause in causes(error):
         if isinstance(cause, RetryLaterError | NeverRetryError):
             return cause
         if _is_outage(cause):
-            return RetryLaterError()
+            return StatementTimeoutError() if _is_timeout(cause) else RetryLaterError()
     return None
 
 
@@ -92,6 +101,15 @@ def _is_outage(error: BaseException) -> bool:
     # Without a SQLSTATE, the server has not answered.
     unanswered = bool(kinds & {"psycopg.OperationalError", "psycopg2.OperationalError"})
     return unanswered or getattr(error, "connection_invalidated", False) is True
+
+
+def _is_timeout(outage: BaseException) -> bool:
+    """Report whether the server has ended a statement or a transaction that took too long."""
+    error: Any = getattr(outage, "orig", None) or outage  # SQLAlchemy wraps the driver's error
+    if hasattr(error, "has_error_label"):
+        return _mongodb_code(error) == _MONGODB_TIMEOUT
+    state = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
+    return any(code in _SQL_TIMEOUTS for code in (state, *error.args[:1]))
 
 
 def _mongodb_code(error: BaseException) -> object:

@@ -79,6 +79,8 @@ def event_of(head: Head, body: bytes) -> Received:
             subject_version=int(head["subject_version"]),
             created=datetime.fromisoformat(head["created"]) if head["created"] else None,
             generation=head["generation"],
+            attempt=head.get("attempt", 1),
+            last_attempt=head.get("last_attempt", False),
         )
     except ValueError:
         raise BrokenFrameError("a wrong version or time") from None

@@ -21,6 +21,7 @@ from ._calls import Calls
 from ._drain import DrainReport, Pass
 from ._errors import RelayError, RetryLaterError
 from ._handler_name import name_of
+from ._handlers import is_asynchronous, types_of
 from ._inbox import require_finished
 from ._names import Names
 from ._process import Command, Supervisor, find_command
@@ -222,7 +223,7 @@ class Relay:
                     loop = undo.enter_context(_own_loop())
                 handle = partial(run.call, _finishing(self._handler, loop))
                 default_retries = self._max_attempts is None and not self._config
-                calls = Calls(handle, *self._places(), default_retries)
+                calls = Calls(handle, *self._places(), default_retries, types_of(self._handler))
                 undo.callback(calls.close)  # last, because a stopping relay waits for the outcomes
             command = Command(self._arguments(flags), self._environment(), calls)
             child = spawn(command, self._timeout + _STOP_MARGIN)
@@ -320,10 +321,6 @@ def _finish(run: _Run, one_pass: Pass, limit: float | None) -> DrainReport:
     finally:
         run.close()
     return one_pass.report()
-
-
-def is_asynchronous(handler: object) -> bool:
-    return any(map(inspect.iscoroutinefunction, (handler, type(handler).__call__)))
 
 
 def _finishing(handler: Handler, loop: asyncio.AbstractEventLoop | None) -> Handler:

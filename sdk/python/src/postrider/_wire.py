@@ -44,6 +44,10 @@ class Received:
     """When the event was written, in UTC."""
     generation: int = 0
     """How often an operator has replayed the event."""
+    attempt: int = field(default=0, compare=False)
+    """The number of this attempt, from 1. It is 0 unless a Relay calls the handler."""
+    last_attempt: bool = field(default=False, compare=False)
+    """Whether that Relay gives the event up if this attempt fails."""
 
     def json(self) -> Any:
         """Parse the payload. A tombstone gives None."""

@@ -26,7 +26,8 @@ from ._celery.signatures import checked_copy
 from ._celery.transactions import never, watch
 from ._event import Event
 from ._handler_name import name_of
-from ._relay import Handler, is_asynchronous
+from ._handlers import is_asynchronous, note_fallback
+from ._relay import Handler
 from ._tasks import mark_forwarder, note_forwarded, note_forwarder
 from ._wire import Received
 
@@ -186,4 +187,5 @@ def forward(app: Any, *others: Any, otherwise: Handler | None = None) -> Handler
     handle.__qualname__ = ahandle.__qualname__ = f"forward({', '.join(filter(None, targets))})"  # for name_of
     handler = ahandle if is_asynchronous(otherwise) else handle
     mark_forwarder(handler)
+    note_fallback(handler, otherwise)
     return handler

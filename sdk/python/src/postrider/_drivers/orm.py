@@ -146,12 +146,28 @@ class SQLAlchemy(Driver):
         # sqlite3 sends BEGIN only before a change. Without it, releasing the savepoint would commit.
         if self.dialect == "sqlite" and not self._connection().connection.driver_connection.in_transaction:
             self.execute("BEGIN IMMEDIATE")
-        with self.tx.begin_nested() as nested, self._refuse_commit(nested):
+        with self._nested() as nested, self._refuse_commit(nested):
             yield
             if not nested.is_active:
                 raise TransactionEndedError(ENDED)
             if self.is_session:
                 self._flush()
+
+    @contextmanager
+    def _nested(self) -> Iterator[Any]:
+        """Like begin_nested, but a savepoint that a conflict has removed does not hide that conflict."""
+        from sqlalchemy.exc import DBAPIError
+
+        try:
+            with self.tx.begin_nested() as nested:
+                yield nested
+            return
+        except DBAPIError as error:
+            earlier = error.orig.__context__ if error.orig else None
+            rollback_failed = str(error.statement).startswith("ROLLBACK TO")
+            if earlier is None or not rollback_failed or error.connection_invalidated:
+                raise
+        raise earlier
 
     @contextmanager
     def _refuse_commit(self, nested: Any) -> Iterator[None]:

@@ -8,7 +8,8 @@ from django.conf import settings
 from django.db import close_old_connections, connections, reset_queries
 from django.utils.module_loading import import_string
 
-from .._relay import PSYCOPG_POOL_SIZE, Handler, Relay, is_asynchronous
+from .._handlers import Handlers, is_asynchronous
+from .._relay import PSYCOPG_POOL_SIZE, Handler, Relay
 from .._tasks import is_forwarder, mark_forwarder
 from .._wire import Received
 from ._url import database_url
@@ -38,7 +39,8 @@ def create_relay(**overrides: Any) -> Relay:
     if not options.get("database") and (alias or not options.get("config")):
         options["database"] = database_url(connection.vendor, connection.settings_dict)
     if is_asynchronous(handler):  # the ORM's calls then run in this thread, with its connections
-        handler = update_wrapper(async_to_sync(handler), handler, updated=())
+        function = handler._acall if isinstance(handler, Handlers) else handler
+        handler = update_wrapper(async_to_sync(function), handler, updated=())
     if app is not None:
         from ..celery import forward
 

@@ -6,7 +6,7 @@ import java.util.Map;
 /** The HTTP response that tells the sender what to do with an event whose handler or commit has failed. */
 public record FailureResponse(int status, Map<String, String> headers) {
   /**
-   * Returns 503 for a {@link RetryLaterException} or an unavailable database, 413 for a {@link
+   * Returns 503 for a {@link RetryLaterException}, a failed connection or a write conflict, 413 for a {@link
    * NeverRetryException}, and otherwise 500. The outermost exception that says anything decides.
    *
    * <p>If the rollback fails too, add its exception as a suppressed one, because it can reveal an outage.

@@ -9,6 +9,7 @@ final class MongoOutages {
   private static final Set<Integer> CODES = Set.of(
       6, 7, 18, 89, 9001, // no connection or no login
       91, 133, 134, 189, 10107, 11600, 11602, 13435, 13436, // no primary, also of a shard
+      112, // a write conflict
       319, 14031); // a database that moves to another shard, or a full disk
 
   private MongoOutages() {}

@@ -17,10 +17,19 @@ public final class Received {
   private final Map<String, String> headers;
   private final String contentType;
   private final byte @Nullable [] payload;
+  private final Attempt attempt;
+
+  record Attempt(int number, boolean last) {}
 
   /** Takes the CloudEvents attributes by their names without a prefix. */
   Received(String topic, Map<String, String> attributes, Map<String, String> headers, String contentType,
       byte @Nullable [] payload) {
+    this(topic, attributes, headers, contentType, payload, new Attempt(0, false));
+  }
+
+  Received(String topic, Map<String, String> attributes, Map<String, String> headers, String contentType,
+      byte @Nullable [] payload, Attempt attempt) {
+    this.attempt = attempt;
     this.topic = requireNonNull(topic, "topic is null");
     this.attributes = Map.copyOf(attributes);
     this.headers = Map.copyOf(headers);
@@ -44,7 +53,7 @@ public final class Received {
   Received withHeader(String name, String value) {
     Map<String, String> all = new HashMap<>(headers);
     all.put(name, value);
-    return new Received(topic, attributes, all, contentType, payload);
+    return new Received(topic, attributes, all, contentType, payload, attempt);
   }
 
   /** Returns where the message came from. It is empty for a webhook request of a relay. */
@@ -54,7 +63,7 @@ public final class Received {
 
   /** Returns this event with another topic. An inbox keeps subject versions by topic and key. */
   public Received withTopic(String topic) {
-    return new Received(topic, attributes, headers, contentType, payload);
+    return new Received(topic, attributes, headers, contentType, payload, attempt);
   }
 
   public String key() {
@@ -105,6 +114,16 @@ public final class Received {
   /** Returns how often an operator has replayed the event. */
   public int generation() {
     return intAttribute("generation");
+  }
+
+  /** Returns the number of this attempt, from 1. It is 0 unless a {@link Relay} calls the handler. */
+  public int attempt() {
+    return attempt.number();
+  }
+
+  /** Reports whether that relay gives the event up if this attempt fails. */
+  public boolean lastAttempt() {
+    return attempt.last();
   }
 
   /** Reports whether this is a Celery task or a BullMQ job, which only its forwarder may acknowledge. */

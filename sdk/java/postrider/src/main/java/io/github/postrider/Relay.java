@@ -344,9 +344,10 @@ public final class Relay implements AutoCloseable {
       }
       if (handler != null) {
         all.add("--handler-stream");
+        Class<?> owner = handler instanceof Handlers table ? table.owner() : handler.getClass();
         // After the "$", the name of a lambda's class differs between two runs.
         all.add("--handler-name="
-            + (handlerName == null ? handler.getClass().getName().replaceFirst("(?<=.)\\$.*", "") : handlerName));
+            + (handlerName == null ? owner.getName().replaceFirst("(?<=.)\\$.*", "") : handlerName));
       }
       return all;
     }

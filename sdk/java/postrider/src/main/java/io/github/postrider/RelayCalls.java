@@ -26,6 +26,7 @@ final class RelayCalls implements AutoCloseable {
   private final Relay.Handler handler;
   private final int concurrency;
   private final boolean defaultRetries;
+  private final String typesField;
   private final ExecutorService threads = Executors.newCachedThreadPool(task -> Relay.daemon("postrider-handler", task));
   private final Set<Thread> inHandler = ConcurrentHashMap.newKeySet();
   private final Set<String> running = new HashSet<>();
@@ -36,24 +37,26 @@ final class RelayCalls implements AutoCloseable {
     this.handler = handler;
     this.concurrency = concurrency;
     this.defaultRetries = defaultRetries;
+    typesField = handler instanceof Handlers table ? ",\"types\":" + table.toJson() : "";
   }
 
   /** How a call has ended. An exception's message could quote the event, so only the log gets it. */
-  private record Outcome(String kind, String exception, long delaySeconds) {
+  private record Outcome(String kind, String exception, long delaySeconds, boolean timeout) {
     Outcome(String kind) {
-      this(kind, "", 0);
+      this(kind, "", 0, false);
     }
 
     String head(String call) {
       return "{\"kind\":" + Json.quote(kind) + ",\"call\":" + Json.quote(call)
-          + ",\"class\":" + Json.quote(exception) + ",\"delay\":" + delaySeconds + "}";
+          + ",\"class\":" + Json.quote(exception) + ",\"delay\":" + delaySeconds
+          + (timeout ? ",\"timeout\":true}" : "}");
     }
   }
 
   /** Begins the stream of a new relay, after the output of the last has ended. */
   synchronized void attach(Sender next) {
     next.send("{\"kind\":\"start\",\"concurrency\":" + concurrency + ",\"default_retries\":" + defaultRetries
-        + ",\"running\":" + running.stream().map(Json::quote).collect(joining(",", "[", "]")) + "}");
+        + ",\"running\":" + running.stream().map(Json::quote).collect(joining(",", "[", "]")) + typesField + "}");
     unsent.forEach((call, outcome) -> next.send(outcome.head(call)));
     running.removeAll(unsent.keySet());
     unsent.clear();
@@ -132,15 +135,17 @@ final class RelayCalls implements AutoCloseable {
     }
   }
 
-  // An exception means the same here as in a webhook.
+  // An exception means the same here as in a webhook, except that the relay decides whether a timeout counts.
   private static Outcome failed(String id, Throwable failure) {
     FailureResponse response = FailureResponse.of(failure);
     String exception = failure.getClass().getName();
-    if (response.status() == 503) {
+    boolean timeout = Outages.timedOut(failure);
+    if (response.status() == 503 || timeout) {
       Relay.LOG.log(Level.WARNING, "event " + id + " will be retried: " + failure);
-      return new Outcome("retry_later", exception, Long.parseLong(response.headers().getOrDefault("Retry-After", "0")));
+      long delay = Long.parseLong(response.headers().getOrDefault("Retry-After", "0"));
+      return new Outcome("retry_later", exception, delay, timeout);
     }
     Relay.LOG.log(Level.ERROR, "event " + id + " failed", failure);
-    return new Outcome(response.status() == 413 ? "never_retry" : "failed", exception, 0);
+    return new Outcome(response.status() == 413 ? "never_retry" : "failed", exception, 0, false);
   }
 }

@@ -79,7 +79,13 @@ final class RelayFrames {
         "generation", integer(head, "generation"));
     boolean tombstone = "true".equals(field(head, "tombstone").scalar());
     return new Received(field(head, "topic").string(), attributes, field(head, "headers").strings(),
-        field(head, "content_type").string(), tombstone ? null : body);
+        field(head, "content_type").string(), tombstone ? null : body, attempt(head));
+  }
+
+  private static Received.Attempt attempt(Map<String, Json> head) {
+    int number = head.containsKey("attempt") ? Integer.parseInt(integer(head, "attempt")) : 1;
+    boolean last = head.containsKey("last_attempt") && "true".equals(field(head, "last_attempt").scalar());
+    return new Received.Attempt(number, last);
   }
 
   private static String integer(Map<String, Json> head, String name) {

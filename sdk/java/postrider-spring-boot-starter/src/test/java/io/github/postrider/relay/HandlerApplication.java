@@ -4,14 +4,17 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.stream.Collectors.joining;
 
 import io.github.postrider.DrainReport;
+import io.github.postrider.Handlers;
 import io.github.postrider.NeverRetryException;
 import io.github.postrider.Received;
 import io.github.postrider.Relay;
 import io.github.postrider.RetryLaterException;
 import java.io.IOException;
+import java.net.ConnectException;
 import java.net.URI;
 import java.net.URLConnection;
 import java.nio.file.Path;
+import java.sql.SQLException;
 import java.time.Duration;
 import java.util.List;
 import java.util.Locale;
@@ -25,7 +28,8 @@ public final class HandlerApplication {
   }
 
   public static void main(String[] arguments) {
-    Relay.Builder builder = Relay.builder().handler(event -> handle(URI.create(arguments[0]), event));
+    Relay.Handler handler = event -> handle(URI.create(arguments[0]), event);
+    Relay.Builder builder = Relay.builder().handler(handler);
     Duration drain = null;
     for (String argument : List.of(arguments).subList(1, arguments.length)) {
       String[] option = argument.split("=", 2);
@@ -40,6 +44,7 @@ public final class HandlerApplication {
         case "concurrency" -> builder.concurrency(Integer.parseInt(value));
         case "max_attempts" -> builder.maxAttempts(Integer.parseInt(value));
         case "on_failure" -> builder.onFailure(Relay.OnFailure.valueOf(value.toUpperCase(Locale.ROOT)));
+        case "types" -> builder.handler(table(value, handler));
         case "drain" -> drain = Duration.ofMillis(Long.parseLong(value));
         default -> throw new IllegalArgumentException(argument);
       }
@@ -54,7 +59,19 @@ public final class HandlerApplication {
     report.left().forEach(left -> System.out.println("left: " + left.database() + ": " + left.what() + ": " + left.why()));
   }
 
-  private static void handle(URI test, Received event) throws IOException {
+  private static Handlers table(String rules, Relay.Handler handler) {
+    var table = new Handlers();
+    for (String rule : rules.split(",", -1)) {
+      if (rule.startsWith("-")) {
+        table.ignore(rule.substring(1));
+      } else {
+        table.on(rule, handler);
+      }
+    }
+    return table;
+  }
+
+  private static void handle(URI test, Received event) throws IOException, SQLException {
     URLConnection connection = test.toURL().openConnection();
     connection.setDoOutput(true);
     connection.getOutputStream().write(fields(event).getBytes(UTF_8));
@@ -63,6 +80,8 @@ public final class HandlerApplication {
         case "error" -> throw new OrderError();
         case "retry_later" -> throw new RetryLaterException("busy");
         case "never_retry" -> throw new NeverRetryException("no such order");
+        case "refused" -> throw new ConnectException("refused");
+        case "slow_query" -> throw new SQLException("cancelled", "57014");
         default -> {}
       }
     }
@@ -74,9 +93,10 @@ public final class HandlerApplication {
         .map(header -> "\"%s\": \"%s\"".formatted(header.getKey(), header.getValue())).collect(joining(","));
     return """
         {"id": "%s", "source": "%s", "topic": "%s", "key": "%s", "type": "%s", "content_type": "%s", "payload": "%s",
-         "headers": {%s}, "schema_version": %s, "subject_version": %s, "generation": %s, "created": %s}
+         "headers": {%s}, "schema_version": %s, "subject_version": %s, "generation": %s, "created": %s,
+         "attempt": %s, "last_attempt": %s}
         """.formatted(event.id(), event.source(), event.topic(), event.key(), event.type(), event.contentType(),
         event.text(), headers, event.schemaVersion(), event.subjectVersion(), event.generation(),
-        event.created().toEpochMilli());
+        event.created().toEpochMilli(), event.attempt(), event.lastAttempt());
   }
 }

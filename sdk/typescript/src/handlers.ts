@@ -1,0 +1,61 @@
+// A table of handlers by event type. It chooses as Go's consumer.Mux does.
+import type { RelayHandler } from "./calls.js";
+import type { TypeRule } from "./frames.js";
+
+/** Configures `byType`. */
+export interface ByTypeOptions {
+  /** Types or patterns whose events count as delivered, unless another running instance handles them. */
+  ignore?: readonly string[] | undefined;
+}
+
+/** The rules that the relay announces for a handler. A plain function has none. */
+export const typeRules = new WeakMap<object, TypeRule[] | undefined>();
+
+class UnknownTypeError extends Error {
+  override readonly name = "UnknownTypeError";
+}
+
+const ignored: RelayHandler = () => undefined;
+
+/**
+ * Returns a relay's handler that chooses a function by the event's type, and fails for other types. In a type,
+ * `*` matches any text. An exact type wins over patterns, a longer pattern over a shorter one, and otherwise the first.
+ */
+export function byType(handlers: Readonly<Record<string, RelayHandler>>, { ignore = [] }: ByTypeOptions = {}): RelayHandler {
+  const entries = entriesOf(handlers, ignore);
+  const patterns = [...entries].filter(([type]) => type.includes("*")).sort(([a], [b]) => Buffer.byteLength(b) - Buffer.byteLength(a));
+  const handle: RelayHandler = (event, delivery) => {
+    const handler = entries.get(event.type) ?? patterns.find(([pattern]) => matches(pattern, event.type))?.[1];
+    if (!handler) throw new UnknownTypeError(`no handler for event type ${JSON.stringify(event.type)} (hint: register one, or ignore the type)`);
+    return handler(event, delivery);
+  };
+  typeRules.set(handle, [...entries].map(([type, handler]) => ({ type, ignored: handler === ignored })));
+  return handle;
+}
+
+function entriesOf(handlers: Readonly<Record<string, RelayHandler>>, ignore: unknown): Map<string, RelayHandler> {
+  const entries = new Map(Object.entries(handlers));
+  for (const [type, handler] of entries) {
+    if (typeof handler !== "function") throw new TypeError(`byType: the handler of event type ${JSON.stringify(type)} is not a function`);
+  }
+  if (!Array.isArray(ignore) || !ignore.every((type) => typeof type === "string")) throw new TypeError("byType: ignore is not a list of event types");
+  for (const type of ignore) {
+    if (entries.has(type)) throw new TypeError(`byType: event type ${JSON.stringify(type)} is registered twice`);
+    entries.set(type, ignored);
+  }
+  if (entries.size === 0) throw new TypeError("byType: no event type (hint: pass an object with a function for each type)");
+  return entries;
+}
+
+function matches(pattern: string, type: string): boolean {
+  const [first = "", ...pieces] = pattern.split("*");
+  const last = pieces.pop() ?? "";
+  if (!type.startsWith(first)) return false;
+  let rest = type.slice(first.length);
+  for (const piece of pieces) {
+    const at = rest.indexOf(piece);
+    if (at < 0) return false;
+    rest = rest.slice(at + piece.length);
+  }
+  return rest.endsWith(last);
+}
