@@ -400,3 +400,24 @@ func TestLocal_APayloadThatDoesNotDecodeWaitsForTheNextVersion(t *testing.T) {
 		t.Errorf("handled %v, want [9.99 10]", amounts)
 	}
 }
+
+func TestLocal_DrainNamesAHungEventAndTriesItOnce(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, sqliteApp(t), postrider.Config{LocalOptions: func(c *consumer.Config) { c.Timeout = time.Second }})
+	var calls atomic.Int64
+	postrider.OnWithoutTx(s.Local(), "placed", func(ctx context.Context, _ int, _ postrider.Event) error {
+		calls.Add(1)
+		<-ctx.Done()
+		return ctx.Err()
+	})
+	hung := event("k", "placed", 1)
+	s.commit(hung)
+	report, err := s.Drain(patient(t))
+	testutil.Must(t, err)
+	if calls.Load() != 1 || len(report.Left) != 1 || !strings.Contains(report.Left[0].Why, "no answer from the handler") {
+		t.Errorf("after %d calls: %+v", calls.Load(), report)
+	}
+	if !strings.Contains(s.log.String(), hung.ID.String()) {
+		t.Error("the log does not name the event")
+	}
+}

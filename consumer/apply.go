@@ -228,7 +228,7 @@ func (c *Consumer) judge(err error) error {
 	case inboxdb.Refused:
 		return &refusal{classRejected, err}
 	case inboxdb.Unavailable: // the database, or another server that the handler talks to
-		return relay.Unavailable(err)
+		return relay.Unavailable(guessedOutage{err})
 	default:
 		return err
 	}

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/calls"
 	"github.com/postrider/postrider/internal/excerpt"
 	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -80,6 +82,9 @@ func (d direct) outcome(ctx context.Context, e *Event, err error) error {
 	r, refused := errors.AsType[*refusal](err)
 	if !refused {
 		d.c.counts.hindered.Add(1)
+		if timedOut(err) {
+			return calls.TimedOut(causeOf(err, e))
+		}
 		return relay.RetryAfter(causeOf(err, e), relay.RetryDelay(err))
 	}
 	d.c.counts.rejected.Add(1)
@@ -95,6 +100,24 @@ func (d direct) outcome(ctx context.Context, e *Event, err error) error {
 		return relay.Declined(causeOf(r.err, e))
 	}
 	return relay.Rejected(causeOf(r.err, e))
+}
+
+// guessedOutage is a handler's error that only looks like an outage: the handler has not marked it.
+type guessedOutage struct{ error }
+
+func (g guessedOutage) Unwrap() error { return g.error }
+
+// timedOut reports whether the server has ended a statement or a transaction that took too long.
+func timedOut(err error) bool {
+	if _, guessed := errors.AsType[guessedOutage](err); relay.IsUnavailable(err) && !guessed {
+		return false
+	}
+	var mongo interface{ HasErrorCode(code int) bool }
+	if errors.As(err, &mongo) {
+		const maxTimeExpired = 50
+		return mongo.HasErrorCode(maxTimeExpired)
+	}
+	return sqlcode.Of(err) == sqlcode.Timeout || sqlcode.Postgres(err).In(sqlcode.IdleTimeout, sqlcode.TransactionTimeout)
 }
 
 // causeOf returns the error that the outbox stores. A handler's text often quotes a single field of

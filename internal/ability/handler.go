@@ -1,7 +1,9 @@
 package ability
 
 import (
+	"errors"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
 )
@@ -21,3 +23,15 @@ type Handler interface {
 func IsTask(eventType, contentType string) bool {
 	return eventType == "bullmq.job" || strings.HasPrefix(contentType, "application/vnd.celery.")
 }
+
+// ErrOverdue is part of the result of a call that has exceeded its timeout.
+var ErrOverdue = errors.New("no answer from the handler")
+
+// LeftForLater is the result of an event that a Drain should not try again. It uses no attempt.
+type LeftForLater struct {
+	Err  error
+	Wait time.Duration
+}
+
+func (l LeftForLater) Error() string { return l.Err.Error() }
+func (l LeftForLater) Unwrap() error { return l.Err }

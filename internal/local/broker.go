@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/calls"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/typetable"
@@ -29,7 +30,7 @@ type Broker[T any] struct {
 	handlers    *typetable.Table[func(context.Context, T, consumer.Event) error]
 	concurrency int
 	direct      inboxdb.Direct[consumer.Delivery, consumer.Event]
-	calls       *calls
+	runner      *runner
 	turns       *turns // nil unless the database has a single writer
 }
 
@@ -45,7 +46,7 @@ func NewBroker[T any](mux *consumer.Mux[T], concurrency int, singleWriter bool) 
 // Attach implements [inboxdb.Caller].
 func (b *Broker[T]) Attach(d inboxdb.Direct[consumer.Delivery, consumer.Event]) {
 	b.direct = d
-	b.calls = newCalls(b.concurrency, d.Slots())
+	b.runner = newRunner(b.concurrency, d.Slots())
 }
 
 // Receive implements [consumer.Client]. It always fails.
@@ -77,7 +78,7 @@ func (b *Broker[T]) Concurrency() int { return b.concurrency }
 func (b *Broker[T]) Destination(e relay.Event) string { return e.Destination }
 
 // Close waits for the handlers that still run, because the application closes its pool next.
-func (b *Broker[T]) Close(ctx context.Context) error { return b.calls.close(ctx) }
+func (b *Broker[T]) Close(ctx context.Context) error { return b.runner.close(ctx) }
 
 // Publish implements [relay.Broker]. As a [relay.Queuer], it takes one event in each call.
 func (b *Broker[T]) Publish(ctx context.Context, events []relay.Event) []error {
@@ -110,8 +111,9 @@ func (b *Broker[T]) deliver(ctx context.Context, sent *relay.Event) error {
 	}
 	attempt := ability.AttemptOf(ctx)
 	e.Attempt, e.LastAttempt = attempt.Used+1, attempt.Last
-	id := callID{sent.Database, sent.DedupID, sent.Topic, sent.Key}
-	return b.calls.run(ctx, id, !entry.WithoutTx, func(ctx context.Context) error {
+	name := sent.Database + "\x00" + sent.DedupID + "\x00" + sent.Topic + "\x00" + sent.Key // a replay has another
+	request := calls.Request{Name: name, Topic: sent.Destination, Type: e.Type, InTx: !entry.WithoutTx}
+	return b.runner.run(ctx, request, func(ctx context.Context) error {
 		if !entry.WithoutTx {
 			return b.transact(ctx, e)
 		}

@@ -50,7 +50,7 @@ func TestPublish_AcceptsOnlyWhatWasHandled(t *testing.T) {
 }
 
 func TestCalls_AHandlerThatEndsItsGoroutineHasFailed(t *testing.T) {
-	offer(t, newCalls(1, nil), "a", false, func(context.Context) error {
+	offer(t, testRunner(t, 1, nil), "a", false, func(context.Context) error {
 		runtime.Goexit()
 		return nil
 	}, errExited)

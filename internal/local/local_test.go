@@ -10,7 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/calls"
 	"github.com/postrider/postrider/internal/handlerretry"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
@@ -18,12 +21,18 @@ import (
 
 const timeout = 30 * time.Second
 
+func testRunner(t *testing.T, concurrency int, slots chan struct{}) *runner {
+	r := newRunner(concurrency, slots)
+	t.Cleanup(func() { testutil.Must(t, r.close(context.Background())) })
+	return r
+}
+
 // offer gives an event to the calls as a relay does, and checks the result.
-func offer(t *testing.T, cs *calls, event string, inTx bool, handle func(context.Context) error, want error) {
+func offer(t *testing.T, cs *runner, event string, inTx bool, handle func(context.Context) error, want error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(relay.WithRequestTimeout(t.Context(), timeout), timeout*3/2)
 	defer cancel()
-	if err := cs.run(ctx, callID{event: event}, inTx, handle); !errors.Is(err, want) {
+	if err := cs.run(ctx, calls.Request{Name: event, InTx: inTx}, handle); !errors.Is(err, want) {
 		t.Errorf("event %s: got %v, want %v", event, err, want)
 	}
 }
@@ -40,35 +49,35 @@ var errBug = relay.Rejected(errors.New("bug"))
 
 func TestCalls_ALateOutcomeServesOneRepeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cs := newCalls(2, nil)
-		offer(t, cs, "joined", false, takes(timeout*5/2, nil), errNoAnswer)
-		offer(t, cs, "joined", false, takes(0, errBug), errNoAnswer)
+		cs := testRunner(t, 2, nil)
+		offer(t, cs, "joined", false, takes(timeout*5/2, nil), ability.ErrOverdue)
+		offer(t, cs, "joined", false, takes(0, errBug), ability.ErrOverdue)
 		offer(t, cs, "joined", false, takes(0, errBug), nil)
 
-		offer(t, cs, "kept", false, takes(2*timeout, errBug), errNoAnswer)
+		offer(t, cs, "kept", false, takes(2*timeout, errBug), ability.ErrOverdue)
 		time.Sleep(2 * timeout)
 		offer(t, cs, "kept", false, takes(0, nil), errBug)
 		offer(t, cs, "kept", false, takes(0, nil), nil)
 
-		offer(t, cs, "forgotten", false, takes(2*timeout, errBug), errNoAnswer)
-		time.Sleep(2*timeout + keepOutcome)
+		offer(t, cs, "forgotten", false, takes(2*timeout, errBug), ability.ErrOverdue)
+		time.Sleep(2*timeout + calls.KeepLate)
 		offer(t, cs, "forgotten", false, takes(0, nil), nil)
 	})
 }
 
 func TestCalls_ACallThatItsContextEndedIsMadeAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cs := newCalls(1, nil)
+		cs := testRunner(t, 1, nil)
 		offer(t, cs, "slow", false, func(ctx context.Context) error {
 			<-ctx.Done()
 			return relay.Unavailable(ctx.Err())
-		}, errNoAnswer)
+		}, ability.ErrOverdue)
 		synctest.Wait()
 		offer(t, cs, "slow", false, takes(0, nil), nil)
 
 		ctx, stop := context.WithCancel(relay.WithRequestTimeout(t.Context(), timeout))
 		defer stop()
-		err := cs.run(ctx, callID{event: "stopped"}, false, func(context.Context) error {
+		err := cs.run(ctx, calls.Request{Name: "stopped"}, func(context.Context) error {
 			stop()
 			return errBug
 		})
@@ -82,21 +91,22 @@ func TestCalls_ACallThatItsContextEndedIsMadeAgain(t *testing.T) {
 
 func TestCalls_HungCallsKeepTheirPlaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cs := newCalls(2, make(chan struct{}, 1))
-		go offer(t, cs, "a", true, takes(time.Hour, nil), errNoAnswer)
+		slots := make(chan struct{}, 1)
+		cs := testRunner(t, 2, slots)
+		go offer(t, cs, "a", true, takes(time.Hour, nil), ability.ErrOverdue)
 		synctest.Wait()
 		offer(t, cs, "b", true, takes(0, nil), relay.ErrNotSent)
 		time.Sleep(timeout)
 		offer(t, cs, "b", true, takes(0, nil), errHung)
 		offer(t, cs, "c", false, takes(0, nil), nil)
-		offer(t, cs, "d", false, takes(time.Hour, nil), errNoAnswer)
+		offer(t, cs, "d", false, takes(time.Hour, nil), ability.ErrOverdue)
 		offer(t, cs, "d", false, takes(0, nil), errHung)
 		offer(t, cs, "e", false, takes(0, nil), errHung)
 
-		if err := cs.close(t.Context()); err != nil || len(cs.places)+len(cs.slots) > 0 {
-			t.Errorf("close returned %v with %d places and %d slots taken", err, len(cs.places), len(cs.slots))
+		if err := cs.close(t.Context()); err != nil || len(slots) > 0 {
+			t.Errorf("close returned %v with %d slots taken", err, len(slots))
 		}
-		offer(t, cs, "e", false, takes(0, nil), errClosed)
+		offer(t, cs, "e", false, takes(0, nil), calls.ErrClosed)
 	})
 }
 

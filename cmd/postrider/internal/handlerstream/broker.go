@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/calls"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/excerpt"
 	"github.com/postrider/postrider/internal/stored/selfreport"
@@ -16,10 +17,8 @@ import (
 )
 
 const (
-	// defaultTimeout is for a caller that gives no request timeout.
-	defaultTimeout = 30 * time.Second
-	longestDelay   = time.Hour
-	maxClassBytes  = 200
+	longestDelay  = time.Hour
+	maxClassBytes = 200
 )
 
 var (
@@ -60,87 +59,55 @@ func (s *Stream) deliver(ctx context.Context, e *relay.Event) error {
 	if err != nil {
 		return err
 	}
-	timeout := cmp.Or(relay.RequestTimeout(ctx), defaultTimeout)
-	cs := s.callsOf(r.name)
-	if cs != s.calls {
+	pool := s.poolOf(r.name)
+	if pool != s.calls {
 		s.withJobs.LoadOrStore(s.Destination(*e), true)
 	}
-	c, hung := cs.join(r, e.Destination)
-	if err := s.awaitPlace(ctx, c, timeout); err != nil {
+	err = pool.Try(ctx, &calls.Request{Name: r.name, Topic: e.Destination, Type: e.Type, Send: func() { s.out.queue(r.head, r.body) }})
+	if failure, ok := errors.AsType[*raised](err); ok {
+		return explained{err, causeOf(failure.message, e)}
+	}
+	switch {
+	case !errors.Is(err, calls.ErrGone):
 		return err
+	case errors.Is(s.err, errBroken):
+		return relay.Unavailable(s.err)
 	}
-	err = s.awaitEnd(ctx, c, timeout)
-	if outcome := cs.leave(c); outcome != nil {
-		return resultOf(outcome, e)
-	}
-	if hung && cs.allHung() { // no other event could have passed, so this one is not at fault
-		return errHung
-	}
-	return err
+	return relay.Ambiguous(relay.Unavailable(s.err)) // the relay judges whether the event is at fault
 }
 
-// awaitPlace waits while a whole timeout is left for the call, and withdraws it if it fails.
-func (s *Stream) awaitPlace(ctx context.Context, c *call, timeout time.Duration) error {
-	if isClosed(c.started) {
-		return nil
-	}
-	patience := timeout
-	if end, ok := ctx.Deadline(); ok {
-		patience = max(time.Until(end)-timeout, timeout/50)
-	}
-	ctx, release := relay.UntilStop(ctx)
-	defer release()
-	select {
-	case <-c.started:
-	case <-time.After(patience):
-	case <-ctx.Done():
-	case <-s.ended:
-	}
-	switch cs := s.callsOf(c.name); {
-	case !cs.withdraw(c):
-		return nil
-	case cs.allHung():
-		return errHung
-	}
-	return relay.ErrNotSent
-}
+// raised is a handler's exception. Its text needs the event, which only a try has.
+type raised struct{ *message }
 
-// awaitEnd returns nil if the call has ended. Whether a timeout or the application's end is the
-// event's fault is for the relay to judge.
-func (s *Stream) awaitEnd(ctx context.Context, c *call, timeout time.Duration) error {
-	select {
-	case <-c.ended:
-		return nil
-	case <-s.ended:
-		if errors.Is(s.err, errBroken) {
-			return relay.Unavailable(s.err)
-		}
-		return relay.Ambiguous(relay.Unavailable(s.err))
-	case <-ctx.Done():
-		if errors.Is(ctx.Err(), context.Canceled) {
-			return fmt.Errorf("no answer from the handler: %w", context.Cause(ctx))
-		}
-	case <-time.After(timeout):
-	}
-	return relay.Ambiguous(relay.Hint(fmt.Errorf("no answer from the handler within %v: %w", timeout, context.DeadlineExceeded),
-		"raise the relay's timeout, or do less in one event"))
-}
+func (r *raised) Error() string { return r.Kind }
 
-func resultOf(outcome *message, e *relay.Event) error {
-	switch outcome.Kind {
+// explained has the marks of a result, and the text and the hint of its cause.
+type explained struct{ result, cause error }
+
+func (e explained) Error() string   { return e.cause.Error() }
+func (e explained) Unwrap() []error { return []error{e.result, e.cause} }
+
+func outcomeOf(m *message, pool *calls.Pool) error {
+	switch m.Kind {
 	case kindDelivered:
 		return nil
-	case kindAborted: // it has not begun, or has obeyed an earlier timeout, so the event needs a new call
+	case kindAborted:
+		if m.Timeout {
+			return pool.Obeyed()
+		}
 		return relay.ErrNotSent
 	case kindUnforwarded:
 		return errUnforwarded
 	case kindRetryLater:
-		seconds := math.Ceil(min(max(outcome.DelaySeconds, 0), longestDelay.Seconds()))
-		return relay.RetryAfter(causeOf(outcome, e), time.Duration(seconds)*time.Second)
+		if m.Timeout {
+			return calls.TimedOut(&raised{m})
+		}
+		seconds := math.Ceil(min(max(m.DelaySeconds, 0), longestDelay.Seconds()))
+		return relay.RetryAfter(&raised{m}, time.Duration(seconds)*time.Second)
 	case kindNeverRetry:
-		return relay.Declined(causeOf(outcome, e))
+		return relay.Declined(&raised{m})
 	}
-	return relay.Rejected(causeOf(outcome, e))
+	return relay.Rejected(&raised{m})
 }
 
 // causeOf names the exception's class. Its message could quote the event in a form that no mask
@@ -162,14 +129,14 @@ func (s *Stream) Handles(eventType string) bool {
 }
 
 // Concurrency implements [relay.Queuer].
-func (s *Stream) Concurrency() int { return s.calls.concurrency }
+func (s *Stream) Concurrency() int { return s.calls.Places() }
 
 // Places implements [ability.Lookahead]. A destination has the places of jobs from its first job on.
 func (s *Stream) Places(name string) int {
 	if _, ok := s.withJobs.Load(name); ok {
-		return s.jobs.concurrency
+		return s.jobs.Places()
 	}
-	return s.calls.concurrency
+	return s.calls.Places()
 }
 
 // Destination implements [relay.Destinationer]. The names are those of a webhook, through which

@@ -4,5 +4,5 @@
 // docs/internals/handler-stream.md describes the frames.
 //
 // The libraries only call the handler and say how each call has ended. The concurrency, the timeouts
-// and the outcomes that come late are handled here, once for all languages, and by one clock.
+// and the outcomes that come late are left to package calls, once for all languages, and by one clock.
 package handlerstream

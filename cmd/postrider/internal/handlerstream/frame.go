@@ -52,6 +52,7 @@ type message struct {
 	Class        string  `json:"class"`
 	Cause        string  `json:"cause"`
 	DelaySeconds float64 `json:"delay"`
+	Timeout      bool    `json:"timeout"`
 }
 
 func (m *message) validate() error {

@@ -7,12 +7,13 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/postrider/postrider/internal/calls"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/typetable"
 	"github.com/postrider/postrider/relay"
 )
 
-var errEnded = errors.New("the application has ended")
+var errEnded = calls.ErrGone
 
 // Stream is the relay's end of the two pipes, and the [relay.Broker] that stands for the handler.
 // It is safe for concurrent use.
@@ -22,8 +23,8 @@ type Stream struct {
 
 	in             *reader
 	out            *writer
-	calls, jobs    *calls   // the same, unless jobs have places of their own
-	withJobs       sync.Map // the names of the destinations that have used those
+	calls, jobs    *calls.Pool // the same, unless jobs have places of their own
+	withJobs       sync.Map    // the names of the destinations that have used those
 	defaultRetries bool
 	types          typetable.Table[struct{}] // empty if one function gets all events
 
@@ -42,14 +43,13 @@ func Open(in io.Reader, out io.Writer) (*Stream, error) {
 		return nil, fmt.Errorf("open the handler's stream: %w: it is not a start", errBroken)
 	}
 	s.Hosts = destination.NewHosts(func(relay.Event) string { return "" }, false)
-	s.calls = newCalls(start.Concurrency, s.out)
-	s.calls.sendsAhead = start.Ahead && start.JobConcurrency <= 0
+	s.calls = s.newPool(start.Concurrency, start.Ahead && start.JobConcurrency <= 0)
 	s.jobs = s.calls
 	if start.JobConcurrency > 0 {
-		s.jobs = newCalls(start.JobConcurrency, s.out)
+		s.jobs = s.newPool(start.JobConcurrency, false)
 	}
 	for _, name := range start.Running {
-		s.callsOf(name).adopt(name)
+		s.poolOf(name).Adopt(name)
 	}
 	for _, rule := range start.Types {
 		s.types.Add(rule.Type, typetable.Entry[struct{}]{Ignored: rule.Ignored})
@@ -58,7 +58,14 @@ func Open(in io.Reader, out io.Writer) (*Stream, error) {
 	return s, nil
 }
 
-func (s *Stream) callsOf(name string) *calls {
+func (s *Stream) newPool(places int, ahead bool) *calls.Pool {
+	return calls.New(calls.Config{
+		Places: places, Hung: errHung, TimeoutHint: "raise the relay's timeout, or do less in one event", Ahead: ahead, Gone: s.ended,
+		Notify: func(kind, name string) { s.out.queue([]byte(`{"kind":"`+kind+`","call":"`+name+`"}`), nil) },
+	})
+}
+
+func (s *Stream) poolOf(name string) *calls.Pool {
 	if strings.HasPrefix(name, jobPrefix) {
 		return s.jobs
 	}
@@ -96,8 +103,8 @@ func (s *Stream) read(stop func()) error {
 		case kindStop:
 			stop()
 		default:
-			if err := s.callsOf(m.Call).end(m); err != nil {
-				return err
+			if pool := s.poolOf(m.Call); !pool.End(m.Call, outcomeOf(m, pool)) {
+				return fmt.Errorf("%w: the outcome of a call that is not running", errBroken)
 			}
 		}
 	}

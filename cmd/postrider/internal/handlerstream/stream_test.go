@@ -9,12 +9,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/postrider/postrider/broker/webhook"
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/calls"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 )
@@ -28,7 +30,8 @@ type application struct {
 	toRelay *io.PipeWriter
 	writes  chan []byte // the relay's, which block until the application reads
 	stopped chan struct{}
-	notices []string // the kind and the call of each frame that was no event
+	deaf    atomic.Bool // the relay's writes fail
+	notices []string    // the kind and the call of each frame that was no event
 }
 
 func start(t *testing.T, concurrency int, running ...string) *application {
@@ -51,6 +54,9 @@ func startWith(t *testing.T, first message) *application {
 }
 
 func (a *application) Write(frames []byte) (int, error) {
+	if a.deaf.Load() {
+		return 0, io.ErrClosedPipe
+	}
 	a.writes <- append([]byte{}, frames...)
 	return len(frames), nil
 }
@@ -140,6 +146,7 @@ func TestOutcomes(t *testing.T) {
 		{message{Kind: kindRetryLater, Class: "OSError", DelaySeconds: -1}, waits(0), "OSError"},
 		{message{Kind: kindRetryLater, DelaySeconds: 1.5}, waits(2 * time.Second), "an error"},
 		{message{Kind: kindRetryLater, DelaySeconds: 1e300}, waits(time.Hour), "an error"},
+		{message{Kind: kindRetryLater, Class: "QueryCanceled", Timeout: true}, waits(0), "QueryCanceled"},
 		{message{Kind: kindUnforwarded}, waits(0), "does not forward"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -183,7 +190,7 @@ func TestALateOutcome_ServesOneRepeatOfItsEvent(t *testing.T) {
 }
 
 func TestALateOutcome_IsForgottenIfOldOrAborted(t *testing.T) {
-	for kind, wait := range map[string]time.Duration{kindDelivered: keepLate + time.Second, kindAborted: time.Second} {
+	for kind, wait := range map[string]time.Duration{kindDelivered: calls.KeepLate + time.Second, kindAborted: time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			a := start(t, 1)
 			expect(t, a.publish(event("a", 1)), context.DeadlineExceeded)
@@ -215,8 +222,8 @@ func TestAHungCall_KeepsItsPlaceAlsoInTheNextRelay(t *testing.T) {
 	})
 }
 
-func TestASlowTopic_LeavesAPlaceWhileOthersAreInUse(t *testing.T) {
-	for quiet, places := range map[time.Duration]int{time.Second: 7, 10 * sharedFor: 8} {
+func TestASlowTopic_LeavesAPlaceHoweverQuietOthersAre(t *testing.T) {
+	for quiet, places := range map[time.Duration]int{time.Second: 7, time.Hour: 7} {
 		synctest.Test(t, func(t *testing.T) {
 			a := start(t, 8)
 			for _, topic := range []string{"quick", "slow"} {
@@ -240,7 +247,7 @@ func TestJobs_HaveTheirOwnPlacesOnlyIfAsked(t *testing.T) {
 			first := message{Kind: kindStart, Concurrency: 2, JobConcurrency: places}
 			fill := func(a *application) {
 				for id := range 30 {
-					e := event("a", id)
+					e := event(strconv.Itoa(id), id) // one topic would not get the last place
 					switch id {
 					case 10, 11:
 						e.Headers["ce-type"] = "bullmq.job"
@@ -348,7 +355,7 @@ func TestACallThatIsSentAhead(t *testing.T) {
 func TestAStop_StillReadsOutcomesUntilTheApplicationEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := start(t, 2)
-		answered, open := a.publish(event("a", 1)), a.publish(event("a", 2))
+		answered, open := a.publish(event("a", 1)), a.publish(event("b", 2))
 		a.send(message{Kind: kindStop})
 		<-a.stopped
 		a.send(message{Kind: kindDelivered, Call: a.expectCalls(2)[0]})
@@ -399,4 +406,27 @@ func TestDestinations_AreThoseOfEarlierLibraries(t *testing.T) {
 			t.Errorf("%q is the destination %q and the topic %q", queue, s.Destination(e), topicOf(e.Destination))
 		}
 	}
+}
+
+func TestAFailedWrite_AcknowledgesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := start(t, 8)
+		earlier := a.publish(event("a", 1))
+		call := a.expectCalls(1)[0]
+		a.deaf.Store(true)
+		// The broker "stdout:" takes a write that returns no error for a delivery.
+		if n, err := a.stream.Output().Write([]byte("an event")); n != 0 || !errors.Is(err, io.ErrClosedPipe) {
+			t.Errorf("wrote %d bytes (error: %v)", n, err)
+		}
+		var unsent []<-chan error
+		for id := range 3 {
+			unsent = append(unsent, a.publish(event("b", id)))
+		}
+		a.send(message{Kind: kindDelivered, Call: call})
+		expect(t, earlier, nil)
+		testutil.Must(t, a.toRelay.Close())
+		for _, result := range unsent {
+			expect(t, result, errEnded)
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay/driver"
@@ -42,11 +43,15 @@ type Policy struct {
 	progress   *drain.Progress
 	trial      *readiness.Trial
 	failures   failureLog
+	overdue    overdueLog
 }
 
 // NewPolicy returns the policy of one run.
 func NewPolicy(c *storeconn.Connection, breaker *destinations.Breaker, screen *buffer.Screen, progress *drain.Progress, trial *readiness.Trial) *Policy {
-	return &Policy{Env: c.Env, connection: c, breaker: breaker, screen: screen, progress: progress, trial: trial, failures: failureLog{Env: c.Env}}
+	return &Policy{
+		Env: c.Env, connection: c, breaker: breaker, screen: screen, progress: progress, trial: trial,
+		failures: failureLog{Env: c.Env}, overdue: overdueLog{Env: c.Env},
+	}
 }
 
 // Accept records the results of a batch, and passes each accepted event to deliver. It returns their number.
@@ -156,6 +161,12 @@ func (p *Policy) Fail(b *Batch, it *buffer.Item, err error, moreProbes bool) (bu
 }
 
 func (p *Policy) decide(b *Batch, it *buffer.Item, err error, moreProbes bool) (buffer.Verdict, judge.Fault) {
+	if errors.Is(err, ability.ErrOverdue) {
+		p.overdue.note(it, err)
+	}
+	if left, ok := errors.AsType[ability.LeftForLater](err); ok {
+		return buffer.Verdict{Mark: it.Deferred(p.BeforeExpiry(it, left.Wait), err)}, judge.Own
+	}
 	if !errclass.Refused(err) {
 		r := resultOf(it, err)
 		moreProbes = moreProbes && !destination.MissedCustomer(err) // one probe shows that
