@@ -32,8 +32,7 @@ type Config struct {
 	//   - Limit allows transactions on half of the pool's connections, or 16 if it has no maximum.
 	//   - Timeout is 30s, or 5s with competing claims. It is also the relay's PublishTimeout. On
 	//     SQLite, the relay's Lease is by default at least twice as long.
-	//   - MaxAttempts lasts about a day, with waits of up to 15 minutes. If it is set, the waits
-	//     grow to one minute.
+	//   - MaxAttempts is 110, which lasts about a day. The waits double up to 15 minutes.
 	//
 	// Client, Messages, Memory, MaxCrashes and IgnorePositions have no effect.
 	LocalOptions func(*consumer.Config)

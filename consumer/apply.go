@@ -84,7 +84,7 @@ func (c *Consumer) try(ctx context.Context, j *job, dead *refusal) error {
 	}
 	e := j.event
 	e.Attempt = c.tries.get(e.ID) + 1
-	e.LastAttempt = c.cfg.MaxAttempts > 0 && e.Attempt >= c.cfg.MaxAttempts
+	e.LastAttempt = c.cfg.policy().IsLast(e.Attempt)
 	return c.apply(ctx, j, e)
 }
 

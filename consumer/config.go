@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/postrider/postrider/internal/failurepolicy"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -86,7 +87,6 @@ func (c Config) withDefaults() Config {
 	c.Concurrency = cmp.Or(c.Concurrency, 16)
 	c.Messages = cmp.Or(c.Messages, 1000)
 	c.Memory = cmp.Or(c.Memory, 64<<20)
-	c.MaxAttempts = cmp.Or(c.MaxAttempts, 10)
 	c.Timeout = cmp.Or(c.Timeout, 5*time.Minute)
 	c.DrainTimeout = cmp.Or(c.DrainTimeout, 20*time.Second)
 	if c.Decode == nil {
@@ -101,6 +101,10 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return c
+}
+
+func (c Config) policy() failurepolicy.Policy {
+	return failurepolicy.Decide(failurepolicy.Subscription, failurepolicy.Settings{MaxAttempts: failurepolicy.Attempts(c.MaxAttempts)})
 }
 
 // validate reports every error at once. The dialect and the names are checked by the

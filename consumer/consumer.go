@@ -80,6 +80,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 	if err := c.check(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
+	c.cfg.Logger.Info("failure policy", "failing_event", c.cfg.policy().String())
 	// Handlers outlive ctx, and settling outlives the handlers.
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()

@@ -16,7 +16,7 @@ import (
 func (c *Consumer) refused(j *job, r *refusal) (dead *refusal, delay time.Duration) {
 	c.counts.rejected.Add(1)
 	attempts := c.tries.add(j.event.ID)
-	if r.class != classRejected || c.cfg.MaxAttempts > 0 && attempts >= c.cfg.MaxAttempts {
+	if r.class != classRejected || c.cfg.policy().IsLast(attempts) {
 		if p, ok := errors.AsType[*panicError](r); ok {
 			c.cfg.Logger.Error("handler panicked", "event", j.event.ID, "stack", string(p.stack))
 		}

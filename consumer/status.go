@@ -61,7 +61,8 @@ func (c *Consumer) Status() Status {
 
 // backoff is how long an event waits after its n-th rejection: 1, 2, 4 … 60 seconds.
 func backoff(n int) time.Duration {
-	return outage.Jitter(min(time.Second<<min(n-1, 10), time.Minute))
+	waits := Config{}.policy().Waits
+	return outage.Jitter(min(waits.First<<min(n-1, 10), waits.Longest))
 }
 
 // wait waits for d, and reports false as soon as one of the channels is closed.

@@ -151,6 +151,9 @@ type Route struct {
 	// MaxAttempts is the number of rejections after which an event has failed
 	// for good. Default 0: never.
 	MaxAttempts int
+	// MaxCrashes replaces MaxAttempts for an event that crashes the application whose handler the
+	// route leads to ([Target].Handler). Default: MaxAttempts.
+	MaxCrashes int
 	// Retry is the schedule on which rejected events are tried again.
 	Retry Retry
 	// ExpireAfter is the age, counted from when an event became due, from which it is not sent

@@ -22,13 +22,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/internal/handlerretry"
+	"github.com/postrider/postrider/internal/failurepolicy"
 	"github.com/postrider/postrider/relay"
 )
 
 // KeepLate is how long an outcome waits for the relay's next try. By then, another relay or an
 // operator has taken the event.
-const KeepLate = 2 * handlerretry.LongestWait
+const KeepLate = 2 * failurepolicy.HandlerWait
 
 // Config describes a handler.
 type Config struct {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/calls"
-	"github.com/postrider/postrider/internal/handlerretry"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -143,17 +142,17 @@ func TestTurns_APauseEndsWithItsContext(t *testing.T) {
 }
 
 func TestCompleteRoutes(t *testing.T) {
-	own, long := relay.Retry{First: time.Minute}, relay.Retry{Longest: handlerretry.LongestWait}
+	own, long := relay.Retry{First: time.Minute}, relay.Retry{First: time.Second, Factor: 2, Longest: 15 * time.Minute}
 	for name, c := range map[string]struct {
 		route            relay.Route
 		option, attempts int
 		retry            relay.Retry
 	}{
-		"defaults":     {relay.Route{}, 0, handlerretry.MaxAttempts, long},
-		"the option":   {relay.Route{}, 3, 3, relay.Retry{}},
-		"no limit":     {relay.Route{}, -1, 0, relay.Retry{}},
-		"own attempts": {relay.Route{MaxAttempts: 5}, 3, 5, relay.Retry{}},
-		"own waits":    {relay.Route{Retry: own}, 0, handlerretry.ShortAttempts, own},
+		"defaults":     {relay.Route{}, 0, 110, long},
+		"the option":   {relay.Route{}, 3, 3, long},
+		"no limit":     {relay.Route{}, -1, 0, long},
+		"own attempts": {relay.Route{MaxAttempts: 5}, 3, 5, long},
+		"own waits":    {relay.Route{Retry: own}, 0, 110, relay.Retry{First: time.Minute, Factor: 2, Longest: long.Longest}},
 	} {
 		forked := c.route
 		forked.Branches = []relay.Branch{{Name: "here"}, {Name: "there", Route: relay.Route{Broker: "kafka"}}}

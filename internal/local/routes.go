@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/internal/handlerretry"
+	"github.com/postrider/postrider/internal/failurepolicy"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
@@ -60,16 +60,12 @@ func completeRoute(r *relay.Route, around relay.Route, maxAttempts int) error {
 		return fmt.Errorf("a route to the handlers has the format %q: want cloudevents or structured", format)
 	}
 	r.Broker = BrokerName
-	r.OnFailure = cmp.Or(r.OnFailure, around.OnFailure, relay.OnFailureDeadLetter)
-	r.Retry = cmp.Or(r.Retry, around.Retry)
-	switch attempts := cmp.Or(r.MaxAttempts, around.MaxAttempts, maxAttempts); {
-	case attempts != 0:
-		r.MaxAttempts = max(attempts, 0)
-	case r.Retry != relay.Retry{}:
-		r.MaxAttempts = handlerretry.ShortAttempts
-	default:
-		r.MaxAttempts = handlerretry.MaxAttempts
-		r.Retry.Longest = handlerretry.LongestWait
-	}
+	p := failurepolicy.Decide(failurepolicy.Handler, failurepolicy.Settings{
+		MaxAttempts: failurepolicy.Attempts(cmp.Or(r.MaxAttempts, around.MaxAttempts, maxAttempts)),
+		MaxCrashes:  cmp.Or(r.MaxCrashes, around.MaxCrashes),
+		Waits:       failurepolicy.Waits(cmp.Or(r.Retry, around.Retry)),
+		OnFailure:   cmp.Or(r.OnFailure, around.OnFailure),
+	})
+	r.MaxAttempts, r.MaxCrashes, r.Retry, r.OnFailure = p.MaxAttempts, p.MaxCrashes, relay.Retry(p.Waits), p.OnFailure
 	return nil
 }

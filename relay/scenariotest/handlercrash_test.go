@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/handlerretry"
+	"github.com/postrider/postrider/internal/failurepolicy"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -157,8 +157,9 @@ func TestHandlerCrash_DoesNotGoOnForTheDayOfTheDefaultRetries(t *testing.T) {
 	inAndOutOfContainers(t, func(t *testing.T, w *world, container bool) {
 		w.put("orders", "bad", "!kills")
 		crashes := w.supervise(1, container, func(c *relay.Config) {
-			handlerRoute(handlerretry.MaxAttempts)(c)
-			c.Routes[0].Retry.Longest = handlerretry.LongestWait
+			policy := failurepolicy.Decide(failurepolicy.Handler, failurepolicy.Settings{})
+			handlerRoute(policy.MaxAttempts)(c)
+			c.Routes[0].Retry, c.Routes[0].MaxCrashes = relay.Retry(policy.Waits), policy.MaxCrashes
 		})
 		if dead := w.db.Dead(); crashes > 13 || len(dead) != 1 || dead[0].Attempts != 10 {
 			t.Errorf("after %d crashes: %+v", crashes, dead)
@@ -170,7 +171,7 @@ func TestHandlerCrash_UsesAllAttemptsThatTheUserHasSet(t *testing.T) {
 	t.Parallel()
 	inAndOutOfContainers(t, func(t *testing.T, w *world, container bool) {
 		w.put("orders", "bad", "!kills")
-		crashes := w.supervise(1, container, handlerRoute(handlerretry.MaxAttempts))
+		crashes := w.supervise(1, container, handlerRoute(110))
 		if dead := w.db.Dead(); crashes <= 13 || len(dead) != 0 {
 			t.Errorf("after %d crashes: %+v", crashes, dead)
 		}

@@ -20,7 +20,7 @@ type Reason struct {
 	// Code is for programs: delivered, dropped, dead, scheduled, head_blocked, head_retry,
 	// behind, topic_paused, branch_paused, destination_paused, no_route, no_relay, lane_free,
 	// lane_owned, destination_down, relay_failing, unsplit, former_branch,
-	// no_copy, unmarked, unknown.
+	// no_copy, unmarked, failure_policy, unknown.
 	Code string `json:"code"`
 	// Text is the sentence for people.
 	Text string `json:"text"`
@@ -99,7 +99,7 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 	} else if routed != nil && !routed(e.Topic, e.Branch) {
 		reasons = append(reasons, noRoute(e))
 	}
-	return append(append(reasons, lane), reported...), nil
+	return slices.Concat(reasons, []Reason{lane}, reported, o.policyReasons(e, reasons, relays, lane.Relay)), nil
 }
 
 // headOf returns the event that e waits for, e itself if it waits for none.

@@ -66,6 +66,8 @@ type Announcement struct {
 	Names []RouteNames `json:"names,omitempty"`
 	// Addresses are those of the first routes in use. A relay that has them also obeys the pause of a host.
 	Addresses []Address `json:"addresses,omitempty"`
+	// Policies are those of the first routes in use.
+	Policies []Policy `json:"policies,omitempty"`
 	// Types is zero unless the relay calls an application that has a table of handlers by type.
 	Types Types `json:"types,omitzero"`
 	// Obeys is for an operator who has paused something. It is nil while nothing is paused.

@@ -145,6 +145,10 @@ func (r Report) encode() string {
 		switch {
 		case len(text) <= maxBytes:
 			return base64.RawStdEncoding.EncodeToString(text)
+		case r.Fleet != nil && r.Fleet.Policies != nil:
+			r.Fleet = new(*r.Fleet)
+			r.Fleet.Policies = nil
+			continue
 		case r.Fleet != nil && r.Fleet.Types.Rules != nil:
 			r.Fleet = new(*r.Fleet)
 			r.Fleet.Types.Rules = nil

@@ -14,10 +14,12 @@ import (
 
 	"github.com/postrider/postrider/internal/conn/sighting"
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/engine/preview"
 	"github.com/postrider/postrider/relay/internal/engine/readiness"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/naming"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
 
@@ -54,8 +56,22 @@ func New(cfg spec.Config) (*Relay, error) {
 
 // Run implements relay.Relay.Run.
 func (r *Relay) Run(ctx context.Context) error {
+	r.logPolicies()
 	_, err := r.run(ctx, false)
 	return err
+}
+
+// logPolicies says what happens to a failing event, once for routes that several databases share.
+func (r *Relay) logPolicies() {
+	logged := map[selfreport.Policy]bool{}
+	for _, p := range r.topology.Load().pumps {
+		for _, policy := range p.plans.Latest().Policies {
+			if !logged[policy] {
+				logged[policy] = true
+				r.cfg.Logger.Info("failure policy", "topic", policy.Topic, naming.BranchAttr(policy.Branch), "failing_event", policy.Text)
+			}
+		}
+	}
 }
 
 // Drain implements relay.Relay.Drain.

@@ -62,6 +62,7 @@ func (s selfReporter) announcement(now time.Time) *selfreport.Announcement {
 	}
 	s.readiness.Announce(a, now)
 	a.Unready = errclass.SafeError(s.unready())
+	a.Policies = s.rerouter.plan.Policies
 	a.Names = s.router.Routes().AnnouncedNames(s.outbox)
 	a.Addresses = s.router.Routes().AnnouncedAddresses(s.outbox, s.cfg.PlainKeys)
 	for d := range s.router.Destinations() { // a hash must not bring lanes back to a relay that has failed with them

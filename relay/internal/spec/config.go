@@ -71,6 +71,7 @@ type Route struct {
 	Headers     map[string]string
 	OnFailure   string
 	MaxAttempts int
+	MaxCrashes  int
 	Retry       Retry
 	ExpireAfter time.Duration
 	Resolve     string

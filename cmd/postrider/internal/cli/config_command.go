@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/failurepolicy"
 )
 
 // configCommand checks and prints the configuration.
@@ -32,6 +33,7 @@ func newConfigCommand(a *app) *cobra.Command {
 					return fmt.Errorf("consumer %q: %w", one.Name, err)
 				}
 				fmt.Fprintf(c.term.stdout, "fine: consumer %q\n", one.Name)
+				c.printConsumerPolicies(one)
 			}
 			if len(cfg.Consumers) > 0 && len(cfg.Brokers)+len(cfg.Routes) == 0 {
 				return nil
@@ -41,6 +43,7 @@ func newConfigCommand(a *app) *cobra.Command {
 			}
 			fmt.Fprintf(c.term.stdout, "fine: %d databases, %d brokers, %d routes\n",
 				len(cfg.Databases), len(cfg.Brokers), len(cfg.Routes))
+			c.printRoutePolicies(cfg.Routes)
 			return nil
 		},
 	}, &cobra.Command{
@@ -95,4 +98,33 @@ func (c *configCommand) checkConsumer(one config.Consumer) error {
 		return err
 	}
 	return c.checkRelay(cfg)
+}
+
+func (c *configCommand) printConsumerPolicies(one config.Consumer) {
+	for _, h := range one.Handlers() {
+		if !h.Drop {
+			c.printPolicy(fmt.Sprintf("consumer %q", one.Name), h.Name, h.Policy())
+		}
+	}
+}
+
+func (c *configCommand) printRoutePolicies(routes []config.Route) {
+	for _, r := range routes {
+		topic := fmt.Sprintf("topic %q", r.Topic)
+		if len(r.Branches) == 0 && !r.Drop {
+			c.printPolicy(topic, "", r.Policy())
+		}
+		for _, b := range r.Branches {
+			if !b.Drop {
+				c.printPolicy(topic, b.Name, b.Policy())
+			}
+		}
+	}
+}
+
+func (c *configCommand) printPolicy(subject, branch string, policy failurepolicy.Policy) {
+	if branch != "" {
+		subject += fmt.Sprintf(", branch %q", branch)
+	}
+	fmt.Fprintf(c.term.stdout, "  %s: a failing event is %v\n", subject, policy)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 
@@ -80,8 +81,8 @@ func (l *configLoader) loadFile(read *config.File) (*config.Config, error) {
 	if err != nil {
 		return nil, mistake{err}
 	}
-	if l.stream != nil && l.stream.WantsDefaultRetries() {
-		cfg.UseHandlerRetries()
+	if l.stream != nil && strings.EqualFold(l.flags.config, os.DevNull) { // a library names that in place of a file
+		cfg.UseHandlerPolicy(!l.stream.WantsDefaultRetries())
 	}
 	l.noteConsumers(cfg)
 	for _, b := range cfg.Brokers {

@@ -203,7 +203,7 @@ func (a *adapters) engineConfig() relay.Config {
 func (a *adapters) engineRoute(s config.Sending, d config.Disposal) relay.Route {
 	return relay.Route{
 		Broker: s.Broker, Destination: s.Destination, Format: s.Format, Source: s.Source, Headers: s.Headers,
-		OnFailure: s.OnFailure, MaxAttempts: s.MaxAttempts, Resolve: s.Resolve,
+		OnFailure: s.OnFailure, MaxAttempts: s.MaxAttempts, MaxCrashes: s.Policy().MaxCrashes, Resolve: s.Resolve,
 		Retry:       relay.Retry{First: time.Duration(s.Retry.First), Factor: s.Retry.Factor, Longest: time.Duration(s.Retry.Longest)},
 		ExpireAfter: time.Duration(s.ExpireAfter),
 		Serializer:  a.schemas.Serializer(s.Avro),

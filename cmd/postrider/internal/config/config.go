@@ -115,6 +115,8 @@ type Sending struct {
 	ExpireAfter Duration          `yaml:"expire_after" default:"0s" doc:"An event that has been due for this long becomes a dead letter of the class \"expired\", whatever on_failure says. 0s means never. The check happens at sending, so blocked and paused events stay. A replay restarts the time. An adopted table needs created_at, and its replayed rows never expire."`
 	Resolve     string            `yaml:"resolve" doc:"A query that builds payloads when events are sent. It takes a list of ids and returns the id and payload of each."`
 	Avro        Avro              `yaml:"avro" doc:"For Kafka: encodes JSON payloads as Avro, with schemas from a registry."`
+
+	maxCrashes int // only of a library's handler
 }
 
 // Retry is the schedule on which a route's rejected events are tried again. First and Longest
@@ -122,7 +124,7 @@ type Sending struct {
 type Retry struct {
 	First   Duration `yaml:"first" doc:"The wait after the first rejection. Default 1s, or \"longest\" if that is shorter."`
 	Factor  float64  `yaml:"factor" default:"2" doc:"Multiplies the wait after each further rejection. At least 1."`
-	Longest Duration `yaml:"longest" doc:"The longest wait, at most 7d. Default 1m, or \"first\" if that is longer."`
+	Longest Duration `yaml:"longest" doc:"The longest wait, at most 7d. Default 1m for a route and 15m for a consumer, or \"first\" if that is longer."`
 }
 
 // Relay is how a relay process works.

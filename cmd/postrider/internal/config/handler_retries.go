@@ -1,16 +1,48 @@
 package config
 
-import "github.com/postrider/postrider/internal/handlerretry"
+import (
+	"time"
+
+	"github.com/postrider/postrider/internal/failurepolicy"
+)
 
 // HandlerScheme is that of the broker which stands for the handler of a relay's parent process.
 const HandlerScheme = "handler"
 
-// UseHandlerRetries gives each route the default retries of a handler.
-func (c *Config) UseHandlerRetries() {
+// UseHandlerPolicy is for a library's handler without a file. Its options can set the attempts and
+// on_failure of the routes, but no waits.
+func (c *Config) UseHandlerPolicy(attemptsSet bool) {
 	for i := range c.Routes {
-		c.Routes[i].MaxAttempts = handlerretry.MaxAttempts
-		c.Routes[i].Retry.Longest = Duration(handlerretry.LongestWait)
+		r := &c.Routes[i]
+		p := Handler{MaxAttempts: r.MaxAttempts, OnFailure: r.OnFailure, attemptsSet: attemptsSet}.Policy()
+		r.MaxAttempts, r.maxCrashes, r.OnFailure = p.MaxAttempts, p.MaxCrashes, p.OnFailure
+		r.Retry.fill(p)
 	}
+}
+
+// Policy returns what happens to a failing event of a route or a branch.
+func (s Sending) Policy() failurepolicy.Policy {
+	return failurepolicy.Decide(failurepolicy.Route, failurepolicy.Settings{
+		MaxAttempts: &s.MaxAttempts, MaxCrashes: s.maxCrashes, Waits: s.Retry.waits(), OnFailure: s.OnFailure, ExpireAfter: time.Duration(s.ExpireAfter),
+	})
+}
+
+// Policy returns what happens to an event for which the handler fails.
+func (h Handler) Policy() failurepolicy.Policy {
+	settings := failurepolicy.Settings{Waits: h.Retry.waits(), OnFailure: h.OnFailure}
+	if h.attemptsSet {
+		settings.MaxAttempts = &h.MaxAttempts
+	}
+	return failurepolicy.Decide(failurepolicy.Handler, settings)
+}
+
+func (r Retry) waits() failurepolicy.Waits {
+	return failurepolicy.Waits{First: time.Duration(r.First), Factor: r.Factor, Longest: time.Duration(r.Longest)}
+}
+
+// fill takes the waits of a policy. The factor has a default tag, so a zero is the user's mistake.
+func (r *Retry) fill(p failurepolicy.Policy) {
+	r.First, r.Longest = Duration(p.Waits.First), Duration(p.Waits.Longest)
 }
 
 // SetMaxAttempts applies a flag.
@@ -21,24 +53,14 @@ func (h *Handler) SetMaxAttempts(attempts int) {
 
 // noteGiven is told each field for which the file or the environment has a value.
 func (h *Handler) noteGiven(field string) {
-	switch field {
-	case "max_attempts":
+	if field == "max_attempts" {
 		h.attemptsSet = true
-	case "retry":
-		h.waitsSet = true
 	}
 }
 
-// completeRetries fills in the attempts and the waits, of which each default depends on the other.
+// completeRetries fills in the attempts and the waits, so that "config print" shows what applies.
 func (h *Handler) completeRetries() {
-	switch {
-	case h.attemptsSet:
-	case h.waitsSet:
-		h.SetMaxAttempts(handlerretry.ShortAttempts)
-	default:
-		h.SetMaxAttempts(handlerretry.MaxAttempts)
-		h.Retry.Longest = Duration(handlerretry.LongestWait)
-	}
-	h.Retry.complete()
-	h.waitsSet = true
+	p := h.Policy()
+	h.SetMaxAttempts(p.MaxAttempts)
+	h.Retry.fill(p)
 }

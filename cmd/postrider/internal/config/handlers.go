@@ -20,7 +20,7 @@ type ConsumerBranch struct {
 // newBranch leaves the endpoint and the destination to [Consumer.Handlers], because a flag can
 // still change the consumer's, and because they belong together.
 func (c *Consumer) newBranch() any {
-	return ConsumerBranch{Handler: Handler{MaxAttempts: c.MaxAttempts, OnFailure: c.OnFailure, Retry: c.Retry, attemptsSet: c.attemptsSet, waitsSet: c.waitsSet}}
+	return ConsumerBranch{Handler: Handler{MaxAttempts: c.MaxAttempts, OnFailure: c.OnFailure, Retry: c.Retry, attemptsSet: c.attemptsSet}}
 }
 
 // Handlers returns the branches with all that they inherit. A consumer without branches has one

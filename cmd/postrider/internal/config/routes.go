@@ -98,8 +98,7 @@ func (c *Config) checkRoutes(problems *Problems) {
 
 // complete fills in the waits as [relay.Retry] does, so that "config print" shows what applies.
 func (r *Retry) complete() {
-	r.Longest = cmp.Or(r.Longest, max(Duration(time.Minute), r.First))
-	r.First = cmp.Or(r.First, min(Duration(time.Second), r.Longest))
+	r.fill(Sending{Retry: *r}.Policy())
 }
 
 func (r Retry) check(path string, problems *Problems) {

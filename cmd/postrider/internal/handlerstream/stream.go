@@ -72,7 +72,7 @@ func (s *Stream) poolOf(name string) *calls.Pool {
 	return s.calls
 }
 
-// WantsDefaultRetries reports whether the application leaves the attempts and the waits to the relay.
+// WantsDefaultRetries reports whether the application leaves the attempts to the relay.
 func (s *Stream) WantsDefaultRetries() bool { return s.defaultRetries }
 
 // Output replaces the command's standard output.

@@ -3,7 +3,6 @@ package dispatch
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/handlerretry"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -68,9 +67,7 @@ func (s *slowStart) owesAttempt(it *buffer.Item) bool {
 // crashFailure is the result of that attempt. The default retries outlast an outage, but must not
 // let one event crash the application for a day.
 func crashFailure(it *buffer.Item) error {
-	route := it.Queue.Topic.Route
-	hasDefaults := route.MaxAttempts == handlerretry.MaxAttempts && route.LongestRetry() == handlerretry.LongestWait
-	if hasDefaults && it.Row.Attempts+1 >= handlerretry.ShortAttempts {
+	if policy := it.Queue.Topic.Route.Policy; policy.MaxCrashes < policy.MaxAttempts && it.Row.Attempts+1 >= policy.MaxCrashes {
 		return errclass.Permanent(errclass.ErrCrashed)
 	}
 	return errclass.Rejected(errclass.ErrCrashed)

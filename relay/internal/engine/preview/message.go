@@ -46,7 +46,7 @@ func (v *previewer) message(ctx context.Context, t *destinations.Topic, row *dri
 		return m
 	case !errclass.IsPermanent(err):
 		m.Outcome, m.Reason = spec.OutcomeRefused, errclass.SafeError(err)+"; the relay would try again"
-	case t.Route.DeadLetters(row.Key.Key):
+	case t.Route.Policy.DeadLetters(row.Key.Key, false):
 		m.Outcome, m.Reason = spec.OutcomeRefused, errclass.SafeError(err)+"; the event would become a dead letter"
 		return m
 	default:

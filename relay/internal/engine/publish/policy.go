@@ -218,7 +218,7 @@ func WorthNoting(it *buffer.Item, err error) bool {
 func (p *Policy) count(it *buffer.Item, err error) buffer.Verdict {
 	row, rt := &it.Row, it.Queue.Topic.Route
 	m := driver.Mark{Ref: row.Ref, Attempts: backoff.Saturated(row.Attempts), Error: errclass.CauseOf(err)}
-	if !errclass.IsPermanent(err) && (rt.MaxAttempts <= 0 || m.Attempts < rt.MaxAttempts) {
+	if !errclass.IsPermanent(err) && !rt.Policy.IsLast(m.Attempts) {
 		m.Held, m.After = driver.HeldRetry, p.BeforeExpiry(it, routing.RetryWait(rt.Retry, m.Attempts))
 		if m.Attempts == 1 && !destination.IsCustomerError(err) {
 			p.failures.first(it, m.Error)
@@ -226,9 +226,8 @@ func (p *Policy) count(it *buffer.Item, err error) buffer.Verdict {
 		return buffer.Verdict{Mark: m}
 	}
 	attrs := []any{naming.TopicAttr(row.Topic), "key", p.Redact.Key(row.Key.Key), "event", row.EventID, "attempts", m.Attempts, "error", m.Error}
-	// A blocked key pages an operator, who could do nothing about these failures.
 	receiversChoice := errclass.IsDeclined(err) || destination.IsCustomerError(err)
-	if rt.DeadLetters(row.Key.Key) || receiversChoice && rt.OnFailure == "" {
+	if rt.Policy.DeadLetters(row.Key.Key, receiversChoice) {
 		if it.Dest.IsCustomer() && !receiversChoice {
 			p.Metrics.Unsendable.Add(1)
 		}

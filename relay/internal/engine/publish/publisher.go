@@ -90,8 +90,8 @@ func (p *Publisher) Publish(ctx context.Context, b *Batch, queueing time.Duratio
 		ctx = adapter.WithProbe(ctx)
 	}
 	timeout := p.TimeoutOf(b)
-	used, limit := b.Items[0].Row.Attempts, b.Items[0].Queue.Topic.Route.MaxAttempts
-	lastAttempt := limit > 0 && used+1 >= limit
+	used := b.Items[0].Row.Attempts
+	lastAttempt := b.Items[0].Queue.Topic.Route.Policy.IsLast(used + 1)
 	if timeout > p.cfg.Timeout && !lastAttempt {
 		ctx = destination.WithLeastTimeout(ctx, p.cfg.Timeout)
 	}

@@ -78,6 +78,21 @@ func (t Table) AnnouncedAddresses(o Outbox, plainKeys bool) (all []selfreport.Ad
 	return selfreport.FirstAddresses(all)
 }
 
+// policies describes each route and branch that sends events.
+func policies(o Outbox, routes []*Route) (all []selfreport.Policy) {
+	for _, r := range routes {
+		if !o.uses(r) {
+			continue
+		}
+		for _, exit := range append([]*Route{r}, r.BranchRoutes...) {
+			if Sends(exit.Given) {
+				all = append(all, selfreport.Policy{Topic: r.Topic, Schema: r.Schema, Branch: exit.Rule.Name, Text: exit.Policy.String()})
+			}
+		}
+	}
+	return all[:min(len(all), selfreport.ListedPolicies)]
+}
+
 // AnnouncedTypes returns the table of the application's handlers, if a route leads to one.
 func (t Table) AnnouncedTypes(targets map[string]spec.Target) selfreport.Types {
 	for _, r := range t {

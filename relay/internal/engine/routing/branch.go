@@ -177,6 +177,7 @@ func branchesWithDefaults(r spec.Route) (branches []spec.Branch) {
 		b.Broker, b.Destination = cmp.Or(b.Broker, r.Broker), cmp.Or(b.Destination, r.Destination)
 		b.Format, b.Source = cmp.Or(b.Format, r.Format), cmp.Or(b.Source, r.Source)
 		b.OnFailure, b.MaxAttempts = cmp.Or(b.OnFailure, r.OnFailure), cmp.Or(b.MaxAttempts, r.MaxAttempts)
+		b.MaxCrashes = cmp.Or(b.MaxCrashes, r.MaxCrashes)
 		b.Retry, b.ExpireAfter, b.Resolve = cmp.Or(b.Retry, r.Retry), cmp.Or(b.ExpireAfter, r.ExpireAfter), cmp.Or(b.Resolve, r.Resolve)
 		if b.Headers == nil {
 			b.Headers = r.Headers

@@ -19,6 +19,7 @@ type Plan struct {
 	// Announced are the routes as the other relays see them.
 	Announced []selfreport.Route
 	Branches  selfreport.Branches
+	Policies  []selfreport.Policy
 
 	applied     chan struct{}
 	markApplied func()
@@ -34,7 +35,7 @@ func NewPlan(cfg *spec.Config, o Outbox, all Table) *Plan {
 	}
 	applied := make(chan struct{})
 	return &Plan{
-		Routes: routes, Share: shareOf(cfg, routes), Announced: announcedRoutes(cfg, o, routes),
+		Routes: routes, Share: shareOf(cfg, routes), Announced: announcedRoutes(cfg, o, routes), Policies: policies(o, routes),
 		Branches: announcedBranches(cfg, routes), applied: applied, markApplied: sync.OnceFunc(func() { close(applied) }),
 	}
 }

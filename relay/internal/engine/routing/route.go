@@ -8,11 +8,11 @@ package routing
 import (
 	"errors"
 	"maps"
-	"math"
 	"reflect"
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/failurepolicy"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/spec"
@@ -27,6 +27,7 @@ type Route struct {
 	Encoder *wire.Encoder
 	Adapter driver.Broker
 	Escaper wire.Escaper
+	Policy  failurepolicy.Policy
 
 	Fork            // its branches
 	Rule branchRule // if it is a branch
@@ -56,7 +57,7 @@ func compileRoute(r spec.Route, broker driver.Broker) (*Route, error) {
 		return nil, err
 	}
 	escaper, _ := broker.(driver.Addresser)
-	return &Route{Route: r, Given: given, Address: address, Encoder: encoder, Adapter: broker, Escaper: escaper}, nil
+	return &Route{Route: r, Given: given, Address: address, Encoder: encoder, Adapter: broker, Escaper: escaper, Policy: policyOf(r)}, nil
 }
 
 // settings returns a copy of a route as it was configured, without its branches.
@@ -69,10 +70,9 @@ func (r *Route) settings() spec.Route {
 // RetryWait is how long a key waits after its n-th rejection. Jitter makes no wait shorter than
 // First, and none longer than Longest.
 func RetryWait(r spec.Retry, n int) time.Duration {
-	r = retryWithDefaults(r)
-	grown := float64(r.First) * math.Pow(r.Factor, float64(max(n-1, 0)))
-	d := time.Duration(min(grown, float64(max(r.Longest-r.Longest/10, r.First))))
-	return min(d+backoff.JitterUp(d), r.Longest)
+	waits := failurepolicy.Waits(retryWithDefaults(r))
+	d := waits.After(n)
+	return min(d+backoff.JitterUp(d), waits.Longest)
 }
 
 // LongestRetry is the longest wait of the route's schedule.
@@ -81,12 +81,10 @@ func (r *Route) LongestRetry() time.Duration { return retryWithDefaults(r.Retry)
 // RetryDelay is the wait by the default schedule: 1, 2, 4 … s, and at last 54 to 60 s.
 func RetryDelay(n int) time.Duration { return RetryWait(spec.Retry{}, n) }
 
-// DeadLetters is the route's policy for an event that has failed for good.
-func (r *Route) DeadLetters(key string) bool {
-	if r.OnFailure == "" {
-		return key == ""
-	}
-	return r.OnFailure == spec.OnFailureDeadLetter
+func policyOf(r spec.Route) failurepolicy.Policy {
+	return failurepolicy.Decide(failurepolicy.Route, failurepolicy.Settings{
+		MaxAttempts: &r.MaxAttempts, MaxCrashes: r.MaxCrashes, Waits: failurepolicy.Waits(r.Retry), OnFailure: r.OnFailure, ExpireAfter: r.ExpireAfter,
+	})
 }
 
 // AsConfigured returns a copy of a route as it was configured, with its defaults and its branches.

@@ -18,10 +18,7 @@ import (
 )
 
 func retryWithDefaults(r spec.Retry) spec.Retry {
-	r.Longest = cmp.Or(r.Longest, max(backoff.LongestRetry, r.First))
-	r.First = cmp.Or(r.First, min(backoff.FirstRetry, r.Longest))
-	r.Factor = cmp.Or(r.Factor, 2)
-	return r
+	return spec.Retry(policyOf(spec.Route{Retry: r}).Waits)
 }
 
 func validateRetry(r spec.Retry, bad func(path, format string, args ...any), path string) {
@@ -179,6 +176,9 @@ func validateRoute(c spec.Config, bad func(path, format string, args ...any), pa
 	}
 	if r.MaxAttempts < 0 {
 		bad(path+".max_attempts", "negative")
+	}
+	if r.MaxCrashes < 0 && r.MaxAttempts >= 0 {
+		bad(path+".max_crashes", "negative")
 	}
 	validateRetry(r.Retry, bad, path+".retry")
 	if r.ExpireAfter < 0 {
