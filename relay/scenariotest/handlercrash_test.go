@@ -226,3 +226,31 @@ func TestHandlerCrash_ABrokenConnectionAloneIsAnOutage(t *testing.T) {
 		}
 	})
 }
+
+func TestHandlerCrash_SuspectsRunOneAtATimeBesideOtherEvents(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		for i := range 80 {
+			w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: fmt.Sprint("report", i)}, Type: "report", LastError: "sent alone after a crash, time 2"})
+		}
+		for run := range 4 {
+			var jobs longJobs
+			n := w.instance(jobs.in(w), handlerRoute(10), forAnHour)
+			w.until(time.Minute, "a trial", func() bool { return jobs.begun.Load() > 0 })
+			w.writeType("placed", keys(20), run)
+			w.until(5*time.Second, "the other events", func() bool { return len(w.db.Pending()) == 80 })
+			time.Sleep(time.Minute)
+			if jobs.begun.Load() != 1 {
+				t.Fatalf("%d trials at once", jobs.begun.Load())
+			}
+			n.kill()
+			<-n.done
+		}
+		for _, row := range w.db.Pending() {
+			if row.Attempts > 0 {
+				t.Errorf("a crash beside other events has used an attempt: %+v", row)
+			}
+		}
+	})
+}

@@ -39,7 +39,7 @@ func (m CrashMarker) String() string {
 func (m CrashMarker) Sudden() int { return m.Sends - m.Survived }
 
 // Crashed returns the marker after one more crash.
-func (m CrashMarker) Crashed() CrashMarker { return CrashMarker{m.Sends + 1, m.Survived, m.Waited} }
+func (m CrashMarker) Crashed() CrashMarker { return CrashMarker{m.Sends + 1, m.Survived, false} }
 
 // Outlived returns the marker after the relay has outlived the last send.
 func (m CrashMarker) Outlived() CrashMarker { return CrashMarker{m.Sends, m.Sends, m.Waited} }

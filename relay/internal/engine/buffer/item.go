@@ -52,6 +52,9 @@ func (it *Item) OnRelease(do func()) bool {
 // items of a fetch are allocated together, and live as long as the last of them.
 func (it *Item) FreeContent() { it.Row.Payload, it.Row.Headers = nil, nil }
 
+// AddAttempts counts attempts that the row does not show yet. Its next verdict writes them.
+func (it *Item) AddAttempts(n int) { it.Row.Attempts += n }
+
 // NoteSettling records that a settlement has begun to remove some rows from the table.
 func NoteSettling(items []*Item) {
 	for _, it := range items {

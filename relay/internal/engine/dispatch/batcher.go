@@ -165,6 +165,9 @@ func (s *batcher) takeFrom(b *batch, d *destinations.Destination, retries bool, 
 
 // waits reports whether an event lets other keys go first.
 func (s *batcher) waits(it *buffer.Item) bool {
+	if s.slowStart.awaitsTrial(it) {
+		return true
+	}
 	return it.Unhandled() && !s.lease.KnowsRelaysOf(&it.Row, it.Added())
 }
 

@@ -226,9 +226,9 @@ func (p *Dispatcher) sendMarked(b *batch) {
 		p.returned(b)
 		p.buffer.Returned(it.Queue, 1)
 	}
-	if p.slowStart.owesAttempt(it) {
+	if p.slowStart.owesAttempts(it) {
 		withdraw()
-		p.results.keyFailed(b, b.Items, crashFailure(it))
+		p.results.keyFailed(b, b.Items, chargeTrials(it))
 		return
 	}
 	if m, held := p.slowStart.sentence(it); held {

@@ -45,6 +45,7 @@ type slowStart struct {
 
 	trials    []*batch // waiting for their turn
 	trial     *batch
+	shared    bool // other batches run beside that trial
 	nextTrial time.Time
 }
 
@@ -75,7 +76,8 @@ func (s *slowStart) reset() {
 
 func (s *slowStart) active() bool { return s.left > 0 }
 
-func (s *slowStart) onTrial() bool { return s.trial != nil }
+// onTrial reports whether a trial keeps other batches from beginning.
+func (s *slowStart) onTrial() bool { return s.trial != nil && !s.shared }
 
 // limit returns the most events for a destination's next batch, and whether it is ramping up.
 func (s *slowStart) limit(d *destinations.Destination) (events int, ramping bool) {
@@ -98,6 +100,8 @@ func (s *slowStart) answered(d *destinations.Destination) {
 // sentence returns the mark for an event that must not be sent now because of its crash marker.
 func (s *slowStart) sentence(it *buffer.Item) (m driver.Mark, held bool) {
 	switch marker := buffer.CrashMarkerOf(&it.Row); {
+	case s.isHandler(it.Dest) && crashedTrials(it) > 0 && trialsLeft(it) > 0:
+		return s.pauseAfterTrial(it, marker)
 	case marker.Sudden() >= buffer.SuspectAfter:
 		m = it.WithError(fmt.Sprintf("suspect: alone in flight when a relay died, %d times", marker.Sudden()))
 		m.Held = driver.HeldBlocked
@@ -162,8 +166,12 @@ func (s *slowStart) step(now time.Time, inFlight map[*batch]time.Time) {
 	})
 	if s.trial == nil && len(s.trials) > 0 && s.Loop.Reached(s.nextTrial, now) {
 		s.trial, s.trials = s.trials[0], s.trials[1:]
+		s.shared = s.sharesTrial(s.trial)
 	}
-	if m := s.marked[s.trial]; m != nil && !m.noted && s.quiet(now, inFlight) {
+	if m := s.marked[s.trial]; m == nil || m.noted {
+		return
+	}
+	if s.shared || s.quiet(now, inFlight) {
 		s.note(s.trial)
 	}
 }

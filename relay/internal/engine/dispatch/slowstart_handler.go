@@ -6,7 +6,9 @@ import (
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // # Events that crash the application
@@ -18,8 +20,10 @@ import (
 //     returns, or when it goes on during a stop: a kill that follows belongs to a deployment.
 //   - If the relay is left to stop by itself, it marks the calls that broke off just then. If it
 //     dies too, the next relay starts slowly and marks all calls of that ramp.
-//   - Trials hold up all other calls for long, so they begin only at the second crash.
-//   - A crash in a trial uses an attempt. Without a limit of attempts, the event is blocked.
+//   - Trials begin at the second crash. They run one at a time, but beside ordinary events, because a
+//     call can take minutes. Another event may then have caused a crash, so only the marker counts it.
+//   - The last trial that the route's MaxCrashes allows runs alone. If it crashes too, all of them become
+//     attempts, and the event is given up. Without a limit, there is one trial, and the event is blocked.
 
 // exitTime is how far apart the parent's end may break a call and stop the relay, in either order.
 const exitTime = time.Second
@@ -59,16 +63,51 @@ func afterCrash(b *batch, it *buffer.Item) driver.Mark {
 	return it.WithError(marker.String())
 }
 
-// owesAttempt reports whether an event's last trial has crashed the application.
-func (s *slowStart) owesAttempt(it *buffer.Item) bool {
-	return s.isHandler(it.Dest) && it.Queue.Topic.Route.MaxAttempts > 0 && buffer.CrashMarkerOf(&it.Row).Sudden() >= buffer.SuspectAfter
+// crashedTrials is negative for an event that needs no trial yet.
+func crashedTrials(it *buffer.Item) int {
+	return buffer.CrashMarkerOf(&it.Row).Sudden() - buffer.HandlerTrialAfter
 }
 
-// crashFailure is the result of that attempt. The default retries outlast an outage, but must not
-// let one event crash the application for a day.
-func crashFailure(it *buffer.Item) error {
-	if policy := it.Queue.Topic.Route.Policy; policy.MaxCrashes < policy.MaxAttempts && it.Row.Attempts+1 >= policy.MaxCrashes {
-		return errclass.Permanent(errclass.ErrCrashed)
+// trialsLeft includes the one that is about to begin.
+func trialsLeft(it *buffer.Item) int {
+	return max(it.Queue.Topic.Route.Policy.MaxCrashes-it.Row.Attempts, 1) - crashedTrials(it)
+}
+
+// sharesTrial reports whether other events may run during a batch's trial.
+func (s *slowStart) sharesTrial(b *batch) bool {
+	return s.isHandler(b.dests[0]) && trialsLeft(b.Items[0]) > 1
+}
+
+// awaitsTrial reports whether an event must wait for another's trial. In a batch, it would take a place.
+func (s *slowStart) awaitsTrial(it *buffer.Item) bool {
+	if s.trial == nil && len(s.trials) == 0 {
+		return false
 	}
-	return errclass.Rejected(errclass.ErrCrashed)
+	return buffer.HasCrashMarker(&it.Row) && s.isHandler(it.Dest) && crashedTrials(it) >= 0
+}
+
+// pauseAfterTrial returns the mark with which an event waits for its route's backoff, once after each crashed trial.
+func (s *slowStart) pauseAfterTrial(it *buffer.Item, marker buffer.CrashMarker) (m driver.Mark, held bool) {
+	if marker.Waited {
+		return m, false
+	}
+	m = it.WithError(marker.Held().String())
+	m.Held, m.After = driver.HeldRetry, routing.RetryWait(it.Queue.Topic.Route.Retry, crashedTrials(it))
+	s.Log.Warn("event held: it may be crashing the application", naming.TopicAttr(it.Row.Topic), "key", s.Redact.Key(it.Row.Key.Key),
+		"event", it.Row.EventID, "crashes", marker.Sudden(), "trials_left", trialsLeft(it))
+	return m, true
+}
+
+// owesAttempts reports whether an event's last trial has crashed the application.
+func (s *slowStart) owesAttempts(it *buffer.Item) bool {
+	return s.isHandler(it.Dest) && it.Queue.Topic.Route.Policy.MaxCrashes > 0 && trialsLeft(it) <= 0
+}
+
+// chargeTrials counts the earlier trials as attempts, and returns the result of the last.
+func chargeTrials(it *buffer.Item) error {
+	it.AddAttempts(crashedTrials(it) - 1)
+	if it.Queue.Topic.Route.Policy.IsLast(it.Row.Attempts + 1) {
+		return errclass.Rejected(errclass.ErrCrashed)
+	}
+	return errclass.Permanent(errclass.ErrCrashed)
 }
