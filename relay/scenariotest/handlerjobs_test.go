@@ -2,10 +2,14 @@ package scenariotest
 
 import (
 	"context"
+	"strconv"
 	"sync/atomic"
+	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
 )
 
 // longJobs is a handler whose events of the type "report" run until they get a result.
@@ -32,3 +36,86 @@ func (j *longJobs) in(w *world) *version {
 }
 
 func forAnHour(c *relay.Config) { c.PublishTimeout, c.DrainTimeout = time.Hour, time.Hour }
+
+func TestHandlerStop_ALongCallHoldsOnlyItsKey(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		stopsFirst, dies bool
+		result           error
+		calls            int64
+	}{
+		"it succeeds":          {calls: 1},
+		"the stop comes first": {stopsFirst: true, calls: 1},
+		"it fails":             {result: relay.Rejected(errRefused), calls: 2},
+		"its instance dies":    {dies: true, calls: 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, jobs := newWorld(t, memory.ServerConfig{}), longJobs{results: make(chan error)}
+				key, neighbour := keysOfLaneZero() // the first lane to move
+				others := append(keys(40), neighbour)
+				old := w.instance(jobs.in(w), forAnHour)
+				w.writeType("report", []string{key}, 0)
+				w.writeType("placed", []string{key}, 1)
+				time.Sleep(20 * time.Second)
+				if c.stopsFirst {
+					old.cancel()
+					time.Sleep(20 * time.Second)
+				}
+				w.instance(jobs.in(w), forAnHour)
+				for n := range 30 {
+					if n == 15 {
+						old.cancel()
+					}
+					w.writeType("placed", others, n)
+					w.until(5*time.Second, "the other keys", func() bool { return len(w.db.Pending()) == 2 })
+					time.Sleep(time.Second)
+				}
+				time.Sleep(10 * time.Minute)
+				if jobs.begun.Load() != 1 {
+					t.Fatalf("%d calls at once", jobs.begun.Load())
+				}
+				if c.dies {
+					old.kill()
+					time.Sleep(20 * time.Second)
+				} else {
+					jobs.results <- c.result
+				}
+				close(jobs.results)
+				w.drained(5 * time.Second)
+				if w.firsts([]string{key}, 2) > 0 || jobs.begun.Load() != c.calls {
+					t.Errorf("a duplicate, or %d calls instead of %d", jobs.begun.Load(), c.calls)
+				}
+			})
+		})
+	}
+}
+
+func keysOfLaneZero() (first, second string) {
+	for i := 0; second == ""; i++ {
+		if key := strconv.Itoa(i); relay.LaneOf(key, [16]byte{}) == 0 {
+			first, second = key, first
+		}
+	}
+	return first, second
+}
+
+func TestHandlerStop_ASuccessorWithAnotherNameWaits(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, jobs := newWorld(t, memory.ServerConfig{}), longJobs{results: make(chan error)}
+		old := w.instance(jobs.in(w), forAnHour)
+		w.writeType("report", []string{"long"}, 0)
+		time.Sleep(time.Second)
+		w.instance(jobs.in(w), func(c *relay.Config) { c.Targets["default"] = relay.Target{Handler: "billing"} })
+		old.cancel()
+		time.Sleep(time.Second)
+		w.writeType("placed", keys(40), 0)
+		time.Sleep(10 * time.Minute)
+		if got := w.accepted(); len(got) > 0 {
+			t.Errorf("the other handler got %v", got)
+		}
+		close(jobs.results)
+		w.drained(5 * time.Second)
+	})
+}

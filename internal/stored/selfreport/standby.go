@@ -28,6 +28,7 @@ type Standby struct {
 	Subject string `json:"subject,omitempty"`
 	// InForce says that this relay keeps its routes in force although it stands by. The other relay
 	// has the same routes, and also delivers the copies of a branch that a reload has removed.
+	// Without a Reason, this relay is stopping, and waits for the last calls of its handler.
 	InForce bool `json:"in_force,omitempty"`
 }
 

@@ -78,6 +78,9 @@ func (s selfReporter) announcement(now time.Time) *selfreport.Announcement {
 		}
 	}
 	events(s).Describe(a)
+	if s.membership.Retiring() && hasHandler(s.cfg.Targets) && a.Standby.Reason == "" {
+		a.Standby.InForce = true // a successor with another handler waits for the last call
+	}
 	return a
 }
 

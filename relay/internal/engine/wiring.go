@@ -117,7 +117,7 @@ func (p *pump) wireSending(screen *buffer.Screen) {
 		p.store, p.connection, p.resend)
 	p.trial = readiness.NewTrial(cfg.Lease, p.membership.Balancer(), p.router, p.breaker)
 	policy := publish.NewPolicy(p.connection, p.breaker, screen, p.progress, p.trial)
-	p.dispatcher = dispatch.New(dispatch.Settings{PublishTimeout: cfg.PublishTimeout, DrainTimeout: cfg.DrainTimeout, Targets: cfg.Targets},
+	p.dispatcher = dispatch.New(dispatch.Settings{Lease: cfg.Lease, PublishTimeout: cfg.PublishTimeout, DrainTimeout: cfg.DrainTimeout, Targets: cfg.Targets},
 		p.membership.Lease, p.buffer, screen, p.poller, p.breaker, p.throttle, publisher, policy, p.splitter, p.heldKeys, p.settler)
 	p.competitor = compete.New(
 		compete.Settings{Batch: db.Batch, PollInterval: db.PollInterval, Lease: cfg.Lease, WhenFull: db.WhenFull, OnError: db.OnError, Share: &p.share},

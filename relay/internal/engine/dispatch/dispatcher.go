@@ -36,6 +36,7 @@ type Dispatcher struct {
 	splitter  *branches.Splitter
 	batcher   *batcher
 	slowStart *slowStart
+	keyHolds  *keyHolds
 	results   *resultHandler
 
 	inFlight map[*batch]time.Time // when each was sent
@@ -49,8 +50,8 @@ type Dispatcher struct {
 
 // Settings are those that the dispatcher needs.
 type Settings struct {
-	PublishTimeout, DrainTimeout time.Duration
-	Targets                      map[string]spec.Target // by broker
+	Lease, PublishTimeout, DrainTimeout time.Duration
+	Targets                             map[string]spec.Target // by broker
 }
 
 // New returns a dispatcher without a batch in flight.
@@ -61,7 +62,7 @@ func New(cfg Settings, lease *membership.Lease, b *buffer.Buffer, screen *buffer
 	e, slow := lease.Env, newSlowStart(cfg, b.Batch(), settler)
 	return &Dispatcher{
 		Env: e, cfg: cfg, lease: lease, buffer: b, freshness: buffer.NewFreshness(b), throttle: throttle, publisher: publisher,
-		splitter: splitter, slowStart: slow, inFlight: map[*batch]time.Time{},
+		splitter: splitter, slowStart: slow, keyHolds: newKeyHolds(cfg, lease, settler, slow), inFlight: map[*batch]time.Time{},
 		batcher: &batcher{Env: e, lease: lease, buffer: b, breaker: breaker, throttle: throttle, slowStart: slow, taken: buffer.EventSet{}},
 		results: &resultHandler{
 			Env: e, timeout: cfg.PublishTimeout, lease: lease, buffer: b, screen: screen, poller: poller, breaker: breaker,
@@ -98,6 +99,7 @@ func (p *Dispatcher) Reset() {
 	}
 	p.forgotten = len(p.inFlight)
 	p.slowStart.reset()
+	clear(p.keyHolds.holds)
 }
 
 // Step sends as many batches as may be in flight.
@@ -105,6 +107,7 @@ func (p *Dispatcher) Step(now time.Time) {
 	p.freshness.Step(now)
 	p.results.recordStopped()
 	p.slowStart.step(now, p.inFlight)
+	p.keyHolds.step(now, p.inFlight)
 	if p.Loop.Stopping() || p.SendsForgotten() || !p.lease.Serves() {
 		return
 	}
@@ -182,6 +185,7 @@ func (p *Dispatcher) send(b *batch) {
 		return func() {
 			b.Outlet.NoteTook(took)
 			p.returned(b)
+			p.keyHolds.returned(b, errs[0])
 			p.refresh(b) // before its results prove a destination
 			if p.Loop.Epoch() == epoch {
 				p.results.record(b, errs, took)
@@ -298,9 +302,14 @@ func (p *Dispatcher) AwaitsBroker(broker string, latest time.Time) bool {
 // Hanging returns the rows of calls that are silent at a destination whose calls time out. Waiting
 // for them would avoid no duplicate, because the next timeout leaves their outcome open too. A customer
 // who gets the requests is an exception, because only the recorded attempt keeps a retry on its schedule.
+// A handler's call is among them once the table holds its key ([keyHolds]).
 func (p *Dispatcher) Hanging(now time.Time) map[*buffer.Item]bool {
 	rows := map[*buffer.Item]bool{}
 	for b, sent := range p.inFlight {
+		if b.Outlet.Handler != nil {
+			rows[b.Items[0]] = p.keyHolds.has(b)
+			continue
+		}
 		if now.Sub(sent) < admit.Silence {
 			continue
 		}

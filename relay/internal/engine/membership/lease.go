@@ -105,6 +105,9 @@ func (l *Lease) LanesToFetch() *driver.Lanes {
 	return nil
 }
 
+// Releases reports whether some lanes wait to be given up.
+func (l *Lease) Releases() bool { return l.releasing != driver.Lanes{} }
+
 // OwnsLane reports whether this relay fetches a lane.
 func (l *Lease) OwnsLane(lane uint8) bool {
 	return l.leaser == nil || l.owned.Has(lane) && !l.releasing.Has(lane)

@@ -1,0 +1,101 @@
+package dispatch
+
+import (
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/engine/membership"
+	"github.com/postrider/postrider/relay/internal/engine/settle"
+	"github.com/postrider/postrider/relay/internal/errclass"
+)
+
+// keyHolds lets a lane move while a handler's call goes on in it, which can take minutes.
+//
+// The call's row is marked as waiting for a retry, and the mark is renewed like a lease. The lane's
+// next owner then leaves that key alone, and delivers the others. If the call succeeds, its row is
+// settled as usual. If it fails, the hold ends at once, and the new owner makes the next attempt.
+// If this relay dies, the hold runs out.
+type keyHolds struct {
+	*env.Env
+	length    time.Duration
+	lease     *membership.Lease
+	settler   *settle.Settler
+	slowStart *slowStart
+
+	holds map[*batch]*keyHold
+}
+
+type keyHold struct {
+	text      string // the row's last error
+	renewAt   time.Time
+	committed bool
+}
+
+const (
+	// longCall is how long a lane that should move waits for a call.
+	longCall     = time.Second
+	stillRunning = "its handler still runs in another instance"
+)
+
+func newKeyHolds(cfg Settings, lease *membership.Lease, settler *settle.Settler, slow *slowStart) *keyHolds {
+	return &keyHolds{
+		Env: lease.Env, length: min(2*cfg.Lease, backoff.LongestRetry), lease: lease, settler: settler, slowStart: slow, holds: map[*batch]*keyHold{},
+	}
+}
+
+// step follows that of the slow start, because only a row's last mark in a settlement counts.
+func (k *keyHolds) step(now time.Time, inFlight map[*batch]time.Time) {
+	if k.lease.Releases() {
+		for b, sent := range inFlight {
+			if k.holds[b] == nil && k.keepsLane(b) && k.Loop.Reached(sent.Add(longCall), now) {
+				k.holds[b] = &keyHold{}
+			}
+		}
+	}
+	for b, h := range k.holds {
+		text := stillRunning
+		if m := k.slowStart.marked[b]; m != nil {
+			text = m.marker.String()
+		}
+		due := text != h.text || k.Loop.Reached(h.renewAt, now)
+		if !due || !k.mayWrite(b, now) {
+			continue
+		}
+		h.text, h.renewAt = text, now.Add(k.length/4)
+		mark := b.Items[0].Deferred(k.length, nil)
+		mark.Error = text
+		k.settler.Mark(nil, mark, func() { h.committed = true })
+	}
+}
+
+// keepsLane reports whether a batch is a handler's call in a lane that is being released.
+func (k *keyHolds) keepsLane(b *batch) bool {
+	if b.Outlet.Handler == nil || k.slowStart.withholds(b) {
+		return false
+	}
+	row := &b.Items[0].Row
+	return k.lease.Decides(row, b.term) && !k.lease.OwnsRow(row)
+}
+
+func (k *keyHolds) mayWrite(b *batch, now time.Time) bool {
+	return b.term == k.lease.Term() && k.lease.Valid(now)
+}
+
+// has reports whether the table holds a batch's key, so that its lane need not wait.
+func (k *keyHolds) has(b *batch) bool { return k.holds[b] != nil && k.holds[b].committed }
+
+// returned ends a batch's hold, before its result is recorded.
+func (k *keyHolds) returned(b *batch, err error) {
+	if k.holds[b] == nil {
+		return
+	}
+	delete(k.holds, b)
+	it := b.Items[0]
+	k.settler.Unmark(it)
+	getsVerdict := err == nil || errclass.Refused(err) && k.lease.Decides(&it.Row, b.term)
+	keepsMarker := b.marked && k.slowStart.brokeOff(b, err)
+	if !getsVerdict && !keepsMarker && k.mayWrite(b, time.Now()) {
+		k.settler.Mark(nil, it.Deferred(0, err), nil)
+	}
+}
