@@ -4,6 +4,8 @@ import (
 	"iter"
 	"maps"
 	"time"
+
+	"github.com/postrider/postrider/internal/instant"
 )
 
 // Judge holds the evidence about one destination. ID identifies an event across its tries. The zero
@@ -12,6 +14,7 @@ import (
 // For each call of the broker, pass all results to Observe in their order, and then each failure to Decide.
 type Judge[ID comparable] struct {
 	Circuit
+	Types    Types
 	controls controls
 	tally    tally
 
@@ -36,6 +39,8 @@ type Result[ID comparable] struct {
 	ID   ID
 	Kind Kind
 	Err  error
+	// Type is that of an event for a handler, and otherwise empty.
+	Type string
 	// RetryAfter is the wait that the destination has asked for. Halts says that it is certainly
 	// meant for all events.
 	RetryAfter time.Duration
@@ -98,6 +103,9 @@ const (
 // Observe takes a result as evidence about the destination.
 func (j *Judge[ID]) Observe(r *Result[ID], c Call) {
 	rec := j.records[r.ID]
+	if r.Type != "" {
+		j.Types.Observe(r.Type, r.Kind, c)
+	}
 	switch r.Kind {
 	case Behind:
 		j.lengthenRun()
@@ -107,7 +115,9 @@ func (j *Judge[ID]) Observe(r *Result[ID], c Call) {
 		j.tally.answer(rec, c.Now)
 		delete(j.records, r.ID)
 	default:
-		j.failed(j.outlasted(r, rec), c.Now)
+		if !j.confined(r, c) {
+			j.failed(j.outlasted(r, rec), c.Now)
+		}
 	}
 	if (rec != nil || r.Failures > 0) && j.State() == Closed {
 		j.retried(r.Kind >= Failed)
@@ -119,6 +129,10 @@ func (j *Judge[ID]) Observe(r *Result[ID], c Call) {
 		}
 		j.controls.add(r.Kind == Accepted, c)
 	}
+}
+
+func (j *Judge[ID]) confined(r *Result[ID], c Call) bool {
+	return j.State() == Closed && j.Types.Confined(r.Type, c.Now)
 }
 
 // outlasted reports whether the destination has answered other events since this one first failed.
@@ -142,7 +156,15 @@ func (j *Judge[ID]) Decide(r *Result[ID], c Call, moreProbes bool) (v Verdict) {
 	rec, probe := j.records[r.ID], j.isProbe(c)
 	own, known := j.outlasted(r, rec), rec != nil
 	f := failure{err: r.Err, retryAfter: min(max(r.RetryAfter, 0), LongestRetryAfter), halts: r.Halts, own: own}
-	paused, asked := j.weigh(f, c, moreProbes)
+	var paused, asked bool
+	if j.confined(r, c) {
+		own = true
+	} else {
+		paused, asked = j.weigh(f, c, moreProbes)
+	}
+	if paused && !j.Asked() && j.Types.Mixed() {
+		j.Reschedule(instant.Earlier(j.Until(), c.Now.Add(mixedPause)))
+	}
 	if v.Paused = paused; paused {
 		j.controls.wentDown()
 	}

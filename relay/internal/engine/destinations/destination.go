@@ -160,7 +160,8 @@ func (d *Destination) WorthSearching() bool {
 	if d.CustomerFails() { // an event that has reached the customer is held anyway
 		return false
 	}
-	doubtful := errclass.IsAmbiguous(d.Judge.Cause()) || !d.Judge.Asked() && d.Judge.Pauses() <= SearchRounds
+	othersMayPass := d.Judge.Pauses() <= SearchRounds || d.Judge.Types.Mixed()
+	doubtful := errclass.IsAmbiguous(d.Judge.Cause()) || !d.Judge.Asked() && othersMayPass
 	return doubtful && !d.Hangs() && !d.IsClosed()
 }
 

@@ -204,6 +204,12 @@ func needsMarker(d *destinations.Destination, r *driver.Row, ramping bool) bool 
 
 // nextProbe chooses the ready queue with which to probe a destination.
 func nextProbe(d *destinations.Destination, line []*buffer.Queue, retries bool) int {
+	if d.Outlet.Handler != nil {
+		mayPass := func(q *buffer.Queue) bool { return q.Len() > 0 && !d.Judge.Types.Fails(q.First().Type()) }
+		if at := slices.IndexFunc(line, mayPass); at >= 0 {
+			return at
+		}
+	}
 	if !retries {
 		return d.Judge.PickProbe(len(line))
 	}

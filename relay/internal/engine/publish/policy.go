@@ -137,6 +137,9 @@ func (p *Policy) call(b *Batch) judge.Call {
 // resultOf describes an event and its error in the terms of package judge.
 func resultOf(it *buffer.Item, err error) judge.Result[destinations.EventRef] {
 	r := judge.Result[destinations.EventRef]{ID: it.EventRef(), Err: err, Attempted: it.Row.Attempts > 0, Failures: buffer.UncountedFailures(&it.Row)}
+	if it.Dest.Outlet.Handler != nil {
+		r.Type = it.Type()
+	}
 	switch {
 	case err == nil:
 		return r

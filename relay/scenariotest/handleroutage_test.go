@@ -1,0 +1,77 @@
+package scenariotest
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+// dependency is a server that the handlers of some types need.
+type dependency struct {
+	down    atomic.Bool
+	refused atomic.Int64
+}
+
+// failing returns a dependency of a running instance, which goes down after both types have passed.
+func (w *world) failing(types string) *dependency {
+	d, v := new(dependency), w.version("*")
+	v.work = func(_ context.Context, e relay.Event) error {
+		time.Sleep(time.Millisecond)
+		if d.down.Load() && relay.MatchTopic(types, e.Type) {
+			d.refused.Add(1)
+			return relay.Unavailable(errDown)
+		}
+		return nil
+	}
+	w.instance(v, func(c *relay.Config) { c.Databases[0].Batch = 100 })
+	w.writeType("mail", []string{"warm"}, 0)
+	w.writeType("placed", []string{"warm"}, 1)
+	w.drained(time.Minute)
+	d.down.Store(true)
+	return d
+}
+
+func TestHandlerOutage_OfOneTypeStopsNoOther(t *testing.T) {
+	t.Parallel()
+	for _, quiet := range []time.Duration{0, 5 * time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memory.ServerConfig{})
+			server := w.failing("mail")
+			w.writeType("mail", keys(400), 0)
+			for n := range 3 {
+				time.Sleep(quiet)
+				w.writeType("placed", []string{"healthy"}, n)
+				w.writeType("mail", make([]string, 40), 0)
+				w.until(5*time.Second, fmt.Sprint("event ", n, " after ", quiet), func() bool { return w.has(fmt.Sprint("healthy ", n)) })
+			}
+			server.down.Store(false)
+			w.drained(2 * time.Minute)
+			w.empty()
+		})
+	}
+}
+
+func TestHandlerOutage_OfAllTypesCostsOnlyProbes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		server := w.failing("*")
+		for range 1000 {
+			w.writeType("mail", []string{""}, 0)
+			w.writeType("placed", []string{""}, 0)
+		}
+		time.Sleep(10 * time.Minute)
+		if calls := server.refused.Load(); calls > 250 {
+			t.Errorf("%d calls in ten minutes", calls)
+		}
+		server.down.Store(false)
+		w.drained(2 * time.Minute)
+		w.empty()
+	})
+}
