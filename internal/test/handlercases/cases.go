@@ -33,17 +33,19 @@ import (
 const patience = 5 * time.Minute
 
 type testCase struct {
-	Name, Log, Status string
-	Usual, Refused    bool
-	Options           map[string]string
-	Config            string
-	Passes            []pass
-	Events            []script
-	TotalCalls        int `json:"total_calls"`
+	Name, Log, Status, Why string
+	Usual, Refused         bool
+	Options, Beside        map[string]string
+	Config                 string
+	Passes                 []pass
+	Events                 []script
+	TotalCalls             int `json:"total_calls"`
 }
 
 type script struct {
-	Row                             map[string]any
+	Row, Fields                     map[string]any
+	After, Crashes                  int
+	Later                           bool
 	Calls                           []string
 	Always, Ends, Error             string
 	Times, Used, Timeouts, Attempts int
@@ -81,6 +83,9 @@ func run(t *testing.T, commandLine []string, embedded bool) {
 			w.embedded = embedded
 			w.writeFiles(c)
 			w.launch(commandLine, c.Options)
+			if c.Beside != nil {
+				w.rollOut(commandLine, c)
+			}
 			w.check(c)
 		})
 	}
@@ -92,6 +97,8 @@ type world struct {
 	dir, command string
 	db           *sql.DB
 	events       map[string]*event // by id
+	later        []string          // the ids of those that are written during a rollout
+	hangs        atomic.Bool       // some call does
 	app          *application
 	embedded     bool // the relay runs in the application's process
 }
@@ -106,7 +113,13 @@ func newWorld(t *testing.T, scripts []script) *world {
 	t.Cleanup(func() { testutil.Must(t, w.db.Close()) })
 	for _, s := range scripts {
 		for range max(s.Times, 1) {
-			w.events[w.insert(s)] = &event{script: s}
+			id := outbox.NewID().String()
+			w.events[id] = &event{script: s}
+			if s.Later {
+				w.later = append(w.later, id)
+			} else {
+				w.insert(id, s)
+			}
 		}
 	}
 	return w
@@ -119,9 +132,11 @@ func (w *world) postrider(args ...string) (string, error) {
 	return string(out), err
 }
 
-func (w *world) insert(s script) (id string) {
-	id = outbox.NewID().String()
+func (w *world) insert(id string, s script) {
 	row := map[string]any{"event_id": id, "topic": "orders", "payload": "{}", "attempts": s.Used}
+	if s.Crashes > 0 {
+		row["last_error"] = fmt.Sprint("sent alone after a crash, time ", s.Crashes)
+	}
 	maps.Copy(row, s.Row)
 	text, err := json.Marshal(row)
 	testutil.Must(w.t, err)
@@ -129,7 +144,6 @@ func (w *world) insert(s script) (id string) {
 	statement := fmt.Sprintf("INSERT INTO outbox (%s) VALUES (?1 ->> '%s')", strings.Join(columns, ", "), strings.Join(columns, "', ?1 ->> '"))
 	_, err = w.db.ExecContext(w.t.Context(), statement, string(text))
 	testutil.Must(w.t, err)
-	return id
 }
 
 func (w *world) launch(commandLine []string, given map[string]string) {
@@ -166,7 +180,9 @@ func (w *world) handle(answer http.ResponseWriter, r *http.Request) {
 		w.t.Errorf("the handler got %s (error: %v)", body, err)
 		return
 	}
-	for name, want := range e.Row {
+	wanted := maps.Clone(e.Row)
+	maps.Copy(wanted, e.Fields)
+	for name, want := range wanted {
 		if !reflect.DeepEqual(fields[name], want) {
 			w.t.Errorf("the handler got the %s %v, want %v", name, fields[name], want)
 		}
@@ -175,11 +191,16 @@ func (w *world) handle(answer http.ResponseWriter, r *http.Request) {
 	if n <= len(e.Calls) {
 		action = e.Calls[n-1]
 	}
-	for r.Context().Err() == nil && w.state(id).failures() < e.Timeouts {
+	for r.Context().Err() == nil && w.holdsBack(id, e) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	switch action {
+	case "await_hang":
+		if !w.hangs.Load() {
+			fmt.Fprint(answer, "retry_later")
+		}
 	case "hang":
+		w.hangs.Store(true)
 		<-r.Context().Done()
 	case "outlast":
 		for r.Context().Err() == nil && !strings.Contains(w.app.latestOutput(), "stopping: waiting") {
@@ -198,6 +219,11 @@ func (w *world) handle(answer http.ResponseWriter, r *http.Request) {
 	default:
 		fmt.Fprint(answer, action)
 	}
+}
+
+// holdsBack reports whether a call must wait for timeouts or for the delivery of other events.
+func (w *world) holdsBack(id string, e *event) bool {
+	return w.state(id).failures() < e.Timeouts || e.After > 0 && w.count("outbox_delivered") < e.After
 }
 
 type state struct {
@@ -253,16 +279,24 @@ func (w *world) awaitRelay(c testCase) {
 			t.Errorf("started: %t, want %t", started(), !c.Refused)
 		}
 	}
-	if c.Status != "" {
-		testutil.Within(t, patience, "status says "+c.Status, func() bool {
-			time.Sleep(200 * time.Millisecond) // each look starts a process
-			out, _ := w.postrider("status")    // it fails once it has found a problem
-			return strings.Contains(out, c.Status)
-		})
+	if c.Status != "" && c.Beside == nil {
+		w.awaitOutput(c.Status, "status")
 	}
 	for id, e := range w.events {
 		w.awaitEnd(id, e)
+		if c.Why != "" && e.Ends == "waiting" {
+			w.awaitOutput(c.Why, "why", id)
+		}
 	}
+}
+
+// awaitOutput repeats a command until it prints a text.
+func (w *world) awaitOutput(text string, args ...string) {
+	testutil.Within(w.t, patience, args[0]+" says "+text, func() bool {
+		time.Sleep(200 * time.Millisecond) // each look starts a process
+		out, _ := w.postrider(args...)     // it fails once it has found a problem
+		return strings.Contains(out, text)
+	})
 }
 
 // awaitEnd restarts the application until an event has reached its state.

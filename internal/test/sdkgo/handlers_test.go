@@ -4,18 +4,24 @@ package sdkgo
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
+	"os/signal"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/consumer"
@@ -59,6 +65,7 @@ func (o options) config() postrider.Config {
 		LocalOptions: func(c *consumer.Config) {
 			c.Concurrency, c.MaxAttempts = o.number("concurrency"), o.number("max_attempts")
 			c.Timeout = time.Duration(o.number("timeout")) * time.Millisecond
+			c.DrainTimeout = c.Timeout // as in the other libraries
 		},
 		Relay: func(c *relay.Config) {
 			c.Routes[0].OnFailure = o["on_failure"]
@@ -94,14 +101,22 @@ func runScripted(args []string) error {
 		return err
 	}
 	defer svc.Close()
-	// This is OnWithoutTx for a payload that is not JSON.
-	svc.Local().Handle("*", func(_ context.Context, _ *sql.Tx, e postrider.Event) error { return askScript(args[0], e) })
-	typetable.Of(svc.Local().Mux).MarkWithoutTx("*")
+	for rule := range strings.SplitSeq(cmp.Or(o["types"], "*"), ",") {
+		if ignored, ok := strings.CutPrefix(rule, "-"); ok {
+			svc.Local().Ignore(ignored)
+			continue
+		}
+		// This is OnWithoutTx for a payload that is not JSON.
+		svc.Local().Handle(rule, func(_ context.Context, _ *sql.Tx, e postrider.Event) error { return askScript(args[0], e) })
+		typetable.Of(svc.Local().Mux).MarkWithoutTx(rule)
+	}
 	if o["drain"] != "" {
 		return drain(svc, time.Duration(o.number("drain"))*time.Millisecond)
 	}
 	fmt.Println("application started")
-	return svc.Run(context.Background())
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	return svc.Run(ctx)
 }
 
 func drain(svc *postrider.Service[*sql.Tx], limit time.Duration) error {
@@ -131,7 +146,7 @@ func askScript(url string, e postrider.Event) error {
 	fields, err := json.Marshal(map[string]any{
 		"id": e.ID, "source": e.Source, "topic": e.Topic, "key": e.Key, "type": e.Type, "payload": string(e.Payload),
 		"content_type": e.ContentType, "headers": e.Headers, "schema_version": e.SchemaVersion,
-		"subject_version": e.SubjectVersion, "created": e.Created, "generation": e.Replay,
+		"subject_version": e.SubjectVersion, "created": e.Created, "generation": e.Replay, "attempt": e.Attempt, "last_attempt": e.LastAttempt,
 	})
 	if err != nil {
 		return err
@@ -147,6 +162,10 @@ func askScript(url string, e postrider.Event) error {
 		return errors.New("OrderError")
 	case "retry_later":
 		return relay.Unavailable(errors.New("RetryLater"))
+	case "refused":
+		return &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+	case "slow_query":
+		return &pgconn.PgError{Code: "57014"}
 	case "never_retry":
 		return relay.Permanent(errors.New("NeverRetry"))
 	}

@@ -2,6 +2,7 @@
 
 import json
 import logging
+import signal
 import sys
 import threading
 from dataclasses import asdict
@@ -55,6 +56,7 @@ if "drain" in options:
     for left in report.left:
         print(f"left: {left.database}: {left.what}: {left.why}")
 else:
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     with Relay(handler=handler, **options):
         print("application started", flush=True)
         threading.Event().wait()

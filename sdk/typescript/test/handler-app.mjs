@@ -31,7 +31,8 @@ if (types) {
   settings.handler = byType(Object.fromEntries(handled), { ignore });
 }
 if (drain === undefined) {
-  await startRelay(settings);
+  const relay = await startRelay(settings);
+  process.once("SIGTERM", () => relay.stop().then(() => process.exit()));
   console.log("application started");
 } else {
   const report = await drainRelay({ ...settings, timeLimit: drain || undefined });

@@ -81,7 +81,8 @@ func (s *batcher) fill(b *batch, d *destinations.Destination, n int, now time.Ti
 	most, ramping := s.slowStart.limit(d)
 	mark := most == 1 || ramping && s.slowStart.isHandler(d)
 	tinyBatches := d.Sizer.Size() < batchesPerOutlet && !d.Outlet.PerEvent()
-	oneAtATime := ramping || d.IsHalfOpen() || tinyBatches
+	besideTrial := s.slowStart.trial != nil && s.slowStart.trial.dests[0] == d // its one call can take minutes
+	oneAtATime := ramping && !besideTrial || d.IsHalfOpen() || tinyBatches
 	firstAttemptsWait := s.buffer.Ready.FirstAttempts(d) > 0
 	retryLimit := d.Pace.Limit(d.Outlet.Concurrency(), d.Sizer.Events(), firstAttemptsWait || d.Contended(now))
 	first, retries := s.room(d, oneAtATime, retryLimit, now)

@@ -50,7 +50,7 @@ public final class HandlerApplication {
       }
     }
     if (drain == null) {
-      builder.start();
+      Runtime.getRuntime().addShutdownHook(new Thread(builder.start()::close));
       System.out.println("application started");
       return;
     }
