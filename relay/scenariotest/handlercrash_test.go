@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/failurepolicy"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -231,9 +232,13 @@ func TestHandlerCrash_SuspectsRunOneAtATimeBesideOtherEvents(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
+		var marks []relay.Mark
 		for i := range 80 {
-			w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: fmt.Sprint("report", i)}, Type: "report", LastError: "sent alone after a crash, time 2"})
+			row := w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: fmt.Sprint("report", i)}, Type: "report"})[0]
+			marks = append(marks, relay.Mark{Ref: row.Ref, Error: "sent alone after a crash, time 2"})
 		}
+		_, err := w.db.Connect().Settle(t.Context(), relay.Settlement{Marks: marks})
+		testutil.Must(t, err)
 		for run := range 4 {
 			var jobs longJobs
 			n := w.instance(jobs.in(w), handlerRoute(10), forAnHour)
