@@ -179,6 +179,9 @@ func (s *Service[T]) release(ctx context.Context) {
 				start("broker "+name, broker.Close)
 			}
 		}
+		if release := s.releasePage.Load(); release != nil {
+			start("the web page's connections", func(context.Context) error { return (*release)() })
+		}
 		start("the store", func(context.Context) error { return s.store.Close() })
 		closing.Wait()
 	})

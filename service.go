@@ -31,6 +31,7 @@ type Service[T any] struct {
 	schemaChecked atomic.Bool    // checkSchema has succeeded
 	working       sync.WaitGroup // the Run or Drain in progress
 	released      sync.Once
+	releasePage   atomic.Pointer[func() error] // nil unless the web page uses the pool
 
 	mu            sync.Mutex
 	started       bool // Run was called
@@ -71,6 +72,7 @@ func New[T any](db Database[T], cfg Config) (*Service[T], error) {
 			return nil, fmt.Errorf("postrider: relay: %w", err)
 		}
 		s.brokers = rc.Brokers
+		s.offerTables(rc)
 	}
 	return s, nil
 }

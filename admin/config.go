@@ -36,8 +36,9 @@ type Config struct {
 	// payload. Default: none.
 	Logger *slog.Logger
 
-	// Outboxes let the page read the tables of the relay's databases. Default: none,
-	// and it shows only what the relay's status says.
+	// Outboxes let the page read the tables of the relay's databases. Default: those of a
+	// postrider.Service, through its pool. For any other relay, the page then shows
+	// only what the relay's status says.
 	Outboxes []Outbox
 	// BrokerURLs holds the URL of each broker by its name. The page shows only the scheme,
 	// host and port. Default: none, and brokers are shown without an address.

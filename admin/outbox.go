@@ -6,11 +6,13 @@ import (
 	"database/sql"
 	"maps"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/servicedb"
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/internal/sql/sqlops"
 	"github.com/postrider/postrider/outbox"
@@ -19,7 +21,8 @@ import (
 
 // Outbox is the page's way to the tables of one of the relay's databases.
 type Outbox struct {
-	// Database is the very one that the relay was given. Required.
+	// Database is the very one that the relay was given. Required. For the relay of a
+	// postrider.Service, its name is enough, and the other fields default to those of the service.
 	Database relay.Database
 	// DB reaches the same primary with the relay's rights, through a driver of the
 	// caller's choice, who also closes it. It may be the application's own pool. SQLite's
@@ -36,6 +39,26 @@ type Outbox struct {
 	// the database ends the page's transactions within it if this process goes silent.
 	// Default: no relay is marked, and transactions go by the default lease.
 	Lease time.Duration
+}
+
+// withService adds the outbox of a postrider.Service, or completes an entry that only names it.
+func withService(r Relay, given []Outbox) []Outbox {
+	own := servicedb.Of[relay.Database](r)
+	if own == nil {
+		return given
+	}
+	all := slices.Clone(given)
+	at := slices.IndexFunc(all, func(o Outbox) bool { return o.Database.Name == own.Database.Name })
+	if at < 0 {
+		at, all = len(all), append(all, Outbox{})
+	}
+	if o := &all[at]; o.Database.Store == nil {
+		o.Database, o.Dialect, o.Names, o.Lease = own.Database, own.Dialect, cmp.Or(o.Names, own.Names), cmp.Or(o.Lease, own.Lease)
+		if o.DB == nil {
+			o.DB = own.DB()
+		}
+	}
+	return all
 }
 
 // source is an outbox of a server.
@@ -152,7 +175,7 @@ func (s *Server) Reload(outboxes []Outbox, brokerURLs map[string]string) {
 	old := s.inventory.Load()
 	gone := maps.Clone(old.byName)
 	next := &inventory{byName: map[string]*source{}, brokerURLs: maps.Clone(brokerURLs)}
-	for _, o := range outboxes {
+	for _, o := range withService(s.relay, outboxes) {
 		name, src := o.Database.Name, &source{Outbox: o, turn: make(chan struct{}, 1), recent: newRecentDeliveries()}
 		if before := old.byName[name]; before != nil && before.DB == o.DB {
 			src.turn, src.recent = before.turn, before.recent

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/servicedb"
 	"github.com/postrider/postrider/relay/internal/engine"
 	"github.com/postrider/postrider/relay/internal/spec"
 )
@@ -13,11 +14,14 @@ import (
 // concurrent use.
 type Relay struct {
 	routeSource
+	tableHolder //nolint:unused // the linter misses its use through package servicedb
 
 	engine *engine.Relay
 }
 
 type routeSource = destination.RouteSource
+
+type tableHolder = servicedb.Holder[Database] //nolint:unused // as above
 
 // New makes a relay. It does no network I/O. Its error joins one for each
 // field of cfg that is wrong.

@@ -11,11 +11,13 @@ package postgres
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/consumer"
@@ -83,6 +85,12 @@ func (d pgxDatabase) CurrentSchema(ctx context.Context) (schema string, err erro
 }
 
 func (d pgxDatabase) MaxConns() int { return int(d.pool.Stat().MaxConns()) }
+
+// LendDB implements servicedb.Lender.
+func (d pgxDatabase) LendDB() (*sql.DB, func() error) {
+	db := stdlib.OpenDBFromPool(d.pool)
+	return db, db.Close
+}
 
 // configure applies the options. It reports whether they say how to connect.
 func configure(names outbox.Names, options []func(*StoreConfig)) (cfg StoreConfig, complete bool) {

@@ -62,6 +62,9 @@ func (d database) MaxConns() int {
 	return d.db.Stats().MaxOpenConnections
 }
 
+// LendDB implements servicedb.Lender.
+func (d database) LendDB() (*sql.DB, func() error) { return d.db, func() error { return nil } }
+
 func (d database) HistoryRetention() time.Duration { return d.retention() }
 
 func (d database) PruneInbox(ctx context.Context, names outbox.Names, consumer string, r inbox.Retention) (int64, error) {
