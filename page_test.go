@@ -29,7 +29,7 @@ func TestPage_ReadsTheTablesOfAService(t *testing.T) {
 }
 
 func showsDeadLetter[T any](t *testing.T, a app[T]) {
-	s := newShop(t, a, postrider.Config{Names: outbox.Names{Table: "jobs", Prefix: "jobs_"}})
+	s := newShop(t, a, postrider.Config{Names: outbox.Names{Prefix: "jobs"}})
 	postrider.OnWithoutTx(s.Local(), "placed", func(context.Context, int, postrider.Event) error { return nil })
 	dead := event("k", "placed", `"no number"`)
 	s.commit(dead)

@@ -6,6 +6,7 @@ import runpy
 import signal
 import subprocess
 import sys
+import textwrap
 import unittest
 from datetime import datetime, timezone
 from pathlib import Path
@@ -28,7 +29,7 @@ from django.test import RequestFactory, override_settings
 from sqlalchemy import orm
 from standardwebhooks.webhooks import Webhook
 
-from postrider import Outbox, Received, migrations
+from postrider import Outbox, Received, Relay, migrations
 from postrider.celery import enqueue
 from processes import PATIENCE, python, until
 from test_celery import new_app
@@ -79,7 +80,7 @@ def test_the_relays_page(shop):
 
     shop.conn.executescript(
         "CREATE TABLE invoices (order_id int);"
-        "INSERT INTO outbox (topic, payload) VALUES ('t', '{\"id\": 17}')"
+        "INSERT INTO outbox (topic, payload) VALUES ('order.placed', '{\"id\": 17}')"
     )
     sessions = orm.sessionmaker(sqlalchemy.create_engine(shop.alchemy_url(), poolclass=sqlalchemy.NullPool))
     page = run_snippets(
@@ -89,9 +90,42 @@ def test_the_relays_page(shop):
     assert shop.column("SELECT order_id FROM invoices, inbox") == [17]
     shop.sql("DELETE FROM invoices")
     page["test_an_order_is_billed"](
-        lambda id: shop.sql(f"INSERT INTO outbox (topic, payload) VALUES ('t', '{{\"id\": {id}}}')"),
+        lambda id: shop.sql(f"INSERT INTO outbox (topic, payload) VALUES ('order.placed', '{{\"id\": {id}}}')"),
         lambda: shop.column("SELECT order_id FROM invoices"),
     )
+
+
+@pytest.fixture
+def workers(shop):
+    sessions = orm.sessionmaker(sqlalchemy.create_engine(shop.alchemy_url(), poolclass=sqlalchemy.NullPool))
+    return run_snippets(GUIDES / "workers.md", {"DATABASE_URL": f"sqlite:{shop.url}", "sessions": sessions})
+
+
+def test_a_second_kind_of_worker(workers, tmp_path, monkeypatch):
+    page = (GUIDES / "workers.md").read_text("utf-8")
+    migrate, file, status = map(textwrap.dedent, re.findall(r"(?s)```(?:sh|yaml)\n(.*?)```", page))
+    monkeypatch.setenv("DATABASE_URL", workers["DATABASE_URL"])
+    (tmp_path / "outboxes.yaml").write_text(file)
+    subprocess.run(migrate.split(), cwd=tmp_path, check=True)
+    web, worker = [], []
+    with workers["shop_relay"](web.append), workers["reports_relay"](worker.append):
+        with workers["sessions"].begin() as session:
+            workers["close_month"](session, "May")
+        until(lambda: web and worker)
+        shown = subprocess.check_output(status.split(), cwd=tmp_path, text=True)
+    assert [event.type for event in web + worker] == ["month.closed", "report.due"]
+    assert "shop" in shown
+    assert "reports" in shown
+
+
+def test_two_reactions_to_one_event(workers, shop):
+    handlers, billed = workers["handlers"], []
+    handlers.on("invoice.due")(lambda event: billed.append(event.json()))
+    handlers.on("receipt.due")(lambda event: event.headers["address"])
+    for n in 1, 2:
+        shop.sql(f"INSERT INTO outbox (topic, key, payload) VALUES ('order.placed', 'k', '{n}')")
+    Relay(workers["DATABASE_URL"], handlers).drain()
+    assert (billed, shop.column("SELECT topic FROM outbox")) == ([1, 2], ["mail", "mail"])
 
 
 def test_the_page_on_celery(sqlite, outbox_events):
