@@ -11,10 +11,11 @@ import (
 // # The last place
 //
 // A topic that has a call running does not get the last place or the last transaction, so a slow
-// topic delays no other. There are two exceptions:
+// topic delays no other. There are three exceptions:
 //
 //   - The place is lent to a type whose calls have proved quick, because it comes back soon.
 //   - A single hung call does not count. With two places, it would stop its topic for good.
+//   - A Drain uses all places, because its caller waits for the slow events too.
 
 const (
 	// quick is the longest time of a quick call.
@@ -63,7 +64,7 @@ func (p *places) hasRoom(l *limit, c *call) bool {
 	if l.free() != 1 {
 		return l.free() > 1
 	}
-	return p.provedQuick(c.kind) || !l.serves(c.topic)
+	return c.inDrain || p.provedQuick(c.kind) || !l.serves(c.topic)
 }
 
 // turnOver reports whether all places are taken, none by a hung call, and c may have the next.

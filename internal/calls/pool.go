@@ -88,8 +88,8 @@ const sharedFor = time.Minute
 type call struct {
 	name string
 	kind
-	inTx bool
-	send func() // nil once it has run, so that a hung call keeps no payload
+	inTx, inDrain bool
+	send          func() // nil once it has run, so that a hung call keeps no payload
 
 	tries    int           // that wait for it now
 	queued   *list.Element // in queue or ahead

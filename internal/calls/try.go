@@ -27,7 +27,7 @@ func (p *Pool) Try(ctx context.Context, r *Request) error {
 	if ability.Stopping(ctx) {
 		return relay.ErrNotSent
 	}
-	c, wasHung := p.join(r)
+	c, wasHung := p.join(r, ability.AttemptOf(ctx).Drain)
 	if c == nil {
 		return ErrClosed
 	}
@@ -66,7 +66,7 @@ func (p *Pool) Try(ctx context.Context, r *Request) error {
 }
 
 // join returns the call for a request, and whether an earlier try has given it up. It returns nil after Close.
-func (p *Pool) join(r *Request) (c *call, hung bool) {
+func (p *Pool) join(r *Request, inDrain bool) (c *call, hung bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -76,6 +76,7 @@ func (p *Pool) join(r *Request) (c *call, hung bool) {
 	c = p.byName[r.Name]
 	if c == nil {
 		c = p.enqueue(r)
+		c.inDrain = inDrain
 		p.startQueued()
 	}
 	c.tries++
