@@ -89,7 +89,7 @@ func suite(t *testing.T, create string, all bool, open func(*testing.T) *databas
 		if all || name == "time" || tier.Soaking() {
 			t.Run(name, func(t *testing.T) {
 				if name != "time" {
-					tier.Full(t)
+					tier.Variation(t)
 				}
 				storetest.Run(t, func(t *testing.T) storetest.Harness { return suiteHarness(t, open(t), create, variation) })
 			})

@@ -18,7 +18,7 @@ func TestSuite(t *testing.T) {
 }
 
 func TestSuite_UnusualSettings(t *testing.T) {
-	tier.Full(t)
+	tier.Variation(t)
 	t.Parallel()
 	for name, start := range map[string]func(testing.TB) *testenv.MySQLServer{
 		"MariaDB": testenv.StartUnusualMariaDB, "MySQL": testenv.StartUnusualMySQL,

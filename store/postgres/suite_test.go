@@ -47,7 +47,7 @@ func TestSuite_S37_PgBouncer(t *testing.T) {
 // S51: every name is qualified, so an empty search_path is as good as any; names
 // are quoted, so any will do.
 func TestSuite_S51_EmptySearchPathAndQuotedNames(t *testing.T) {
-	tier.Full(t)
+	tier.Variation(t)
 	t.Parallel()
 	suite(t, databaseOption{roles: `ALTER ROLE %s SET search_path = ''`}, func(n int64) outbox.Names {
 		return outbox.Names{Schema: fmt.Sprintf(`My "%d" Tenant's`, n), Prefix: `Out.Box's`, Table: `Evénts "now"`, Inbox: "In Box"}
@@ -56,14 +56,14 @@ func TestSuite_S51_EmptySearchPathAndQuotedNames(t *testing.T) {
 
 // This zone is behind UTC. TestSuite_UnusualSettings has one that is ahead, by a fraction of an hour too.
 func TestSuite_TimeZones(t *testing.T) {
-	tier.Full(t)
+	tier.Variation(t)
 	t.Parallel()
 	suite(t, databaseOption{roles: `ALTER ROLE %[1]s SET timezone = 'America/New_York'; ALTER ROLE %[1]s SET datestyle = 'German'`}, nil)
 }
 
 // The server and the roles have defaults that would break a careless client.
 func TestSuite_UnusualSettings(t *testing.T) {
-	tier.Full(t)
+	tier.Variation(t)
 	t.Parallel()
 	suite(t, databaseOption{pg: testenv.StartUnusualPostgres(t), roles: `
 		ALTER ROLE %[1]s SET intervalstyle = 'iso_8601';
@@ -71,7 +71,7 @@ func TestSuite_UnusualSettings(t *testing.T) {
 }
 
 func TestSuite_Latin1(t *testing.T) {
-	tier.Full(t)
+	tier.Variation(t)
 	t.Parallel()
 	suite(t, databaseOption{encoding: "LATIN1"}, nil)
 }

@@ -18,7 +18,7 @@ func TestSuite_UsualSettings(t *testing.T) {
 }
 
 func TestSuite_UnusualSettings(t *testing.T) {
-	tier.Full(t)
+	tier.Variation(t)
 	t.Parallel()
 	storetest.Run(t, func(t *testing.T) storetest.Harness {
 		return harness(t, "PRAGMA page_size = 512", "PRAGMA auto_vacuum = FULL", "PRAGMA journal_mode = PERSIST")

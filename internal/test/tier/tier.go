@@ -13,6 +13,7 @@
 package tier
 
 import (
+	"hash/crc32"
 	"os"
 	"strconv"
 	"testing"
@@ -37,6 +38,20 @@ func Full(t testing.TB) {
 // InFull reports whether the tests that call [Full] run. A test that starts another language's suite
 // then adds the variations, which is cheaper than a second test that repeats the usual cases.
 func InFull() bool { return !testing.Short() && os.Getenv("POSTRIDER_TEST_TIER") != "ci" }
+
+// turns is the number of groups into which [Variation] divides its tests.
+const turns = 3
+
+// Variation is [Full] for a test that repeats a whole suite under other settings. "make test-all"
+// runs a third of them, chosen by the number in POSTRIDER_TEST_TURN. Without a number, all run.
+func Variation(t testing.TB) {
+	t.Helper()
+	Full(t)
+	turn, err := strconv.Atoi(os.Getenv("POSTRIDER_TEST_TURN"))
+	if err == nil && int(crc32.ChecksumIEEE([]byte(t.Name()))%turns) != turn%turns {
+		t.Skip(`left to the tier turns: in its area, on another day, or with POSTRIDER_TEST_TURN=all`)
+	}
+}
 
 // Soak skips t outside the soak.
 func Soak(t testing.TB) {

@@ -1,9 +1,10 @@
 // Command tiers serves the scripts that run the tests. It runs in the repository's root. A RESULTS
 // file holds the output of "go test -json".
 //
-//	tiers report RESULTS...     prints the slowest packages and tests, and the counts
+//	tiers report RESULTS...     prints the CPU time of the packages, the slowest tests, and the counts
 //	tiers ran RESULTS...        prints how many of the source's tests ran
 //	tiers left RESULTS...       prints the arguments of "go test" for what a -short run left to CI
+//	tiers full STAGE RESULTS... prints them for what CI left to a stage of "make test-all"
 //	tiers long FOLDER...        prints the arguments of "go test" for the soak's tests in these folders
 //	tiers audit-ci RESULTS...   fails if a test neither ran nor skipped itself for a later tier than CI
 //	tiers audit RESULTS...      fails if a test neither ran nor belongs to the soak
@@ -28,7 +29,7 @@ func main() {
 
 func run(out io.Writer, repository fs.FS, args []string) error {
 	if len(args) < 2 {
-		return errors.New("usage: tiers report|ran|left|long|audit-ci|audit ARGUMENT")
+		return errors.New("usage: tiers report|ran|left|full|long|audit-ci|audit ARGUMENT")
 	}
 	if args[0] == "long" {
 		tests, err := longTests(repository, args[1:])
@@ -36,6 +37,9 @@ func run(out io.Writer, repository fs.FS, args []string) error {
 			return err
 		}
 		return printSelection(out, tests)
+	}
+	if args[0] == "full" {
+		return printStage(out, repository, args[1], args[2:])
 	}
 	results, err := readResults(args[1:])
 	if err != nil {
@@ -72,6 +76,9 @@ func (t test) topLevel() test {
 	return t
 }
 
+// longestSelection is below Linux's limit for one argument. Beyond it, the selected packages run whole.
+const longestSelection = 100 << 10
+
 // printSelection prints a -run flag and packages. The packages with the most tests come first, so
 // that they do not run alone at the end.
 func printSelection(out io.Writer, tests []test) error {
@@ -87,7 +94,11 @@ func printSelection(out io.Writer, tests []test) error {
 	slices.Sort(names)
 	slices.Sort(packages)
 	slices.SortStableFunc(packages, func(a, b string) int { return count[b] - count[a] })
-	_, err := fmt.Fprintf(out, "-run=^(%s)$ %s\n", strings.Join(slices.Compact(names), "|"), strings.Join(slices.Compact(packages), " "))
+	selected := "^(" + strings.Join(slices.Compact(names), "|") + ")$"
+	if len(selected) > longestSelection {
+		selected = "."
+	}
+	_, err := fmt.Fprintf(out, "-run=%s %s\n", selected, strings.Join(slices.Compact(packages), " "))
 	return err
 }
 
@@ -152,7 +163,8 @@ func audit(out io.Writer, repository fs.FS, results []result) error {
 	}
 	covered := map[test]bool{}
 	for _, r := range results {
-		if r.action != "skip" || r.tier == "soak" && declared[r.topLevel()] {
+		soaks := r.tier == "soak" && declared[r.topLevel()]
+		if r.action != "skip" || soaks || r.tier == "turns" {
 			covered[r.test] = true
 		}
 	}
@@ -170,6 +182,6 @@ func audit(out io.Writer, repository fs.FS, results []result) error {
 	if slices.Sort(lost); len(lost) > 0 {
 		return fmt.Errorf("these tests neither ran nor belong to the soak:\n  %s", strings.Join(slices.Compact(lost), "\n  "))
 	}
-	fmt.Fprintf(out, "each of the %d test functions ran, belongs to the soak or is a launcher\n", len(declared))
+	fmt.Fprintf(out, "each of the %d test functions ran, awaits its turn, belongs to the soak or is a launcher\n", len(declared))
 	return nil
 }

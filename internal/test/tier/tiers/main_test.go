@@ -46,7 +46,7 @@ func TestCommands(t *testing.T) {
 		"long finds nothing":     {"long", "c", "error: no test is selected"},
 		"left or without result": {"left", resultsFile(t, "a TestQuick/pg skip ci", quick, "ab TestTagged skip full"), "-run=^(TestLong|TestQuick)$ ./a\n"},
 		"report":                 {"report", resultsFile(t, quick, long, "ab  fail"), "a TestLong\n    0.0 s  a TestQuick\n1 passed, 1 failed, 1 skipped\n"},
-		"all ran":                {"audit", resultsFile(t, quick, long, tagged), "3 test functions ran, belongs to the soak or is a launcher\n"},
+		"all ran":                {"audit", resultsFile(t, quick, long, tagged), "3 test functions ran, awaits its turn, belongs to the soak or is a launcher\n"},
 		"one was not built":      {"audit", resultsFile(t, quick, long), "soak:\n  ab TestTagged"},
 		"one always skips":       {"audit", resultsFile(t, quick, "a TestLong skip", tagged), "soak:\n  a TestLong"},
 		"one ran in a later run": {"audit", resultsFile(t, "a TestQuick skip ci", quick, long, tagged), "or is a launcher\n"},
@@ -79,6 +79,23 @@ func TestLeft_HasTheExamplesOfAPackageThatWasNotBuilt(t *testing.T) {
 	var out strings.Builder
 	err := run(&out, examples, []string{"left", resultsFile(t)})
 	if want := "-run=^(Example|ExampleSilent_case)$ ./c\n"; err != nil || out.String() != want {
+		t.Errorf("got %q and the error %v, want %q", out.String(), err, want)
+	}
+}
+
+func TestFull_SelectsWhatCIHasLeftToAStage(t *testing.T) {
+	source := fstest.MapFS{
+		"store/a/a_test.go": {Data: []byte(`package a
+			func TestDone() {}
+			func TestPartly() {}
+			func TestMore() { tier.InFull() }
+			func TestNew() {}`)},
+		"relay/b_test.go": {Data: []byte("package b\nfunc TestElsewhere() {}")},
+	}
+	results := resultsFile(t, "store/a TestDone pass", "store/a TestPartly/x skip full", "store/a TestPartly pass", "store/a TestMore pass")
+	var out strings.Builder
+	err := run(&out, source, []string{"full", "stores", results})
+	if want := "-run=^(TestMore|TestNew|TestPartly)$ ./store/a\n"; err != nil || out.String() != want {
 		t.Errorf("got %q and the error %v, want %q", out.String(), err, want)
 	}
 }

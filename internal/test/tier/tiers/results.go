@@ -6,9 +6,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -19,7 +21,8 @@ type result struct {
 	test
 	action  string // pass, fail or skip
 	seconds float64
-	tier    string // the tier that a skipped test asked for
+	cpu     float64 // of a package, with the processes that it has waited for
+	tier    string  // the tier that a skipped test asked for
 }
 
 func readResults(files []string) ([]result, error) {
@@ -29,7 +32,7 @@ func readResults(files []string) ([]result, error) {
 		if err != nil {
 			return nil, err
 		}
-		tiers := map[test]string{}
+		tiers, cpu := map[test]string{}, map[string]float64{}
 		for line := range bytes.Lines(text) {
 			var e struct {
 				Action, Package, Test, Output string
@@ -44,8 +47,11 @@ func readResults(files []string) ([]result, error) {
 				if _, rest, ok := strings.Cut(e.Output, ": left to the tier "); ok {
 					tiers[t], _, _ = strings.Cut(rest, ":")
 				}
+				if seconds, ok := strings.CutPrefix(e.Output, "CPU seconds: "); ok { // from scripts/cpu.sh
+					cpu[t.folder], _ = strconv.ParseFloat(strings.TrimSpace(seconds), 64)
+				}
 			case "pass", "fail", "skip":
-				results = append(results, result{t, e.Action, e.Elapsed, tiers[t]})
+				results = append(results, result{t, e.Action, e.Elapsed, cpu[t.folder], tiers[t]})
 				delete(tiers, t)
 			}
 		}
@@ -93,7 +99,23 @@ func report(out io.Writer, results []result) {
 			fmt.Fprintf(out, "%7.1f s  %s\n", r.seconds, r.test)
 		}
 	}
+	printCPU(out, packages)
 	slowest("packages", packages)
 	slowest("tests", tests)
 	fmt.Fprintf(out, "%d passed, %d failed, %d skipped\n", count["pass"], count["fail"], count["skip"])
+}
+
+// printCPU shows what the packages cost, which their wall time hides while many tests run at once.
+func printCPU(out io.Writer, packages []result) {
+	byFolder, total := map[string]float64{}, 0.0
+	for _, p := range packages {
+		byFolder[p.folder] += p.cpu
+		total += p.cpu
+	}
+	fmt.Fprintf(out, "The tests and their servers took %.0f CPU seconds. Each package with one or more:\n", total)
+	for _, folder := range slices.SortedFunc(maps.Keys(byFolder), func(a, b string) int { return cmp.Compare(byFolder[b], byFolder[a]) }) {
+		if byFolder[folder] >= 1 {
+			fmt.Fprintf(out, "%7.1f s  %s\n", byFolder[folder], folder)
+		}
+	}
 }

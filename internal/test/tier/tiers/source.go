@@ -29,6 +29,11 @@ func longTests(repository fs.FS, folders []string) ([]test, error) {
 // readTests returns every test function and example, whatever its build constraints, and whether it
 // has a long form. That is decided by names alone, which can select a test too many but none too few.
 func readTests(repository fs.FS) (map[test]bool, error) {
+	return testsCalling(repository, soakCalls...)
+}
+
+// testsCalling returns every test, and whether it may call one of some functions of other packages.
+func testsCalling(repository fs.FS, calls ...string) (map[test]bool, error) {
 	declared := map[test]bool{}
 	packages := map[string]references{}
 	err := fs.WalkDir(repository, ".", func(name string, entry fs.DirEntry, err error) error {
@@ -66,7 +71,7 @@ func readTests(repository fs.FS) (map[test]bool, error) {
 		return nil
 	})
 	for t := range declared {
-		declared[t] = packages[t.folder].reachSoak(t.name, map[string]bool{})
+		declared[t] = packages[t.folder].reach(calls, t.name, map[string]bool{})
 	}
 	return declared, err
 }
@@ -116,10 +121,10 @@ func (r references) add(from string, code ast.Node) {
 	})
 }
 
-func (r references) reachSoak(name string, seen map[string]bool) bool {
+func (r references) reach(calls []string, name string, seen map[string]bool) bool {
 	if seen[name] {
 		return false
 	}
 	seen[name] = true
-	return slices.Contains(soakCalls, name) || slices.ContainsFunc(r[name], func(next string) bool { return r.reachSoak(next, seen) })
+	return slices.Contains(calls, name) || slices.ContainsFunc(r[name], func(next string) bool { return r.reach(calls, next, seen) })
 }
