@@ -1,0 +1,46 @@
+package modeltest
+
+import (
+	"testing"
+	"time"
+)
+
+// The same as TestModel_Found, for changes of the routes. The seed of an edit decides what it changes.
+func TestModel_FoundWithBranches(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	write := step{wait: time.Second, op: "write", topic: "a", key: "k", count: 3}
+	edit := func(seed uint64) step { return step{wait: 5 * time.Second, op: "edit routes", seed: seed} }
+	later := step{wait: 40 * time.Second, op: "write", topic: "a", key: "k", count: 3}
+	for name, h := range map[string]history{
+		"a branch is renamed without formerly, is retired, and returns": {
+			relays: 1, leases: true, batch: 2, branches: 204668594,
+			steps: []step{write, edit(1644), edit(3), later, edit(47), later},
+		},
+		"only a missing branch takes an event": {
+			relays: 1, leases: true, batch: 1, branches: 7,
+			steps: []step{write, edit(64381563), edit(4174476), later},
+		},
+		"a missing branch takes events long after its last relay": {
+			relays: 1, leases: true, batch: 1, branches: 7,
+			steps: []step{write, edit(64381563), later},
+		},
+		"a plain route still sends what another relay's branches drop": {
+			relays: 3, batch: 4000, perEvent: 50 * ms, perTopic: true, branches: 51909976297585325,
+			steps: []step{
+				{op: "losses", lasts: time.Microsecond},
+				{wait: 150 * ms, op: "write", topic: "b", key: "k"},
+				{op: "edit routes", seed: 203},
+				{wait: ms, op: "write", topic: "b", key: "k"},
+				{op: "write", topic: "b", key: "l", count: 20},
+				{wait: 400 * ms, op: "write", topic: "b", key: "l"},
+				{op: "write", topic: "a", key: "l"},
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			h.repeat(t)
+		})
+	}
+}
