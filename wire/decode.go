@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/bits"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -49,13 +51,11 @@ func Decode(m Message) (Received, error) {
 	default:
 		r.Payload = []byte{}
 	}
-	known := make(map[string]string, 10)
+	known := new(attributes)
 	for name, value := range m.Headers {
-		if attribute, ok := attributeOf(name); ok && attributes[attribute] {
-			known[attribute] = value
-			continue
+		if !known.set(name, value) {
+			r.header(name, value)
 		}
-		r.header(name, value)
 	}
 	if IsEnvelope(m.ContentType) {
 		envelope, err := decodeStructured(m)
@@ -66,10 +66,16 @@ func Decode(m Message) (Received, error) {
 	return r, r.fill(known)
 }
 
-// attributes are those that the encoder sets.
-var attributes = map[string]bool{
-	attrSpecVersion: true, attrID: true, attrSource: true, attrType: true, attrSubject: true, attrTime: true,
-	attrTraceparent: true, attrTracestate: true, attrGeneration: true, attrSchemaVersion: true, attrVersion: true,
+// attributeNames are those that the encoder sets.
+var attributeNames = [...]string{
+	attrSpecVersion, attrID, attrSource, attrType, attrSubject, attrTime,
+	attrTraceparent, attrTracestate, attrGeneration, attrSchemaVersion, attrVersion,
+}
+
+// attributes has their values in one message. A map would be most of the cost of decoding.
+type attributes struct {
+	values  [len(attributeNames)]string
+	present uint // a bit for each
 }
 
 // attributeOf returns the attribute's name as the encoder writes it: in HTTP, names
@@ -81,6 +87,33 @@ func attributeOf(name string) (string, bool) {
 	return strings.ToLower(name), true
 }
 
+// attributeIndex returns a header's index in attributeNames, or -1.
+func attributeIndex(header string) int {
+	name, _ := attributeOf(header)
+	return slices.Index(attributeNames[:], name)
+}
+
+// set reports false for a header that is no such attribute.
+func (a *attributes) set(header, value string) bool {
+	at := attributeIndex(header)
+	if at < 0 {
+		return false
+	}
+	a.values[at] = value
+	a.present |= 1 << at
+	return true
+}
+
+func (a *attributes) lookup(name string) (value string, ok bool) {
+	at := slices.Index(attributeNames[:], name)
+	return a.values[at], a.present&(1<<at) != 0
+}
+
+func (a *attributes) get(name string) string {
+	value, _ := a.lookup(name)
+	return value
+}
+
 func (r *Received) header(name, value string) {
 	if r.Headers == nil {
 		r.Headers = map[string]string{}
@@ -90,33 +123,37 @@ func (r *Received) header(name, value string) {
 
 // fill sets the fields that attributes carry. What is no number or time there is
 // left out, but for the two attributes without which nothing can be applied once.
-func (r *Received) fill(known map[string]string) error {
-	if known[attrSpecVersion] != "1.0" || known[attrID] == "" {
-		return fmt.Errorf("message with %d headers and %d bytes: %w", len(r.Headers)+len(known), len(r.Payload), ErrForeign)
+func (r *Received) fill(known *attributes) error {
+	if known.get(attrSpecVersion) != "1.0" || known.get(attrID) == "" {
+		return fmt.Errorf("message with %d headers and %d bytes: %w", len(r.Headers)+bits.OnesCount(known.present), len(r.Payload), ErrForeign)
 	}
-	r.Identity, r.Source = known[attrID], known[attrSource]
-	r.Type, r.Key = known[attrType], known[attrSubject]
+	r.Identity, r.Source = known.get(attrID), known.get(attrSource)
+	r.Type, r.Key = known.get(attrType), known.get(attrSubject)
 	if name, ok := strings.CutPrefix(r.Source, sourcePrefix); ok {
 		if name, err := url.PathUnescape(name); err == nil {
 			r.Database = name
 		}
 	}
-	if at, err := time.Parse(time.RFC3339Nano, known[attrTime]); err == nil {
+	if at, err := time.Parse(time.RFC3339Nano, known.get(attrTime)); err == nil {
 		r.Created = at.UTC()
 	}
-	r.Generation = int(number(known[attrGeneration], 32))
-	r.SchemaVersion = int(number(known[attrSchemaVersion], 32))
-	r.SubjectVersion = number(known[attrVersion], 64)
-	for attribute, name := range map[string]string{attrTraceparent: "traceparent", attrTracestate: "tracestate"} {
-		if value, ok := known[attribute]; ok && r.Headers[name] == "" {
+	r.Generation = int(number(known.get(attrGeneration), 32))
+	r.SchemaVersion = int(number(known.get(attrSchemaVersion), 32))
+	r.SubjectVersion = number(known.get(attrVersion), 64)
+	for _, attribute := range [...]string{attrTraceparent, attrTracestate} {
+		name := attribute[len(prefix):]
+		if value, ok := known.lookup(attribute); ok && r.Headers[name] == "" {
 			r.header(name, value)
 		}
 	}
 	return nil
 }
 
-func number(s string, bits int) int64 {
-	n, err := strconv.ParseInt(s, 10, bits)
+func number(s string, size int) int64 {
+	if s == "" { // the usual case, for which an error would be costly
+		return 0
+	}
+	n, err := strconv.ParseInt(s, 10, size)
 	if err != nil {
 		return 0
 	}
@@ -129,14 +166,14 @@ func number(s string, bits int) int64 {
 func decodeStructured(m Message) (Received, error) {
 	r := Received{}
 	for name, value := range m.Headers {
-		if attribute, ok := attributeOf(name); ok && attributes[attribute] {
+		if attributeIndex(name) >= 0 {
 			continue // the envelope's own count
 		}
 		if name != headerMode || value != Structured {
 			r.header(name, value)
 		}
 	}
-	known := make(map[string]string, 10)
+	known := new(attributes)
 	err := eachMember(m.Payload, func(name string, raw, value []byte) error {
 		switch name {
 		case "data":
@@ -155,9 +192,7 @@ func decodeStructured(m Message) (Received, error) {
 			return json.Unmarshal(value, &r.ContentType)
 		default:
 			text, ok := attributeText(value)
-			if attribute := prefix + strings.ToLower(name); ok && attributes[attribute] {
-				known[attribute] = text
-			} else if ok {
+			if ok && !known.set(prefix+name, text) {
 				r.header(prefix+name, text)
 			}
 		}
@@ -249,9 +284,9 @@ func markStructured(headers map[string]string) map[string]string {
 
 // claimsBinary reports whether the headers hold all attributes that CloudEvents requires,
 // as those of every message in binary mode do. known are the attributes among them.
-func claimsBinary(headers, known map[string]string) bool {
+func claimsBinary(headers map[string]string, known *attributes) bool {
 	for _, required := range [...]string{attrSpecVersion, attrID, attrSource, attrType} {
-		if _, ok := known[required]; !ok {
+		if _, ok := known.lookup(required); !ok {
 			return false
 		}
 	}
@@ -259,12 +294,12 @@ func claimsBinary(headers, known map[string]string) bool {
 }
 
 // repeats reports whether the attributes in the headers describe the envelope's event.
-func repeats(known map[string]string, envelope *Received) bool {
-	if subject, ok := known[attrSubject]; ok && subject != envelope.Key {
+func repeats(known *attributes, envelope *Received) bool {
+	if subject, ok := known.lookup(attrSubject); ok && subject != envelope.Key {
 		return false
 	}
-	if at, err := time.Parse(time.RFC3339Nano, known[attrTime]); err == nil && !at.Equal(envelope.Created) {
+	if at, err := time.Parse(time.RFC3339Nano, known.get(attrTime)); err == nil && !at.Equal(envelope.Created) {
 		return false
 	}
-	return known[attrID] == envelope.Identity && known[attrSource] == envelope.Source && known[attrType] == envelope.Type
+	return known.get(attrID) == envelope.Identity && known.get(attrSource) == envelope.Source && known.get(attrType) == envelope.Type
 }

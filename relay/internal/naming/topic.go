@@ -34,6 +34,9 @@ func MatchTopic(pattern, topic string) bool {
 	if !strings.Contains(pattern, "*") {
 		return topic == pattern
 	}
+	if last := len(pattern) - 1; strings.IndexByte(pattern, '*') == last { // handlers match each event's type
+		return strings.HasPrefix(topic, pattern[:last])
+	}
 	pieces := strings.Split(pattern, "*")
 	rest, ok := strings.CutPrefix(topic, pieces[0])
 	if !ok {
