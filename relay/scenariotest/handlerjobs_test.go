@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -117,5 +118,32 @@ func TestHandlerStop_ASuccessorWithAnotherNameWaits(t *testing.T) {
 		}
 		close(jobs.results)
 		w.drained(5 * time.Second)
+	})
+}
+
+func TestHandlerRetry_ALongOneDelaysNoOther(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, v := newWorld(t, memory.ServerConfig{}), new(longJobs)
+		handler := v.in(w)
+		work := handler.work
+		handler.work = func(ctx context.Context, e relay.Event) error {
+			if e.Type != "placed" && ability.AttemptOf(ctx).Used == 0 {
+				return relay.Rejected(errRefused)
+			}
+			return work(ctx, e)
+		}
+		w.instance(handler, handlerRoute(10), forAnHour)
+		w.writeType("report", []string{"long"}, 0)
+		for n := range 10 { // beside new events, retries have only a small share
+			if n == 5 {
+				w.writeType("mail", []string{"short"}, 0)
+			}
+			w.writeType("placed", []string{"new"}, n)
+			time.Sleep(time.Second)
+		}
+		if !w.has("short 0") {
+			t.Error("the short retry waits for the long one")
+		}
 	})
 }

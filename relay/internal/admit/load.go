@@ -7,6 +7,7 @@ type Load struct {
 	Batches     int
 	Retries     int       // those of them that hold retries
 	RetriedLast bool      // the last one held retries
+	Retried     time.Time // when the last batch of retries began
 	Moved       time.Time // when a batch last returned, or began after none
 
 	lastFirst time.Time // when a batch of first attempts last returned
@@ -22,6 +23,7 @@ func (l *Load) Start(retries bool, now time.Time) {
 	}
 	if l.RetriedLast = retries; retries {
 		l.Retries++
+		l.Retried = now
 	}
 }
 

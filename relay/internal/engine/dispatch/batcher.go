@@ -85,6 +85,9 @@ func (s *batcher) fill(b *batch, d *destinations.Destination, n int, now time.Ti
 	oneAtATime := ramping && !besideTrial || d.IsHalfOpen() || tinyBatches
 	firstAttemptsWait := s.buffer.Ready.FirstAttempts(d) > 0
 	retryLimit := d.Pace.Limit(d.Outlet.Concurrency(), d.Sizer.Events(), firstAttemptsWait || d.Contended(now))
+	if s.retriesAreLong(d, now) {
+		retryLimit = max(retryLimit, d.Outlet.Concurrency()/2)
+	}
 	first, retries := s.room(d, oneAtATime, retryLimit, now)
 	n = min(n, most, d.Sizer.Events())
 	if d.IsHalfOpen() || d.Outlet.PerEvent() {
@@ -107,6 +110,12 @@ func (s *batcher) fill(b *batch, d *destinations.Destination, n int, now time.Ti
 	if len(b.Items) > before {
 		b.dests = append(b.dests, d)
 	}
+}
+
+// retriesAreLong reports whether all retries in flight are long calls of a handler. Their small share
+// must not make the retries of other keys wait for them, so it grows to half of the places.
+func (s *batcher) retriesAreLong(d *destinations.Destination, now time.Time) bool {
+	return d.Outlet.Handler != nil && d.Load.Retries > 0 && s.Loop.Reached(d.Load.Retried.Add(longCall), now)
 }
 
 // room reports whether a destination may get a batch of first attempts now, and whether one of retries.
