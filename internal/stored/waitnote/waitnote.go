@@ -51,3 +51,7 @@ func Cut(lastError string) (n Note, rest string, ok bool) {
 	}
 	return Note{Until: until, Held: held}, m[1] + lastError[len(m[0]):], true
 }
+
+// StillRunning is the last error of a row that is held because a handler's call for it goes on,
+// although its lane has moved.
+const StillRunning = "its handler still runs in another instance, and a retry would start a second call"

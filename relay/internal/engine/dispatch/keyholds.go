@@ -3,6 +3,7 @@ package dispatch
 import (
 	"time"
 
+	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
@@ -32,11 +33,8 @@ type keyHold struct {
 	committed bool
 }
 
-const (
-	// longCall is how long a lane that should move waits for a call.
-	longCall     = time.Second
-	stillRunning = "its handler still runs in another instance"
-)
+// longCall is how long a lane that should move waits for a call.
+const longCall = time.Second
 
 func newKeyHolds(cfg Settings, lease *membership.Lease, settler *settle.Settler, slow *slowStart) *keyHolds {
 	return &keyHolds{
@@ -54,7 +52,7 @@ func (k *keyHolds) step(now time.Time, inFlight map[*batch]time.Time) {
 		}
 	}
 	for b, h := range k.holds {
-		text := stillRunning
+		text := waitnote.StillRunning
 		if m := k.slowStart.marked[b]; m != nil {
 			text = m.marker.String()
 		}
