@@ -1,9 +1,10 @@
 import { type KnexTransaction, type KyselyTransaction, openKnex, openKysely } from "./builders.js";
+import { NoTransactionError } from "./errors.js";
 import type { OutboxOptions } from "./event.js";
 import { AsyncInbox, type InboxOptions } from "./inbox.js";
 import { AsyncOutbox } from "./outbox.js";
 import { refusalOf } from "./refusal.js";
-import { dialectOf, hasMethod, type Session } from "./session.js";
+import { dialectOf, endedHint, hasMethod, type Session } from "./session.js";
 
 /** An `EntityManager`, inside `em.transactional` or after `em.begin`. */
 export interface Transaction {
@@ -39,6 +40,11 @@ function open(em: Transaction): Session {
     : openKysely(tx as KyselyTransaction, dialectOf(em.getPlatform().constructor.name));
   return {
     ...session,
+    async run(statement) {
+      const { isCommitted, isRolledBack } = tx as Record<string, unknown>; // Kysely would throw an error of its own.
+      if (isCommitted || isRolledBack) throw new NoTransactionError(endedHint);
+      return session.run(statement);
+    },
     identity: tx,
     flush: () => flush(em, tx),
     async isolate(work) {
