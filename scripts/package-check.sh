@@ -4,6 +4,7 @@
 # It installs nothing.
 set -eu
 cd "$(dirname "$0")/.."
+. scripts/versions.sh
 dist=$PWD/dist
 PATH=$PATH:/usr/sbin
 die() { echo "package-check: $*" >&2; exit 1; }

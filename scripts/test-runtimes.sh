@@ -37,6 +37,22 @@ install_runtime() {
 	"$conda" create -y -q -p "$cache/$1" -c conda-forge --override-channels "$(printf '%s\n' $runtimes | grep "^$1")" >&2
 }
 
+# unpin_java selects the newest Spring Boot, and the newest dependencies of the core library.
+unpin_java() (
+	cd sdk/java
+	plugin=org.codehaus.mojo:versions-maven-plugin:$VERSIONS_PLUGIN drivers="mariadb mysql postgresql sqlite"
+	set -- -q -B -DgenerateBackupPoms=false '-Dmaven.version.ignore=(?i).*(alpha|beta|rc|-m|jre).*'
+	mvn "$@" -Pboot4 -DincludeProperties=spring-boot.version "$plugin:update-properties"
+	# The plugin skips a property that only a child uses. So each driver gets version 0 there, and
+	# its new version is copied to the parent.
+	for driver in $drivers; do sed -i "s,\${$driver.version}</version>,0</version><!-- $driver -->," postrider/pom.xml; done
+	mvn "$@" -pl postrider "$plugin:use-latest-releases"
+	for driver in $drivers; do
+		version=$(sed -n "s,.*<version>\(.*\)</version><!-- $driver -->,\1,p" postrider/pom.xml)
+		sed -i "s,<$driver.version>[^<]*,<$driver.version>${version:?}," pom.xml
+	done
+)
+
 # Each of the next three functions installs what a library's tests need, and prints the versions.
 
 prepare_python() {
@@ -52,7 +68,7 @@ prepare_typescript() {
 	install_runtime nodejs
 	mkdir "$cache/nodejs/path"; ln -s ../bin/node ../bin/npm ../bin/npx "$cache/nodejs/path"
 	# One project has all the ORMs here, which need not agree on the versions of their drivers.
-	[ "$age" = oldest ] || export npm_config_legacy_peer_deps=true
+	[ "$age" = oldest ] || export npm_config_force=true
 	[ "$age" = oldest ] || (cd sdk/typescript && node tools/unpin.mjs >&2)
 	scripts/sdk-typescript.sh deps >&2
 	echo "Node.js $(node --version)"
@@ -63,12 +79,7 @@ prepare_typescript() {
 # Maven downloads with the machine's Java, as in "make deps", which has the machine's certificates.
 prepare_java() {
 	install_runtime openjdk
-	if [ "$age" = newest ]; then
-		plugin=org.codehaus.mojo:versions-maven-plugin:$VERSIONS_PLUGIN
-		set -- -q -B -f sdk/java -DgenerateBackupPoms=false '-Dmaven.version.ignore=(?i).*(alpha|beta|rc|-m|jre).*'
-		mvn "$@" -Pboot4 "$plugin:update-properties" >&2
-		mvn "$@" -pl postrider "$plugin:use-latest-releases" >&2
-	fi
+	[ "$age" = oldest ] || unpin_java >&2
 	rm -rf "$cache/sdk-java/builds"
 	scripts/sdk-java.sh deps >&2
 	"$jdk/bin/java" --version | head -1

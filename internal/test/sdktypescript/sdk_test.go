@@ -196,7 +196,7 @@ func command(t testing.TB, dir, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), name, args...)
 	cmd.Dir = dir
 	for _, setting := range cmd.Environ() {
-		if !strings.HasPrefix(setting, "POSTRIDER_") {
+		if !strings.HasPrefix(setting, "POSTRIDER_") || strings.HasPrefix(setting, "POSTRIDER_TEST_CACHE=") {
 			cmd.Env = append(cmd.Env, setting)
 		}
 	}
