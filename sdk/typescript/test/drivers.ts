@@ -120,10 +120,7 @@ const withPrisma = (provider: string, adapter: (url: string) => unknown) => (url
 };
 
 const withPrisma8 = async (url: string): Promise<Driver> => {
-  const { default: connect } = await import("@prisma/orm-postgres/runtime");
-  const { defineContract, postgres15, postgresDriver } = await import("@prisma/orm-postgres/contract-builder");
-  const contract = defineContract({ requiredCapabilities: [...postgres15, ...postgresDriver] }, () => ({ models: {} }));
-  const pool = connect({ contract, url, verifyContractSignature: false });
+  const pool = (await import("./prisma8-client.js")).connect(url);
   // Prisma 8 needs the type of each column, so a row travels as one text.
   const query: Driver["query"] = async (on, sql) => {
     if (!sql.startsWith("SELECT")) return on.execute(on.raw.sql([sql]).affectedCount().build());

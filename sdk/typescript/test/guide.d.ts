@@ -30,4 +30,4 @@ declare const outbox: import("postrider/knex").Outbox;
 declare const events: import("postrider/testing").WrittenEvent[];
 declare function notify(order: unknown, signal: AbortSignal): Promise<void>;
 declare const nodeSqlite: import("node:sqlite").DatabaseSync;
-declare const prisma8: ReturnType<typeof import("@prisma/orm-postgres/runtime").default>;
+declare const prisma8: ReturnType<typeof import("./prisma8-client.js").connect>;

@@ -54,6 +54,12 @@ export async function drivers(pool: pg.Pool, client: pg.Client, sql: Sql, my: my
   return [id, ids, now];
 }
 
+export async function prisma8(db: ReturnType<typeof import("./prisma8-client.js").connect>) {
+  await db.transaction((tx) => new forPrisma.Inbox().process(tx, "mail", { id: "1" }, () => new forPrisma.Outbox().write(tx, event)));
+  // @ts-expect-error The client is no transaction.
+  await new forPrisma.Outbox().write(db, event);
+}
+
 export async function libraries(prisma: PrismaClient, kysely: Kysely<{ orders: { id: number } }>, controlled: ControlledTransaction<object>) {
   await prisma.$transaction((tx) => new forPrisma.Outbox().write(tx, event));
   // @ts-expect-error The client is not a transaction.
