@@ -67,8 +67,6 @@ prepare_python() {
 prepare_typescript() {
 	install_runtime nodejs
 	mkdir "$cache/nodejs/path"; ln -s ../bin/node ../bin/npm ../bin/npx "$cache/nodejs/path"
-	# One project has all the ORMs here, which need not agree on the versions of their drivers.
-	[ "$age" = oldest ] || export npm_config_force=true
 	[ "$age" = oldest ] || (cd sdk/typescript && node tools/unpin.mjs >&2)
 	scripts/sdk-typescript.sh deps >&2
 	echo "Node.js $(node --version)"

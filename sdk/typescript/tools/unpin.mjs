@@ -12,7 +12,10 @@ const manifest = JSON.parse(readFileSync("package.json", "utf8"));
 for (const name of Object.keys(manifest.devDependencies)) {
   if (!kept.test(name)) manifest.devDependencies[name] = prisma7.test(name) ? "7" : "latest";
 }
-manifest.overrides = { "better-sqlite3": "$better-sqlite3" }; // Only one copy is compiled.
+manifest.overrides = {
+  "better-sqlite3": "$better-sqlite3", // Only one copy is compiled.
+  typeorm: { mongodb: "latest", ioredis: "latest" }, // No test uses these optional peers through TypeORM.
+};
 writeFileSync("package.json", JSON.stringify(manifest, null, 2));
 rmSync("package-lock.json");
 execFileSync("npm", ["install", "--package-lock-only", "--ignore-scripts", "--no-audit", "--no-fund"], { stdio: "inherit" });
