@@ -14,7 +14,8 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/platforms.sh"
 sdk=$root/sdk/python venv=$cache/sdk-python
 die() { echo "sdk-python: $*" >&2; exit 1; }
-current() { cmp -s "$sdk/tools/requirements.txt" "$venv/requirements.txt" && "$venv/bin/python3" -c '' 2>/dev/null; }
+pins() { grep -sv "^#" "$1/requirements.txt"; }
+current() { [ "$(pins "$sdk/tools")" = "$(pins "$venv")" ] && "$venv/bin/python3" -c '' 2>/dev/null; }
 need_tools() { current || die 'the Python tools are missing or out of date; run "make deps"'; }
 pip() { "$venv/bin/python3" -m pip -q --disable-pip-version-check "$@" --only-binary :all:; }
 oldest_celery() {
