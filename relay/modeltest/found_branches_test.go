@@ -28,13 +28,13 @@ func TestModel_FoundWithBranches(t *testing.T) {
 		"a plain route still sends what another relay's branches drop": {
 			relays: 3, batch: 4000, perEvent: 50 * ms, perTopic: true, branches: 51909976297585325,
 			steps: []step{
-				{op: "losses", lasts: time.Microsecond},
 				{wait: 150 * ms, op: "write", topic: "b", key: "k"},
 				{op: "edit routes", seed: 203},
 				{wait: ms, op: "write", topic: "b", key: "k"},
 				{op: "write", topic: "b", key: "l", count: 20},
 				{wait: 400 * ms, op: "write", topic: "b", key: "l"},
 				{op: "write", topic: "a", key: "l"},
+				{wait: 10 * time.Second, op: "losses", lasts: ms}, // duplicates are expected
 			},
 		},
 	} {
