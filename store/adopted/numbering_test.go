@@ -23,14 +23,16 @@ func TestCursor_RefusesANumberThatStartsAgain(t *testing.T) {
 			"one sequence for all keys":  {perKey, "'a',1,T 'a',2,T 'b',3,T", false},
 			"the index that is advised":  {perKey + ", UNIQUE (seq)", "", false},
 			"a number for a transaction": {"", "'a',700,T 'b',700,T 'a',701,LATER", false},
+			"a shared millisecond":       {perKey, "'a',1700000000000,T 'b',1700000000000,T", false},
+			"a partitioned table":        {", UNIQUE (id, seq)", "'a',700,T 'b',700,T", false},
 			"a default in old rows":      {"", "'a',0,T 'a',0,T 'b',0,LATER 'b',5,LATER", false},
 		} {
 			d.create(t, "events", "CREATE TABLE %s (id INTEGER PRIMARY KEY, k varchar(9), seq bigint, payload text, at "+d.timeType()+test.index+")", "SELECT")
 			for id, row := range strings.Fields(test.rows) {
 				d.fill(t, "id, k, seq, at", fmt.Sprint(id, ",", strings.NewReplacer("LATER", june, "T", may).Replace(row)))
 			}
-			s := d.store(t, Config{Table: "events", Mapping: Mapping{
-				ID: "id", Topic: "=t", Key: "k", Payload: "payload", CreatedAt: "at", OrderBy: "seq", Sent: Sent{As: SentCursor}, Start: Start{From: StartNow},
+			s := d.store(t, Config{Table: "events", Where: "payload IS NULL", Mapping: Mapping{
+				ID: "id", Topic: "=t", Key: "order-{k}", Payload: "payload", CreatedAt: "at", OrderBy: "seq", Sent: Sent{As: SentCursor}, Start: Start{From: StartNow},
 			}})
 			_, err := s.Open(t.Context())
 			refused := relay.IsMisconfigured(err) && strings.Contains(err.Error(), `order_by: column "seq"`)

@@ -11,6 +11,7 @@ import (
 	"database/sql"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,6 +27,8 @@ const (
 	numberingSample = 10_000
 	// farApart is more than lies between the rows of one transaction.
 	farApart = time.Hour
+	// lowestClock is the number from which a value is a time since 1970 rather than a count.
+	lowestClock = 1_000_000_000
 )
 
 // numberedRow is a row of the sample.
@@ -57,12 +60,21 @@ func (c *Cursor) CheckNumbering(ctx context.Context) error {
 	if number, found := restartedNumber(rows, within != nil); found {
 		return mapping.Refuse(hint, "order_by: column %q starts again, because unrelated rows have the number %d: "+harm, column.Name, number)
 	}
-	hasTwoGroups := slices.ContainsFunc(rows, func(r numberedRow) bool { return r.group != rows[0].group })
-	mayGainKeys := c.Table.Where == "" && slices.Contains(within, c.Table.Mapping.Key)
-	if mayGainKeys && !hasTwoGroups {
+	showsOneOrder := slices.ContainsFunc(rows, func(r numberedRow) bool { return r.group != rows[0].group || r.number >= lowestClock })
+	if slices.ContainsFunc(within, c.variesWithKey) && !showsOneOrder {
 		return mapping.Refuse(hint, "order_by: column %q is unique only together with the key, so it may start again: "+harm, column.Name)
 	}
 	return nil
+}
+
+// variesWithKey reports whether a new key may bring a new value of a column.
+func (c *Cursor) variesWithKey(column string) bool {
+	key := c.Table.Mapping.Key
+	return (key == "" || mentions(key, column)) && !mentions(c.Table.Where, column)
+}
+
+func mentions(text, column string) bool {
+	return regexp.MustCompile(`(?i)(^|\W)` + regexp.QuoteMeta(column) + `($|\W)`).MatchString(text)
 }
 
 // countsWithin returns the other columns of a unique index such as (aggregate_id, seq). A number that
@@ -71,7 +83,10 @@ func (c *Cursor) countsWithin() []string {
 	m := c.Table.Mapping
 	for _, index := range c.Table.Catalog.Unique {
 		at := slices.Index(index, m.OrderBy)
-		if at > 0 || at == 0 && slices.Contains(index[1:], m.Key) {
+		if at < 0 || slices.Contains(index, m.ID) { // as in a table that is partitioned by the number
+			continue
+		}
+		if at > 0 || slices.ContainsFunc(index[1:], func(column string) bool { return mentions(m.Key, column) }) {
 			return slices.Delete(slices.Clone(index), at, at+1)
 		}
 	}
@@ -120,7 +135,7 @@ func restartedNumber(rows []numberedRow, indexed bool) (_ int64, found bool) {
 			apart = apart || r.created.Sub(sharing[0].created).Abs() > farApart
 		}
 		onceInEach := len(sharing) > 1 && len(groups) == len(sharing)
-		isCounter := indexed || number <= 1 || apart
+		isCounter := indexed && number < lowestClock || number <= 1 || apart
 		if onceInEach && isCounter {
 			return number, true
 		}
