@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +24,8 @@ type configLoader struct {
 	env   []string
 	flags globalFlags
 	notes notes
+	// loaded says that the configuration has been read before.
+	loaded bool
 	// manySchemas says that the command accepts a pattern of schemas.
 	manySchemas bool
 	// ofApplication says that a library runs the command.
@@ -100,6 +101,7 @@ func (l *configLoader) loadFile(read *config.File) (*config.Config, error) {
 	if scope := l.scope(cfg); scope != l.term.scope {
 		l.term.scope = scope
 	}
+	l.loaded = true
 	return cfg, nil
 }
 
@@ -107,8 +109,11 @@ func (l *configLoader) loadFile(read *config.File) (*config.Config, error) {
 // database in an environment that the operator's shell does not have.
 func (l *configLoader) scope(cfg *config.Config) advice.Scope {
 	scope := l.flags.scope(config.Database{}, cfg)
-	if l.ofApplication && len(cfg.Databases) == 1 {
-		scope.Database = cmp.Or(l.term.scope.Database, advice.DatabaseArgument(cfg.Databases[0].URL))
+	switch {
+	case l.loaded: // a reload must not change the scope
+		scope.Database = l.term.scope.Database
+	case l.ofApplication && len(cfg.Databases) == 1:
+		scope.Database = advice.DatabaseArgument(cfg.Databases[0].URL)
 	}
 	return scope
 }
