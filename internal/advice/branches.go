@@ -8,7 +8,7 @@ import (
 // LackedBranches is for all branches that a topic's record has and a relay's routes lack. Only the
 // operator knows which of them sent to the destination of a new route.
 func LackedBranches(topic string, branches []string) string {
-	retire := retireCommand(topic, branches)
+	retire := retireCommand(topic, branches) + " --rollback"
 	if len(branches) == 1 {
 		return fmt.Sprintf(`bring the branch back; or %s; or end it with "%s", after which routes without it make no copies for it`, takeOver(branches[0]), retire)
 	}
@@ -49,6 +49,12 @@ func FormerBranch(branch string) string { return "to deliver them, " + takeOver(
 const (
 	// ListBranches is for a retirement that has selected nothing.
 	ListBranches = `"postrider retire --all --dry-run" lists the branches`
+	// AllLackedBranches follows [LackedBranches] if further topics lack some.
+	AllLackedBranches = `further topics lack branches too, and "postrider retire --all --rollback" ends all lacked branches in the same way`
+	// UndoAllRetirements is [UndoRetirement] for branches that a relay does not list.
+	UndoAllRetirements = `run "postrider retire --all --undo" to send new events there again; if a retirement is intended, put "retired: true" into the routes too`
+	// EarlierRelease is for a retirement that a relay would undo.
+	EarlierRelease = `upgrade or stop that relay first, or give the branch "retired: true" in its routes, after which it gets no new events`
 	// UnknownSuccessor is for such copies if the command knows no routes.
 	UnknownSuccessor = `use the relay's configuration; or, if a route has the branch under "formerly", select it with --branch`
 	// Untaken is for an event that no branch takes.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay"
 )
@@ -37,8 +38,11 @@ type Retirement struct {
 	Stances func(topic, branch string) []Stance
 	// Rollback says that a relay lacks a selected branch, possibly in another outbox.
 	Rollback bool
-	Undo     bool
-	DryRun   bool
+	// OnlyPermits makes it a rollback in any case. A branch that it names with its topic then counts as
+	// lacked, because the relay that has printed the command may be gone or yet to start.
+	OnlyPermits bool
+	Undo        bool
+	DryRun      bool
 }
 
 // Stance is what a relay's routes say about a branch.
@@ -149,13 +153,12 @@ func (r Retirement) plan(controls []relay.Control, now time.Time) (changes []*re
 	return changes, refused
 }
 
-// selectIn counts a branch that has a permission as lacked, so that repeating a command takes nothing.
 func (r Retirement) selectIn(topic, record string) (selected []Retired) {
-	permissions := branchrecord.Permissions(record)
+	named := r.OnlyPermits && r.Topic == topic && len(r.Branches) > 0
 	for _, name := range branchrecord.Names(record) {
 		if len(r.Branches) == 0 || slices.Contains(r.Branches, name) {
 			lacked := slices.ContainsFunc(r.Stances(topic, name), func(s Stance) bool { return s.Lacks })
-			selected = append(selected, Retired{Topic: topic, Branch: name, Lacked: lacked || !permissions[name].IsZero()})
+			selected = append(selected, Retired{Topic: topic, Branch: name, Lacked: lacked || named})
 		}
 	}
 	return selected
@@ -167,7 +170,7 @@ func (r Retirement) effectOn(s Retired, record string) Effect {
 	switch {
 	case r.Undo:
 		return BranchActive
-	case r.Rollback && !s.Lacked:
+	case (r.Rollback || r.OnlyPermits) && !s.Lacked:
 		return BranchSpared
 	case !had, ended:
 		return BranchRetired
@@ -203,7 +206,7 @@ func (r Retirement) checkLasts(s Retired) error {
 		undoesPermission := s.Effect == BranchPermitted && !live.KeepsPermitted
 		if live.Has && (undoesRetirement || undoesPermission) {
 			return relay.Hint(fmt.Errorf("the relay on %s is of an earlier release, and would bring back the %s", live.Host, DescribeTopic(s.Topic, s.Branch)),
-				`stop or upgrade that relay first, or give the branch "retired: true" in its routes`)
+				advice.EarlierRelease)
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ import (
 // earlier conditions. operator_test.go has what an operator can give up on purpose.
 func TestModel_BranchesKeepTheGuarantees(t *testing.T) {
 	t.Parallel()
-	editing := []string{"edit routes", "edit routes", "roll", "roll", "revert routes", "follow", "follow", "undo retire"}
+	editing := []string{"edit routes", "edit routes", "roll", "roll", "revert routes", "follow", "follow", "paste again", "undo retire"}
 	rapid.Check(t, func(rt *rapid.T) {
 		var h history
 		switch rapid.SampledFrom([]string{"fixed routes", "restores", "retirements", "faultless", "faults", "leaseless", "leaseless"}).Draw(rt, "kind") {

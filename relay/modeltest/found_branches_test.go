@@ -15,7 +15,7 @@ func TestModel_FoundWithBranches(t *testing.T) {
 	for name, h := range map[string]history{
 		"a branch is renamed without formerly, is retired, and returns": {
 			relays: 1, leases: true, batch: 2, branches: 204668594,
-			steps: []step{write, edit(1644), edit(3), later, edit(47), later},
+			steps: []step{write, edit(1644), edit(3), later, edit(3), later},
 		},
 		"only a missing branch takes an event": {
 			relays: 1, leases: true, batch: 1, branches: 7,

@@ -28,6 +28,7 @@ type operator struct {
 
 	cancelled   map[arrival]bool
 	retirements []*retirement
+	clipboard   []string // the last printed retirement
 	ran         []string
 	breaches    []string
 }
@@ -54,6 +55,10 @@ func (o *operator) play(ctx context.Context, s step) {
 	switch s.op {
 	case "follow":
 		o.follow(ctx)
+	case "paste again":
+		if o.clipboard != nil {
+			o.pasteRetire(ctx, o.clipboard, false)
+		}
 	case "undo retire":
 		o.retire(ctx, operate.Retirement{Topic: s.topic, Undo: true})
 	case "retire":
@@ -102,7 +107,8 @@ func (o *operator) follow(ctx context.Context) {
 	assessment.AddStatus(&status)
 	for _, c := range assessment.Verdict().Concerns {
 		if found := printedRetire.FindStringSubmatch(c.Hint); found != nil {
-			o.pasteRetire(ctx, strings.Fields(found[1]), len(status.Unassigned()) > 0)
+			o.clipboard = strings.Fields(found[1])
+			o.pasteRetire(ctx, o.clipboard, len(status.Unassigned()) > 0)
 		}
 		if found := printedCancel.FindStringSubmatch(c.Hint); found != nil {
 			o.adoptOrCancel(ctx, found[1], operate.Filter{Topic: found[2], Branch: found[3]})
@@ -111,7 +117,7 @@ func (o *operator) follow(ctx context.Context) {
 }
 
 func (o *operator) pasteRetire(ctx context.Context, words []string, statusFails bool) {
-	r := operate.Retirement{Undo: slices.Contains(words, "--undo")}
+	r := operate.Retirement{Undo: slices.Contains(words, "--undo"), OnlyPermits: slices.Contains(words, "--rollback")}
 	for i, word := range words {
 		switch word {
 		case "--topic":

@@ -177,6 +177,8 @@ func (d *deployer) rollBack(ctx context.Context, s step) {
 		fallthrough
 	default:
 		stop(returned)
+		traffic(introduction)
+		d.operator.play(ctx, step{op: "paste again"})
 	}
 	d.resumes = time.Now().Add(takeoverBound)
 }

@@ -288,7 +288,7 @@ func (w *world) play(ctx context.Context, s step) {
 		w.admin.play(s)
 	case "edit routes", "revert routes", "roll":
 		w.routes.play(ctx, s)
-	case "follow", "retire", "undo retire":
+	case "follow", "paste again", "retire", "undo retire":
 		w.routes.operator.play(ctx, s)
 	case "roll back":
 		w.deploy.rollBack(ctx, s)

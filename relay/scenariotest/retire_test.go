@@ -47,7 +47,9 @@ func TestRetire_APermissionTakesNothingAndEnds(t *testing.T) {
 				w.retireByCommand(ofB)
 				w.until(3*defaultLease, "readiness", old.ready)
 				old.stop()
-				w.retireByCommand(ofB) // pasted once more, when no relay lacks the branch
+				// The printed commands are pasted late, when no relay lacks the branch.
+				w.retireByCommand(operate.Retirement{Topic: "orders", Branches: []string{"b"}, OnlyPermits: true})
+				w.retireByCommand(operate.Retirement{OnlyPermits: true})
 				w.putTypes("2")
 				w.drained(time.Second)
 
@@ -152,5 +154,25 @@ func TestRollback_ABranchThatReturnsOvertakesNoCopy(t *testing.T) {
 		b.Formerly = []string{"c"}
 		w.drainWith(branched(branchTo("a"), b))
 		w.wantAt("b", "1", "2")
+	})
+}
+
+// The fix has other conditions, so it stands by too, and is younger than the relay of the rollback.
+func TestRetire_AFixForwardComesBeforeThePermittedRollback(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		deployed := w.node(nil, toAAndB)
+		w.putTypes("b1")
+		w.drained(time.Second)
+		old := w.node(nil, onlyToA)
+		time.Sleep(handover)
+		w.retireByCommand(ofB)
+		w.until(3*defaultLease, "readiness", old.ready)
+		w.node(nil, withTypeAtB("b*"))
+		time.Sleep(handover)
+		deployed.stop()
+		w.putTypes("b2")
+		w.drained(2 * handover)
+		w.wantAt("b", "b1", "b2")
 	})
 }

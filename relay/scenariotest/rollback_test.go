@@ -45,7 +45,7 @@ func TestRollback_AMissingBranchDelaysOnlyItself(t *testing.T) {
 		time.Sleep(time.Second)
 		w.wantAt("a", "order.first us", "order.paid eu", "order.paid us", "order.sent eu")
 		old.neverReady(defaultLease)
-		old.wantUnready(`"postrider retire --topic orders --branch b"`)
+		old.wantUnready(`"postrider retire --topic orders --branch b --rollback"`)
 		if waits := old.status().BranchWaits; len(waits) != 1 || waits[0].HoldsTopic {
 			t.Errorf("%+v", waits)
 		}

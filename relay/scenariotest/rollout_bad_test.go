@@ -62,7 +62,7 @@ func TestRollout_ABranchEndsOnlyByName(t *testing.T) {
 				w.put("audit", "k", "another topic")
 				time.Sleep(time.Millisecond)
 				bad.neverReady(defaultLease)
-				bad.wantUnready(`"postrider retire --topic orders --branch b"`)
+				bad.wantUnready(`"postrider retire --topic orders --branch b --rollback"`)
 				if waits := bad.status().BranchWaits; len(waits) != 1 || w.has("2") || !w.has("another topic") {
 					t.Errorf("accepted %q, and the waits are %+v", w.accepted(), waits)
 				}

@@ -47,6 +47,7 @@ type Relay struct {
 	attends     bool
 	expired     bool // it has been silent for a whole lease
 	lacksMore   bool // its list of the branches that it lacks may be cut
+	skipsMore   bool // and that of the branches that it skips
 	report      selfreport.Report
 	unreachable []string // as in relay.Member
 	source      string   // why its consumer takes no messages
@@ -72,8 +73,8 @@ func (o Outbox) Relays(ctx context.Context) ([]Relay, Lanes, error) {
 		r.report, r.source = sourcereport.Cut(r.report)
 		if says := r.report.Fleet; says != nil {
 			r.NotReady = cmp.Or(says.Unready, says.Failed) // an earlier release says only the second
-			_, encoded := selfreport.Detach(l.Unreachable) // with all schemas of a pattern
-			r.lacksMore = len(selfreport.Decode(encoded).Fleet.Lacks) >= selfreport.ListedLacks
+			_, encoded := selfreport.Detach(l.Unreachable)
+			r.noteCutLists(selfreport.Decode(encoded).Fleet)
 		}
 		if lease := o.Lease; lease > 0 {
 			if r.report.Fleet != nil {

@@ -5,7 +5,9 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/internal/stored/selfreport"
@@ -50,6 +52,19 @@ func (r Relay) stance(schema, topic, branch string) operate.Stance {
 	return s
 }
 
+// noteCutLists takes the relay's announcement for all schemas of a pattern.
+func (r *Relay) noteCutLists(whole *selfreport.Announcement) {
+	r.lacksMore = len(whole.Lacks) >= selfreport.ListedLacks
+	r.skipsMore = len(whole.Skips) >= selfreport.ListedLacks
+	// The eighth release has only a remark, whose step would bring back one of several branches.
+	for i, remark := range r.report.Remarks {
+		if strings.HasPrefix(remark.Problem, "an operator has retired the branch") {
+			r.skipsMore = true
+			r.report.Remarks[i].Hint = ""
+		}
+	}
+}
+
 // skippedBranches is about branches that get no copies although a relay's routes have them.
 func (s *Status) skippedBranches(r Relay) (all []Concern) {
 	if r.report.Fleet == nil {
@@ -61,6 +76,12 @@ func (s *Status) skippedBranches(r Relay) (all []Concern) {
 			cause, hint := selfreport.ExplainOverruled(topic, skipped[topic])
 			all = append(all, Concern{Kind: "loss", Text: capital(cause), Hint: capital(hint) + "."})
 		}
+	}
+	if r.skipsMore {
+		all = append(all, Concern{
+			Kind: "loss", Text: "An operator has retired branches that the routes still have, and the relays do not list them all",
+			Hint: capital(advice.UndoAllRetirements) + ".",
+		})
 	}
 	return all
 }

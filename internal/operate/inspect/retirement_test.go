@@ -1,6 +1,8 @@
 package inspect
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
@@ -32,6 +34,22 @@ func TestStance_GoesByTheRouteAndByTheListOfLacks(t *testing.T) {
 		r := Relay{report: selfreport.Report{Fleet: fleet}, lacksMore: want.cut}
 		if got := r.stance(want.schema, want.topic, want.branch); got.Has != want.has || got.Lacks != want.lacks {
 			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+}
+
+func TestStatus_FailsForSkippedBranchesThatAreNotListed(t *testing.T) {
+	released := []selfreport.Remark{{Problem: `an operator has retired the branch "a" of topic "orders", so it takes no new events`, Hint: "one of two"}}
+	for _, test := range []struct {
+		remarks []selfreport.Remark
+		skips   int // in other schemas
+		fails   bool
+	}{{released, 0, true}, {nil, selfreport.ListedLacks, true}, {nil, 1, false}} {
+		r := Relay{report: selfreport.Report{Fleet: &selfreport.Announcement{}, Remarks: test.remarks}}
+		r.noteCutLists(&selfreport.Announcement{Skips: make([]string, test.skips)})
+		s := branchedStatus("a b", r)
+		if (len(s.Unassigned()) > 0) != test.fails || strings.Contains(fmt.Sprint(remarks(s.Relays)), "ne of two") {
+			t.Errorf("%+v: %s", test, concernsOf(s))
 		}
 	}
 }

@@ -26,6 +26,13 @@ func Seal(name string, conditions []byte) string {
 	return Retired(name + ":" + hex.EncodeToString(digest[:8]))
 }
 
+// RetiredByRoute reports whether a branch is retired and has no seal. An operator's retirement leaves the seal.
+func RetiredByRoute(record, name string) bool {
+	return Has(record, Retired(name)) && !slices.ContainsFunc(strings.Split(record, ","), func(entry string) bool {
+		return strings.HasPrefix(entry, name+":") && entry != Retired(name)
+	})
+}
+
 // With returns a list in the form of a record, with or without an entry.
 func With(list, entry string, present bool) string {
 	entries := slices.DeleteFunc(strings.Split(list, ","), func(other string) bool { return other == "" || other == entry })

@@ -55,6 +55,8 @@ type Announcement struct {
 	Seals bool `json:"seals,omitempty"`
 	// Permits says that it goes on making the copies of a branch that routes are only permitted to leave out.
 	Permits bool `json:"permits,omitempty"`
+	// Omits says that its routes leave out such a branch.
+	Omits bool `json:"omits,omitempty"`
 	// Skips is like Lacks, for the branches that an operator has retired against this relay's routes.
 	Skips []string `json:"skips,omitempty"`
 	// Routed lists topics for which this relay has a route: those for which another relay has none,

@@ -70,15 +70,17 @@ func (s Standby) Explain(cutBranch func(stored string) (topic, branch string), l
 		return fmt.Sprintf("the relay on %s is of an earlier release, which cannot share the outbox with this one", s.Host),
 			"finish the upgrade: the current relays take over when the last earlier one has stopped"
 	case s.Reason == NoRoute && branch != "":
-		branches := []string{branch}
+		branches, further := []string{branch}, ""
 		for _, stored := range lacks {
 			if of, other := cutBranch(stored); of == topic && other != "" {
 				branches = append(branches, other)
+			} else if other != "" {
+				further = "; " + advice.AllLackedBranches
 			}
 		}
 		slices.Sort(branches)
 		branches = slices.Compact(branches)
-		return fmt.Sprintf("no route has %s, which the relay on %s serves", describeBranches(topic, branches), s.Host), advice.LackedBranches(topic, branches)
+		return fmt.Sprintf("no route has %s, which the relay on %s serves", describeBranches(topic, branches), s.Host), advice.LackedBranches(topic, branches) + further
 	case s.Reason == NoRoute:
 		return fmt.Sprintf("no route matches topic %q, for which the relay on %s has events and a route", topic, s.Host),
 			"correct the routes, and reload or restart the relay; " + advice.SecondWorker

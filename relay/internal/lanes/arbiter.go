@@ -91,7 +91,10 @@ func (a *Arbiter) conflict(m, other Member) selfreport.Standby {
 func (a *Arbiter) rivals(members []Member) map[string]Member {
 	rivals := map[string]Member{}
 	var inForce []Member
-	for _, m := range slices.SortedFunc(slices.Values(members), byPrecedence) {
+	// An earlier release would come to another decision if permissions counted.
+	permissionsCount := all(members, func(m Member) bool { return m.Says != nil && m.Says.Permits })
+	order := func(a, b Member) int { return byPrecedence(a, b, permissionsCount) }
+	for _, m := range slices.SortedFunc(slices.Values(members), order) {
 		if i := slices.IndexFunc(inForce, func(o Member) bool { return a.conflict(m, o).Reason != "" }); i >= 0 {
 			rivals[m.Instance] = inForce[i]
 		} else if !slices.ContainsFunc(inForce, func(o Member) bool { return m.Says.SameRoutes(o.Says) }) {
@@ -102,8 +105,9 @@ func (a *Arbiter) rivals(members []Member) map[string]Member {
 }
 
 // byPrecedence keeps the events going where they have gone. A release that cannot stand by comes
-// before one that can, and instance names begin with their time.
-func byPrecedence(a, b Member) int {
+// before one that can, and instance names begin with their time. A fix forward comes before the
+// rollback that it replaces, which would end a branch.
+func byPrecedence(a, b Member, permissionsCount bool) int {
 	last := func(is func(Member) bool) int {
 		switch {
 		case is(a) == is(b):
@@ -119,6 +123,7 @@ func byPrecedence(a, b Member) int {
 		last(Member.yields),
 		last(func(m Member) bool { return m.Lanes == 0 }),
 		last(func(m Member) bool { return m.Says.IsCurrent() }),
+		last(func(m Member) bool { return permissionsCount && m.Says.Omits }),
 		byName(a, b),
 	)
 }

@@ -42,6 +42,7 @@ func newRetireCommand(a *app) *cobra.Command {
 	flags.StringArrayVar(&c.retirement.Branches, "branch", nil, "retire the branch of this `name` (repeatable)")
 	flags.StringVar(&c.retirement.Topic, "topic", "", "only in this topic; * matches any text (default: all topics)")
 	flags.BoolVar(&c.all, "all", false, "retire all branches")
+	flags.BoolVar(&c.retirement.OnlyPermits, "rollback", false, "take no branch from a relay that has it, even if no running relay lacks it")
 	flags.BoolVar(&c.retirement.Undo, "undo", false, "let the branches take new events again")
 	flags.BoolVar(&c.retirement.DryRun, "dry-run", false, "show what is selected, and change nothing")
 	c.by = actorFlags(cmd)

@@ -149,4 +149,8 @@ func (v *Deviations) Announce(a *selfreport.Announcement) {
 		}
 	}
 	a.Carries = slices.Compact(a.Carries)
+	a.Omits = false
+	for _, d := range v.byTopic {
+		a.Omits = a.Omits || d.Omits
+	}
 }

@@ -39,6 +39,8 @@ type Decision struct {
 	Revived []string
 	// Permitted branches may be left out until the given time.
 	Permitted map[string]time.Time
+	// Omits says that the route leaves out one of them.
+	Omits bool
 	// MayOvertake says that the route may send new events to the place of a lacked branch.
 	MayOvertake bool
 }
@@ -65,6 +67,9 @@ func (f *Fork) compare(s Stored) Decision {
 	d := Decision{
 		Lacked:    branchrecord.Lacked(s.Record, func(name string) bool { return f.Takers[name] != nil }),
 		Permitted: branchrecord.Permissions(s.Record),
+	}
+	for name := range d.Permitted {
+		d.Omits = d.Omits || f.Takers[name] == nil
 	}
 	for _, b := range f.BranchRoutes {
 		switch name := b.Rule.Name; {
@@ -164,14 +169,13 @@ func (d Decision) Explain(topic string) (branch string, why error) {
 
 // Interim returns the record to write before the fork's own, or nil. The store waits for the copies of
 // former branches only if the record gains a name. So a recorded branch must leave the record first
-// if it could overtake such copies: if it takes over from another branch, or ends its retirement.
+// if it could overtake such copies: if it takes over from another branch, or if earlier routes had retired it.
 func (f *Fork) Interim(record string) []string {
-	recorded, permitted := strings.Split(record, ","), branchrecord.Permissions(record)
+	recorded := strings.Split(record, ",")
 	leaving := map[string]bool{}
 	for _, name := range recorded {
-		b, retired := f.Takers[name], branchrecord.Retired(name)
-		wasRetired := slices.Contains(recorded, retired) && permitted[name].IsZero()
-		returns := wasRetired && !slices.Contains(f.Entries, retired) && slices.Contains(f.Names, name)
+		b := f.Takers[name]
+		returns := branchrecord.RetiredByRoute(record, name) && slices.Contains(branchrecord.Active(f.Record), name)
 		if b != nil && (b.Rule.Owner != name || returns) {
 			leaving[b.Rule.Owner] = true
 		}

@@ -41,6 +41,8 @@ func storedOf(branches string) Stored {
 		switch state {
 		case "unsealed":
 			entries = entries[:1]
+		case "retired-by-route":
+			entries[1] = branchrecord.Retired(name)
 		case "permitted":
 			entries = append(entries, branchrecord.Permission(name, decidedAt.Add(time.Second))...)
 		case "expired":
@@ -136,7 +138,8 @@ func TestInterim_MakesTheStoreWaitWhereABranchCouldOvertake(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct{ stored, route, names string }{
 		{"a b", "a:formerly=b", "b"},
-		{"a:retired b:retired", "a", "b"},
+		{"a:retired-by-route b:retired", "a", "b"},
+		{"a:retired b:retired", "a", ""},
 		{"a b:retired", "a", ""},
 		{"a b:retired", "a b:retired", ""},
 		{"a b:expired", "a b", ""},

@@ -55,6 +55,7 @@ func TestRollout_WithARetirementOfTheLastReleaseAndBack(t *testing.T) {
 		d.awaitSaying("no selected topic has", released, "retire", "--branch", "spare", "--dry-run")
 		d.operate(released, "cancel", "--branch", "spare", "--yes") // it fails if no copy is left
 		d.operate(released, "dead", "discard", "--branch", "spare", "--yes")
+		d.awaitSaying("selected", released, "prune", "--branch", "spare", "--until", "0s", "--yes") // the round counts two copies of each event
 		s.finish(stop)
 	})
 }
