@@ -31,6 +31,7 @@ func WithoutLeases(s relay.Store) relay.Store {
 type store struct {
 	ability.RowLocks
 	ability.BranchConditions
+	ability.Spare
 
 	inner relay.Store
 	in    *Injector
@@ -38,7 +39,7 @@ type store struct {
 
 func wrapStore(s relay.Store, in *Injector) *store {
 	return &store{
-		inner: s, in: in,
+		inner: s, in: in, Spare: ability.SpareIn(ability.SpareLeaseOf(s)),
 		RowLocks: ability.RowLocksBy(ability.LockFinderOf(s)), BranchConditions: ability.BranchConditionsIn(ability.ConditionStoreOf(s)),
 	}
 }

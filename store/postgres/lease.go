@@ -78,12 +78,7 @@ func (le *leaser) heartbeat(ctx context.Context, f relay.Fence, unreachable []st
 	var members []relay.Member
 	err := le.db.runLease(ctx,
 		statement{sql: le.db.sql.renew, params: append(fenceParams(f), textParam(lease.EncodeLines(unreachable)), int8Param(attends)), affected: &renewed},
-		statement{sql: le.db.sql.members, params: []param{textParam(f.Instance)}, row: func(v [][]byte) error {
-			m := leaseRow(v)
-			m.Lanes = laneList(string(v[9]))
-			members = append(members, m)
-			return nil
-		}})
+		le.listMembers(f.Instance, &members))
 	if err != nil {
 		return nil, wrap("renew", err)
 	}
@@ -91,6 +86,16 @@ func (le *leaser) heartbeat(ctx context.Context, f relay.Fence, unreachable []st
 		return nil, lease.Lost(f)
 	}
 	return members, nil
+}
+
+// listMembers reads all relays with their lanes, the named one first.
+func (le *leaser) listMembers(first string, members *[]relay.Member) statement {
+	return statement{sql: le.db.sql.members, params: []param{textParam(first)}, row: func(v [][]byte) error {
+		m := leaseRow(v)
+		m.Lanes = laneList(string(v[9]))
+		*members = append(*members, m)
+		return nil
+	}}
 }
 
 // Evict implements relay.Leaser.

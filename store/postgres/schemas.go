@@ -42,6 +42,7 @@ type Schemas struct {
 	relay.Waker
 	relay.Pauser
 	rowLocks
+	spareLease
 	branchConditions
 
 	cfg      SchemasConfig
@@ -87,6 +88,7 @@ func NewSchemas(c SchemasConfig) (*Schemas, error) {
 	}
 	s := &Schemas{Leaser: hub, Waker: hub, Pauser: hub, cfg: c, hub: hub, notesSQL: hub.db.cfg.expand(queryNotes)}
 	s.branchConditions = ability.BranchConditionsIn(tenantSplitter{s})
+	s.spareLease = s.hub.spareLease
 	s.rowLocks = ability.RowLocksBy(tenantLocks{s})
 	return s, nil
 }

@@ -241,15 +241,20 @@ func (s *Schemas) Settle(ctx context.Context, batch relay.Settlement) (relay.Set
 	var owing []*tenant
 	for _, t := range s.where(func(t *tenant) bool { return parts[t.number] != nil }) {
 		out.Missed -= outcomes(parts[t.number])
+		var refused error
 		done, err := s.use(ctx, t, func(store *Store) error {
 			one, err := store.settleTenant(ctx, *parts[t.number])
 			out.Missed, out.History = out.Missed+one.Missed, cmp.Or(out.History, one.History)
 			if err == nil && !t.attached.Load() { // in place of its trigger: a mark changes what is due
 				return s.tidy(ctx, store)
 			}
+			if sqlcode.LacksSpace(err) { // the schema can still deliver and delete
+				refused = err
+				return nil
+			}
 			return store.settler.blameLockedRow(ctx, parts[t.number], err)
 		})
-		if err != nil {
+		if err := cmp.Or(err, refused); err != nil {
 			return relay.Settled{}, err
 		}
 		if !done {

@@ -15,6 +15,7 @@ import (
 type Store struct {
 	schemaSlot
 	rowLocks
+	spareLease
 	branchConditions
 
 	// Each part depends only on parts above it, and none knows the Store.
@@ -86,6 +87,7 @@ func New(c Config) (*Store, error) {
 	s.splitter = &splitter{db: s.db, policies: s.policies, fetcher: s.fetcher}
 	s.branchConditions = ability.BranchConditionsIn(s.splitter)
 	s.leaser = &leaser{db: s.db}
+	s.spareLease = ability.SpareIn(s.leaser)
 	s.pruner = &pruner{db: s.db}
 	s.notifier = &notifier{db: s.db}
 	return s, nil

@@ -17,6 +17,7 @@ import (
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqlitefile"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -279,7 +280,7 @@ func (db *client) explain(what string, err error) error {
 	}
 	switch errorCode(err) & 0xff {
 	case sqlite3.SQLITE_FULL:
-		return relay.Trouble(relay.Hint(err, "free disk space, or shorten the retention"), "database: no space left")
+		return relay.Trouble(relay.Hint(err, sqlcode.NoSpaceHint), "database: no space left")
 	case sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED:
 		return relay.Trouble(relay.Hint(err, "look for a program that keeps a transaction open on the file"), "database: locked")
 	case sqlite3.SQLITE_READONLY, sqlite3.SQLITE_PERM, sqlite3.SQLITE_CANTOPEN:

@@ -18,8 +18,12 @@ func lockedRows(relays []Relay) (all []Concern) {
 		for _, lock := range r.report.Locks {
 			cause, hint := selfreport.ExplainLock(lock.Holder)
 			topic, branch := relay.CutBranch(lock.Topic)
+			obstacle := "A lock"
+			if lock.Holder == selfreport.FullDisk {
+				obstacle = capital(lock.Holder)
+			}
 			c := Concern{
-				Kind: "stuck", Text: "A lock holds up " + counted(int64(lock.Keys), "key", "keys") + " of " + describeStored(lock.Topic),
+				Kind: "stuck", Text: obstacle + " holds up " + counted(int64(lock.Keys), "key", "keys") + " of " + describeStored(lock.Topic),
 				Cause: cause, Hint: capital(hint) + ".", State: "pending", Topic: topic, Branch: branch, Shared: true,
 			}
 			if lock.Topic == "" {

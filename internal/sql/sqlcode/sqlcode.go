@@ -5,6 +5,7 @@ package sqlcode
 import (
 	"cmp"
 	"slices"
+	"strings"
 )
 
 // Kind is what an error of a server means.
@@ -95,6 +96,18 @@ func IsDelay(category string) bool {
 	return slices.ContainsFunc([]Kind{Timeout, LockTimeout, Deadlock}, func(k Kind) bool { return troubles[k][0] == category })
 }
 
+// NoSpaceHint says what to free. Deleting rows alone gives no space back.
+const NoSpaceHint = "enlarge the database's disk or remove other files from it, and do the same for the disk of its log; then shrink the history, outbox_delivered"
+
+// LacksSpace reports whether a write has failed on a full disk. For an exceeded quota, or an error of
+// a storage engine, the servers have only a general code and the system's text.
+func LacksSpace(err error) bool {
+	if State(err) == "" {
+		return false
+	}
+	return Of(err) == DiskFull || strings.Contains(err.Error(), "No space left on device") || strings.Contains(err.Error(), "quota exceeded")
+}
+
 const sessionEnded = "database: session ended or refused"
 
 var troubles = map[Kind][2]string{
@@ -114,5 +127,5 @@ var troubles = map[Kind][2]string{
 	Deadlock:          {"database: deadlock"},
 	Timeout:           {"database: no answer in time"},
 	ReadOnly:          {"database: read-only", "give the address of the primary"},
-	DiskFull:          {"database: no space left", "free disk space, or shorten the retention"},
+	DiskFull:          {"database: no space left", NoSpaceHint},
 }

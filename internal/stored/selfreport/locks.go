@@ -1,6 +1,10 @@
 package selfreport
 
-import "cmp"
+import (
+	"cmp"
+
+	"github.com/postrider/postrider/internal/sql/sqlcode"
+)
 
 // Lock counts the keys of a stored topic that wait because one session has locked their rows.
 // One without a topic is about scheduled rows, and has no count.
@@ -11,8 +15,14 @@ type Lock struct {
 	Holder string `json:"holder,omitempty"`
 }
 
+// FullDisk is the holder of the keys whose failure the database has no space to record.
+const FullDisk = "a full disk"
+
 // ExplainLock returns the cause and the next step for a [Lock] with that holder.
 func ExplainLock(holder string) (cause, hint string) {
+	if holder == FullDisk {
+		return "the database has no space left to record a failed event", sqlcode.NoSpaceHint
+	}
 	hint = "commit or roll back that transaction, or end its session"
 	if holder == "" {
 		hint += `; to find it, run "postrider doctor --max-age 1s" as a user who may see other sessions, or db.currentOp() on MongoDB`

@@ -1,4 +1,4 @@
-// Package lockstore gives the memory store the row locks of a database server, for the engine's tests.
+// Package lockstore gives the memory store the row locks and the full disk of a database server, for the engine's tests.
 package lockstore
 
 import (
@@ -21,6 +21,10 @@ const (
 
 // Locks are those of one database. The zero value has none.
 type Locks struct {
+	// Hidden keeps FindLocks from finding them, as with the locks on gaps.
+	Hidden bool
+	Disk   Disk
+
 	mu    sync.Mutex
 	until map[relay.RowID]time.Time
 }
@@ -39,6 +43,13 @@ func (l *Locks) Lock(lasts time.Duration, rows ...relay.Row) {
 
 // FindLocks implements [ability.LockFinder].
 func (l *Locks) FindLocks(_ context.Context, rows []relay.Ref) (ability.Locks, error) {
+	if l.Hidden {
+		return ability.Locks{}, nil
+	}
+	return l.among(rows), nil
+}
+
+func (l *Locks) among(rows []relay.Ref) ability.Locks {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	locks := ability.Locks{}
@@ -47,11 +58,11 @@ func (l *Locks) FindLocks(_ context.Context, rows []relay.Ref) (ability.Locks, e
 			locks[row.ID] = Holder
 		}
 	}
-	return locks, nil
+	return locks
 }
 
 func (l *Locks) await(ctx context.Context, rows []relay.Ref) error {
-	if locks, _ := l.FindLocks(ctx, rows); len(locks) == 0 {
+	if len(l.among(rows)) == 0 {
 		return nil
 	}
 	select {
@@ -63,11 +74,16 @@ func (l *Locks) await(ctx context.Context, rows []relay.Ref) error {
 }
 
 // On returns a store whose settlements and splits obey the locks.
-func (l *Locks) On(s *memory.Store) relay.Store { return &store{s, ability.RowLocksBy(l), l} }
+func (l *Locks) On(s *memory.Store) relay.Store {
+	on := &store{Store: s, RowLocks: ability.RowLocksBy(l), locks: l}
+	on.Spare = ability.SpareIn(on)
+	return on
+}
 
 type store struct {
 	*memory.Store
 	ability.RowLocks
+	ability.Spare
 
 	locks *Locks
 }
@@ -75,6 +91,9 @@ type store struct {
 func (s *store) Settle(ctx context.Context, b relay.Settlement) (relay.Settled, error) {
 	if err := s.locks.await(ctx, ability.RowsOf(b)); err != nil {
 		return relay.Settled{}, err
+	}
+	if s.locks.Disk.refusesSettlement(b) {
+		return relay.Settled{}, ErrNoSpace
 	}
 	return s.Store.Settle(ctx, b)
 }
@@ -86,6 +105,9 @@ func (s *store) Split(ctx context.Context, split relay.Split) ([]error, error) {
 	}
 	if err := s.locks.await(ctx, rows); err != nil {
 		return nil, err
+	}
+	if s.locks.Disk.refuses(NoMarks) {
+		return nil, ErrNoSpace
 	}
 	return s.Store.Split(ctx, split)
 }

@@ -39,6 +39,7 @@ type Store struct {
 	Bulk        ability.Bulk[driver.Split, driver.Control]
 	NeedsFloors ability.NeedsFloors
 	LockFinder  ability.LockFinder
+	SpareLease  ability.SpareLease
 	Conditions  ability.ConditionStore
 }
 
@@ -46,6 +47,7 @@ type Store struct {
 func StoreOf(store driver.Store) *Store {
 	s := &Store{Store: store, Bulk: ability.BulkOf[driver.Split, driver.Control](store), NeedsFloors: ability.NeedsFloorsOf(store)}
 	s.LockFinder, s.Conditions = ability.LockFinderOf(store), ability.ConditionStoreOf(store)
+	s.SpareLease = ability.SpareLeaseOf(store)
 	s.Archiver, _ = store.(driver.Archiver)
 	s.Attender, _ = store.(driver.Attender)
 	s.BranchChecker, _ = store.(ability.BranchChecker)
@@ -71,14 +73,21 @@ func StoreOf(store driver.Store) *Store {
 // LockedAmong returns the rows that are known to be locked. An error means none, because the write
 // that follows meets any error that lasts, and reports it.
 func (s *Store) LockedAmong(ctx context.Context, rows []driver.Ref) ability.Locks {
+	locks, _ := s.SearchLocks(ctx, rows)
+	return locks
+}
+
+// SearchLocks is LockedAmong, and also reports whether the store has answered. It does not answer
+// while the whole table is locked.
+func (s *Store) SearchLocks(ctx context.Context, rows []driver.Ref) (locks ability.Locks, answered bool) {
 	if s.LockFinder == nil || len(rows) == 0 {
-		return nil
+		return nil, false
 	}
 	locks, err := s.LockFinder.FindLocks(ctx, rows)
 	if err != nil {
-		return nil
+		return nil, false
 	}
-	return locks
+	return locks, true
 }
 
 // countTimeout is long, because a count may have to read a large backlog.

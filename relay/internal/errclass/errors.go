@@ -148,6 +148,19 @@ func IsDelay(err error) bool {
 	return err != nil && sqlcode.IsDelay(TroubleOf(err))
 }
 
+// IsLockTimeout reports whether a statement has given up waiting for another session.
+func IsLockTimeout(err error) bool { return hasCategory(err, sqlcode.LockTimeout) }
+
+// IsNoSpace reports whether the database has refused a write because its disk is full.
+func IsNoSpace(err error) bool {
+	return hasCategory(err, sqlcode.DiskFull) || err != nil && sqlcode.LacksSpace(err)
+}
+
+func hasCategory(err error, kind sqlcode.Kind) bool {
+	category, _ := kind.Trouble()
+	return err != nil && TroubleOf(err) == category
+}
+
 // ConcernsCatalog reports whether a store's error may come from a changed privilege, type or object.
 func ConcernsCatalog(err error) bool {
 	what := TroubleOf(err)

@@ -29,6 +29,7 @@ type Buffer struct {
 	Rotation destinations.Rotation // of the destinations with ready keys
 	Changes  Changes
 	Locked   Locked
+	Unmarked Unmarked
 
 	batch  int
 	router *destinations.Router
@@ -56,6 +57,7 @@ func (b *Buffer) Reset() {
 	b.Memory.rows, b.queued, b.overflow, b.stopped, b.listed = 0, 0, nil, nil, nil
 	b.Rotation.Reset()
 	b.Locked.reset(b)
+	b.Unmarked.reset(&b.Changes)
 	b.Changes.EndRead()
 	for d := range b.router.Destinations() {
 		d.CountQueued(-d.Queued())

@@ -8,7 +8,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 )
 
-// Locked owns the list of the keys that wait because another session has locked one of their rows.
+// Locked owns the list of the keys that wait because another session has locked one of their rows,
+// or because the database has no space for their outcome.
 // No row of such a key enters the buffer, and fetches leave it out. Package settle begins and ends
 // these waits.
 type Locked struct {
@@ -112,25 +113,26 @@ func (l *Locked) count(k driver.Key, entries int) {
 
 // LeaveOut adds the keys to a query. The rows without a key are part of its [Exclusion].
 func (l *Locked) LeaveOut(q *driver.FetchQuery) {
-	if len(l.keys) == 0 {
-		return
+	for k := range l.keys {
+		if l.bytes[k.Topic] <= lockedBytes {
+			leaveOut(q, k)
+		}
 	}
+}
+
+func leaveOut(q *driver.FetchQuery, k driver.Key) {
 	q.Peek = false // a peek may ignore the keys
 	if q.WithoutKeys == nil {
 		q.WithoutKeys = map[string][]string{}
 	}
-	for k := range l.keys {
-		if l.bytes[k.Topic] <= lockedBytes {
-			q.WithoutKeys[k.Topic] = append(q.WithoutKeys[k.Topic], k.Key)
-		}
-	}
+	q.WithoutKeys[k.Topic] = append(q.WithoutKeys[k.Topic], k.Key)
 }
 
 // Detached returns a copy with only what an outcome needs. It belongs to no buffer, and keeps no
 // other row of its fetch in memory.
 func (it *Item) Detached() *Item {
 	key := driver.Key{Topic: strings.Clone(it.Row.Topic), Key: strings.Clone(it.Row.Key.Key)}
-	row := driver.Row{Ref: it.Row.Ref, Key: key, Type: strings.Clone(it.Row.Type), Queued: it.Row.Queued, Available: it.Row.Available}
+	row := driver.Row{Ref: it.Row.Ref, Key: key, Type: strings.Clone(it.Row.Type), Queued: it.Row.Queued, Available: it.Row.Available, Attempts: it.Row.Attempts}
 	detached := &Item{Row: row, Dest: it.Dest, detached: true}
 	if it.Queue != nil {
 		detached.Queue = &Queue{Key: key, Topic: it.Queue.Topic}

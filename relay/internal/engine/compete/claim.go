@@ -68,6 +68,7 @@ func (cl *claim) run(ctx context.Context) (err error) {
 	c, excluded := cl.c, cl.c.router.Excluded()
 	began := time.Now()
 	var locked, published time.Time
+	var claimed []driver.Row
 	cl.excluded = len(excluded)
 	cl.fresh = !cl.sparing && c.pace.freshProbes > 0 && len(c.router.Probing()) > 0
 	if cl.sparing {
@@ -77,7 +78,7 @@ func (cl *claim) run(ctx context.Context) (err error) {
 	}
 	ctx, postponedDead := adapter.CountPostponed(ctx)
 	cl.claimed, err = c.store.Claimer.Compete(adapter.WithClaimBytes(ctx, c.cfg.Share.Budget), c.rows, excluded, func(ctx context.Context, rows []driver.Row) driver.Settlement {
-		locked = time.Now()
+		locked, claimed = time.Now(), rows
 		cl.publish(ctx, rows)
 		published = time.Now()
 		return cl.Settlement(driver.Fence{})
@@ -92,6 +93,12 @@ func (cl *claim) run(ctx context.Context) (err error) {
 	}
 	if err == nil {
 		c.Health.LogPostponed(postponedDead())
+	}
+	if errclass.IsNoSpace(err) {
+		c.unwritten.keep(&cl.Outcomes, claimed)
+		if cl.Delivered() > 0 { // the backlog drains at its usual pace
+			err = c.write(ctx, &c.unwritten.deliveries)
+		}
 	}
 	return err
 }
@@ -122,7 +129,7 @@ func (cl *claim) publish(ctx context.Context, rows []driver.Row) {
 			cl.failed++
 		}
 		t := c.router.Route(&rows[i])
-		if t == nil || c.pauses.Topic(t) { // it stays as it is
+		if t == nil || c.pauses.Topic(t) || c.unwritten.has(&rows[i]) { // it stays as it is
 			continue
 		}
 		it := buffer.Unbuffered(&rows[i], t, c.router.Destination(t, &rows[i]))

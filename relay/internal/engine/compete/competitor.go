@@ -60,6 +60,7 @@ type Competitor struct {
 	progress    *drain.Progress
 	pace        *claimPace
 	search      claimSearch
+	unwritten   unwritten
 
 	rows    int           // the limit of the next claim
 	passing time.Duration // spent on deferring rows since anything was sent
@@ -170,6 +171,9 @@ func (c *Competitor) claim(ctx context.Context) (*claim, error) {
 	cl, start := &claim{c: c, sparing: c.pace.sparing}, time.Now()
 	ctx = silence.WithServer(c.cfg.Share.Limit(ctx), c.Loop.Timeouts().Limit(claimTimeout, start))
 	defer func() { c.Loop.Timeouts().Returned(start, time.Since(start)-cl.publishing) }()
+	if err := c.writeUnwritten(ctx); err != nil {
+		return cl, err
+	}
 	peeking, cancel := silence.Bound(ctx, claimTimeout)
 	defer cancel()
 	peek, err := c.store.Fetch(peeking, driver.FetchQuery{Peek: true, Rows: 1, Bytes: 1})

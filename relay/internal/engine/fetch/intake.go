@@ -88,7 +88,7 @@ func (in *Intake) admit(v *buffer.View, row *driver.Row) (ok, again bool) {
 		}
 		return false, reused
 	}
-	if in.buffer.Locked.Has(row) {
+	if in.buffer.Locked.Has(row) || in.buffer.Unmarked.Has(row.Key) {
 		return false, false
 	}
 	if v.Touched(row.Key) {

@@ -140,6 +140,7 @@ func (r *Reader) fetch(q driver.FetchQuery, isLook bool, now time.Time) {
 	q.Skip, q.Probe = excluded.IDs, excluded.Probes()
 	filtered := r.filter.Begin(&q, isLook, now)
 	r.buffer.Locked.LeaveOut(&q)
+	r.buffer.Unmarked.LeaveOut(&q)
 	rd := r.beginRead(q, excluded, now)
 	rd.filtered, rd.records = filtered, r.registry.Check().BeginFetch()
 	r.Loop.Query(eventloop.FetchTimeout, func(ctx context.Context) func() {

@@ -119,6 +119,7 @@ func (h *HeldKeys) take(k *heldKey, r *driver.KeyRead) {
 	case more:
 		h.readLater(k, cadence.RereadAfter)
 	case r.Open:
+		h.buffer.Unmarked.Remove(k.Key)
 		h.poller.ReadAgain(cadence.KeyReopened)
 	}
 }

@@ -34,6 +34,7 @@ type Lease struct {
 	owned       driver.Lanes
 	releasing   driver.Lanes // still ours in the table, but no longer fetched
 	roll        roll
+	borrowed    driver.Lanes // ours, but not in the table (spare.go)
 	orphans     orphanLanes
 	vacantSince time.Time // since when no relay has owned lane 0; zero while one does
 }
@@ -42,7 +43,9 @@ type Lease struct {
 func (l *Lease) Exists() bool { return l.leaser != nil }
 
 // Fence returns the fencing token. It reports false if the store needs one and this relay has none.
-func (l *Lease) Fence() (fence driver.Fence, ok bool) { return l.fence, l.leaser == nil || l.joined }
+func (l *Lease) Fence() (fence driver.Fence, ok bool) {
+	return l.fence, l.leaser == nil || l.joined || l.borrows()
+}
 
 // Term rises when a lease ends or the server changes, which makes older results stale.
 func (l *Lease) Term() uint64 { return l.term }

@@ -19,6 +19,7 @@
 //	database unavailable        each relay stops sending before its lease expires, and then
 //	                            cancels its batches; the outage counts against no heartbeat
 //	database fails over         each relay renews the same lease on the new server
+//	database has no space       one relay borrows the lanes that nobody serves (spare.go)
 //	a batch never returns       the relay stops renewing after three publish timeouts
 //	two relays evict one        the row is locked and checked, so one of them does it
 //	slow claim meets a renewal  both name epochs, so the later one finds no row
@@ -30,6 +31,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/outbox"
@@ -55,6 +57,9 @@ type Membership struct {
 	nextRelease time.Time
 
 	retiring bool
+
+	spare      ability.SpareLease // nil if the store has none
+	holdsSpare bool
 }
 
 // Settings are those of the relay and of one database.
@@ -75,7 +80,7 @@ func New(cfg Settings, store *adapter.Store, c *storeconn.Connection, events Eve
 	detector.Wary = cfg.Wary
 	m := &Membership{
 		Lease:  &Lease{Env: c.Env, cfg: cfg, connection: c, leaser: store.Leaser, balancer: newBalancer(cfg, c, detector, events)},
-		events: events, restorer: store.LaneRestorer, detector: detector, sessions: newSessionWatch(c.Env, cfg, store.Attender, detector),
+		events: events, restorer: store.LaneRestorer, spare: store.SpareLease, detector: detector, sessions: newSessionWatch(c.Env, cfg, store.Attender, detector),
 	}
 	m.balancer.inForce.Store(store.Leaser == nil)
 	m.Health.NoteOrphans(nil)
@@ -169,23 +174,33 @@ func (m *Membership) write(statement func(context.Context, driver.Fence) error, 
 			}
 			m.busy = false
 			err = m.Loop.Timeouts().LeaseReturned(sent, err)
-			switch {
-			case errors.Is(err, errclass.ErrLeaseLost) && m.joined:
+			if errors.Is(err, errclass.ErrLeaseLost) && m.joined {
 				m.Lose()
 				return
-			case err != nil && m.err == nil:
-				m.Log.Warn("lease not written", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
-			case err == nil && m.err != nil:
-				m.Log.Info("lease written again")
 			}
-			m.Health.NoteLease(err == nil)
-			m.err = err
+			m.noteResult(err)
 			if err != nil {
 				m.events.Heard(time.Now())
 			}
 			then(err)
+			if errclass.IsNoSpace(err) {
+				m.borrow(err)
+			}
 		}
 	})
+}
+
+func (m *Membership) noteResult(err error) {
+	switch {
+	case m.holdsSpare && errclass.IsNoSpace(err): // events flow
+		err = nil
+	case err != nil && m.err == nil:
+		m.Log.Warn("lease not written", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
+	case err == nil && m.err != nil:
+		m.Log.Info("lease written again")
+	}
+	m.Health.NoteLease(err == nil)
+	m.err = err
 }
 
 func (m *Membership) join(now time.Time) {
@@ -214,10 +229,14 @@ func (m *Membership) renew(now time.Time) {
 	}
 	var members []driver.Member
 	var attended func() bool
+	dropsSpare := m.holdsSpare && !m.borrows()
 	attend := m.sessions.prepare(m.members, now)
 	m.write(func(ctx context.Context, fence driver.Fence) (err error) {
 		attended = attend(ctx, fence)
 		members, err = m.leaser.Renew(ctx, fence, lines)
+		if err == nil && dropsSpare {
+			err = m.spare.DropSpare(ctx)
+		}
 		return err
 	}, func(err error) {
 		attended()
@@ -226,14 +245,20 @@ func (m *Membership) renew(now time.Time) {
 			m.nextRenew = now.Add(min(m.tick()/4, backoff.ResumeWithin))
 			return
 		}
-		if m.owned != (driver.Lanes{}) && !time.Now().Before(m.goodUntil) {
-			m.events.LeaseRevived()
-		}
-		m.goodUntil = now.Add(m.cfg.Lease)
-		m.deadline.extend(m.Loop.PublishContext(), m.goodUntil)
+		m.holdsSpare = m.holdsSpare && !dropsSpare
+		m.extend(now)
 		m.roll.renewed(members)
 		m.renewed(members, time.Now())
 	})
+}
+
+// extend makes the lease good from the time at which its statement was sent.
+func (m *Membership) extend(sent time.Time) {
+	if m.owned != (driver.Lanes{}) && !time.Now().Before(m.goodUntil) {
+		m.events.LeaseRevived()
+	}
+	m.goodUntil = sent.Add(m.cfg.Lease)
+	m.deadline.extend(m.Loop.PublishContext(), m.goodUntil)
 }
 
 // renewed takes in who owns which lanes, and then evicts, claims or releases.
@@ -258,7 +283,7 @@ func (m *Membership) renewed(members []driver.Member, now time.Time) {
 	if !m.cfg.competes() { // competing claims need no lane
 		m.Health.NoteOrphans(m.orphans.err)
 	}
-	m.setOwned(members[0].Lanes)
+	m.takeLanes(members)
 	if m.Loop.Stopping() {
 		return
 	}
@@ -273,6 +298,10 @@ func (m *Membership) renewed(members []driver.Member, now time.Time) {
 	m.nextRenew = instant.Earlier(m.nextRenew, lookAgain)
 	if dead >= 0 {
 		m.evict(members[1+dead])
+		return
+	}
+	if m.borrows() {
+		m.claim(m.borrowed)
 		return
 	}
 	claim, giveUp, next := m.balancer.plan(laneState{
@@ -431,7 +460,19 @@ func (m *Membership) releaseIdle(now time.Time) {
 			m.owned, m.releasing = m.owned.Minus(idle), m.releasing.Minus(idle)
 			m.Health.Forget()
 		}
+		if errclass.IsNoSpace(err) {
+			m.keepLanes()
+		}
 	})
+}
+
+// keepLanes ends a handover that the table cannot record, because no other relay could serve the lanes.
+func (m *Membership) keepLanes() {
+	m.nextRelease = time.Now().Add(m.tick())
+	if !m.Loop.Stopping() && !m.balancer.StandsBy() {
+		m.releasing = driver.Lanes{}
+		m.events.LanesGained(false, false)
+	}
 }
 
 // Lose is called when another relay has evicted this one. Events in flight that the broker
@@ -456,6 +497,7 @@ func (m *Membership) endTerm() {
 	m.term++
 	m.busy, m.goodUntil, m.deadline = false, time.Time{}, leaseDeadline{} // no later lease extends the batches in flight
 	m.owned, m.releasing, m.members = driver.Lanes{}, driver.Lanes{}, nil
+	m.borrowed = driver.Lanes{}
 	m.balancer.forget()
 	m.RenewSoon()
 }
@@ -465,22 +507,25 @@ func (m *Membership) endTerm() {
 // row would lie idle for a lease. If the row is missing, the renewal fails and the relay joins.
 func (m *Membership) ServerChanged() {
 	m.vacantSince = time.Time{}
-	if m.joined {
+	if m.joined || m.borrows() {
 		m.endTerm()
 	}
 }
 
 // Leave gives up the lease at the end of a run.
 func (m *Membership) Leave(ctx context.Context) {
-	if !m.joined {
-		return
-	}
 	within := m.cfg.Lease / 2
 	if !m.Loop.StopBy().IsZero() {
 		within = min(within, max(eventloop.GracePeriod/2, time.Until(m.Loop.StopBy())))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), within)
 	defer cancel()
+	if m.holdsSpare {
+		_ = m.spare.DropSpare(ctx) // it also ends with a broken session
+	}
+	if !m.joined {
+		return
+	}
 	if err := m.leaser.Leave(ctx, m.fence); err != nil {
 		m.Log.Warn("lanes not released", "error", errclass.SafeError(err))
 	}

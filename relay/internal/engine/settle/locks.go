@@ -30,6 +30,8 @@ import (
 //	a locked row ──► its key waits ── the row is free ──► a settlement of its own ──► the key is read again
 //	                      ▲                                        │
 //	                      └───────── another row is locked ────────┘
+//
+// Keys also wait here for a lock that the store cannot find (narrow.go), and for space (space.go).
 type LockWaits struct {
 	*env.Env
 	store  *adapter.Store
@@ -37,10 +39,11 @@ type LockWaits struct {
 	buffer *buffer.Buffer
 
 	waits     map[buffer.LockName]*lockWait
-	free      []buffer.LockName // by the last check
-	recording driver.Lanes      // of the deliveries that takeFree has returned, until they commit
+	free      []buffer.LockName             // by the last check
+	retried   map[buffer.LockName]*lockWait // those that takeFree has returned, until the commit
 	checking  bool
 	nextCheck time.Time
+	lastFull  time.Time // when a settlement last lacked space
 }
 
 // lockWait is one key that waits. Its items are detached.
@@ -48,6 +51,7 @@ type lockWait struct {
 	pending
 	locked *buffer.Item
 	holder string
+	until  time.Time // the next try, unless the store can tell when the row is free
 }
 
 func (w *lockWait) lane() uint8 { return driver.LaneOf(w.locked.Row.Key.Key, w.locked.Row.EventID) }
@@ -57,15 +61,17 @@ const checkEvery = 500 * time.Millisecond
 
 func (l *LockWaits) reset() {
 	l.waits, l.free, l.checking = map[buffer.LockName]*lockWait{}, nil, false
-	l.recording = driver.Lanes{}
+	l.retried = map[buffer.LockName]*lockWait{}
 }
 
-// Lanes returns those with a delivery that was set aside and has not committed.
-func (l *LockWaits) Lanes() driver.Lanes {
-	lanes := l.recording
-	for _, w := range l.waits {
-		if len(w.delivered) > 0 {
-			lanes.Add(w.lane())
+// Lanes returns those with a delivery that was set aside and has not committed, or with a failure that
+// waits for space. Another relay would send those events again.
+func (l *LockWaits) Lanes() (lanes driver.Lanes) {
+	for _, waits := range []map[buffer.LockName]*lockWait{l.waits, l.retried} {
+		for _, w := range waits {
+			if len(w.delivered) > 0 || w.needsSpace() && !w.lapses() {
+				lanes.Add(w.lane())
+			}
 		}
 	}
 	return lanes
@@ -76,10 +82,12 @@ func (l *LockWaits) Begin(items []*buffer.Item, locks ability.Locks) {
 	var begun []*buffer.Item
 	for _, it := range items {
 		holder, locked := locks[it.Row.ID]
-		if !locked || l.waits[buffer.LockNameOf(&it.Row)] != nil {
+		w := l.waits[buffer.LockNameOf(&it.Row)]
+		if !locked || w != nil && !w.needsSpace() {
 			continue
 		}
-		w := &lockWait{locked: it.Detached(), holder: holder}
+		w = cmp.Or(w, &lockWait{})
+		w.locked, w.holder, w.until = it.Detached(), holder, time.Time{}
 		l.waits[buffer.LockNameOf(&w.locked.Row)] = w
 		begun = append(begun, w.locked)
 	}
@@ -99,29 +107,30 @@ func (l *LockWaits) setAside(p *pending) {
 	if len(l.waits) == 0 {
 		return
 	}
-	byRow := map[driver.RowID]*lockWait{}
-	move := func(list func(*pending) *[]*buffer.Item) (moved []*buffer.Item) {
+	byRow := map[driver.RowID]*pending{}
+	move := func(deletes bool, list func(*pending) *[]*buffer.Item) (moved []*buffer.Item) {
 		*list(p) = slices.DeleteFunc(*list(p), func(it *buffer.Item) bool {
 			w := l.waits[buffer.LockNameOf(&it.Row)]
-			if w != nil {
-				*list(&w.pending) = append(*list(&w.pending), it.Detached())
-				byRow[it.Row.ID], moved = w, append(moved, it)
+			if w == nil || deletes && w.needsSpace() {
+				return false
 			}
-			return w != nil
+			*list(&w.pending) = append(*list(&w.pending), it.Detached())
+			byRow[it.Row.ID], moved = &w.pending, append(moved, it)
+			return true
 		})
 		return moved
 	}
-	l.buffer.Release(move(func(p *pending) *[]*buffer.Item { return &p.delivered }))
-	l.buffer.Release(move(func(p *pending) *[]*buffer.Item { return &p.others }))
-	move(func(p *pending) *[]*buffer.Item { return &p.untaken }) // their batch releases them
+	l.buffer.Release(move(true, func(p *pending) *[]*buffer.Item { return &p.delivered }))
+	l.buffer.Release(move(false, func(p *pending) *[]*buffer.Item { return &p.others }))
+	move(true, func(p *pending) *[]*buffer.Item { return &p.untaken }) // their batch releases them
+	p.moveVerdicts(byRow)
+}
+
+// moveVerdicts gives the marks and dead letters of some rows to other settlements.
+func (p *pending) moveVerdicts(byRow map[driver.RowID]*pending) {
 	marks, dead := p.marks, p.dead
 	p.marks, p.dead = nil, nil
-	owner := func(id driver.RowID) *pending {
-		if w := byRow[id]; w != nil {
-			return &w.pending
-		}
-		return p
-	}
+	owner := func(id driver.RowID) *pending { return cmp.Or(byRow[id], p) }
 	for _, m := range marks {
 		owner(m.ID).marks = append(owner(m.ID).marks, m)
 	}
@@ -136,7 +145,14 @@ func (l *LockWaits) step(now time.Time) {
 	if busy || len(l.waits) == 0 || !l.Loop.Reached(l.nextCheck, now) {
 		return
 	}
-	asked := slices.Collect(maps.Values(l.waits)) // in random order, so each gets a turn
+	var asked []*lockWait
+	for name, w := range l.waits { // in random order, so each gets a turn
+		if w.until.IsZero() {
+			asked = append(asked, w)
+		} else if !now.Before(w.until) {
+			l.free = append(l.free, name)
+		}
+	}
 	asked = asked[:min(len(asked), settleRows)]
 	rows := make([]driver.Ref, len(asked))
 	for i, w := range asked {
@@ -167,16 +183,18 @@ func (l *LockWaits) takeFree() *pending {
 		w := l.waits[name]
 		l.free = l.free[1:]
 		delete(l.waits, name)
-		if len(w.delivered) > 0 {
-			l.recording.Add(w.lane())
+		if !l.lease.OwnsRow(&w.locked.Row) { // the lane's new owner decides about failed events
+			w.others, w.marks, w.dead = nil, nil, nil
 		}
-		p.delivered, p.untaken = append(p.delivered, w.delivered...), append(p.untaken, w.untaken...)
-		if l.lease.OwnsRow(&w.locked.Row) { // otherwise the lane's new owner decides about failed events
-			p.others, p.marks, p.dead = append(p.others, w.others...), append(p.marks, w.marks...), append(p.dead, w.dead...)
+		if w.hidden() {
+			p.timeouts = narrowAfter
 		}
+		p.join(&w.pending)
+		l.retried[name] = w
 		p.then = append(p.then, func() {
-			l.recording = driver.Lanes{}
+			delete(l.retried, name)
 			if l.waits[name] == nil {
+				l.buffer.Unmarked.Remove(name.Key)
 				l.buffer.Locked.End(name)
 			}
 		})
@@ -210,10 +228,18 @@ func (l *LockWaits) SendAgain(broker string) {
 	}
 }
 
+// lasting returns the waits that only an operator or another session can end.
+func (l *LockWaits) lasting() map[buffer.LockName]*lockWait {
+	all := maps.Clone(l.retried)
+	maps.Copy(all, l.waits)
+	maps.DeleteFunc(all, func(_ buffer.LockName, w *lockWait) bool { return w.lapses() })
+	return all
+}
+
 // Report lists the waits by topic and session.
 func (l *LockWaits) Report() (all []selfreport.Lock) {
 	keys := map[selfreport.Lock]int{}
-	for name, w := range l.waits {
+	for name, w := range l.lasting() {
 		keys[selfreport.Lock{Topic: name.Topic, Holder: w.holder}]++
 	}
 	for lock, n := range keys {

@@ -30,6 +30,9 @@ func (o *Outcomes) Len() int { return len(o.delivered) + len(o.untaken) + len(o.
 // Deliver adds an event that was accepted.
 func (o *Outcomes) Deliver(it *buffer.Item) { o.delivered = append(o.delivered, it) }
 
+// OnlyDeliveries returns the outcomes that need no space.
+func (o *Outcomes) OnlyDeliveries() Outcomes { return Outcomes{delivered: o.delivered} }
+
 func isDropped(it *buffer.Item) bool { return it.Queue.Topic.Route.Adapter == routing.Drops }
 
 // sentAndDropped returns the rows that leave for the history, by what has become of them.

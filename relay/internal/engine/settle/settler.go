@@ -5,14 +5,13 @@
 // settlement is repeated unchanged for as long as it takes. It contains only facts and
 // absolute values, so repeating it is harmless. A row leaves the buffer only after its
 // outcome has committed, so no fetch can bring it again before that. The one exception is a key
-// with a locked row: see [LockWaits].
+// that waits for a lock or for space: see [LockWaits].
 package settle
 
 import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
@@ -85,6 +84,8 @@ type pending struct {
 	Outcomes
 	others []*buffer.Item // the items of its marks and dead letters
 	then   []func()
+	// timeouts counts the writes that have waited for a lock in vain.
+	timeouts int
 }
 
 func (p *pending) empty() bool { return p.Len() == 0 && len(p.then) == 0 }
@@ -185,6 +186,7 @@ func (s *Settler) LeaseLost() {
 // Step writes the next settlement, if that is due.
 func (s *Settler) Step(now time.Time, t Traffic) {
 	s.locks.step(now)
+	s.buffer.Unmarked.Step(now)
 	switch {
 	case s.writing:
 	case s.failed != nil:
@@ -221,6 +223,7 @@ func (s *Settler) gatherTime(t Traffic) time.Duration {
 func (s *Settler) write(p *pending, now time.Time) {
 	mayBeLocked := s.failed != nil || s.buffer.Locked.Any() || now.Before(s.waryUntil)
 	s.writing, s.failed = true, nil
+	s.locks.dropBehind(p, s.buffer.Unmarked.Has) // a held row behind an unmarked one could not be read
 	s.locks.setAside(p)
 	fence, fenced := s.membership.Fence()
 	if !fenced {
@@ -228,44 +231,82 @@ func (s *Settler) write(p *pending, now time.Time) {
 	}
 	buffer.NoteSettling(p.delivered)
 	settlement := p.Settlement(fence)
+	var narrow func(context.Context) func()
+	if p.timeouts >= narrowAfter {
+		narrow = s.keyByKey(p, fence)
+	}
 	s.Loop.Query(eventloop.SettleTimeout, func(ctx context.Context) func() {
+		rowsFree := false
 		if mayBeLocked {
-			if locks := s.store.LockedAmong(ctx, ability.RowsOf(settlement)); len(locks) > 0 {
+			locks, answered := s.store.SearchLocks(ctx, ability.RowsOf(settlement))
+			if len(locks) > 0 {
 				return func() { s.leaveOutLocked(p, locks) }
 			}
+			rowsFree = answered
 		}
-		ctx, postponed := adapter.CountPostponed(ctx)
-		result, err := s.store.Settle(ctx, settlement)
-		locked := postponed()
+		if rowsFree && narrow != nil {
+			return narrow(ctx)
+		}
+		count, err := s.commit(ctx, p, settlement)
 		return func() {
 			s.writing = false
-			s.Health.Note("settle", err)
 			s.Metrics.Settled(time.Since(now))
-			if err == nil {
-				p.Count(s.Metrics, result, locked)
-				s.Health.NoteHistory(result.History)
-				s.Health.LogPostponed(locked)
-				s.committed(p)
+			if mayBeLocked && !rowsFree { // the whole table is locked
+				p.timeouts = 0
+			}
+			if err != nil {
+				s.fail(p, err)
 				return
 			}
-			s.failed, s.retryAt = p, time.Now().Add(s.failures.Next())
-			if errors.Is(err, errclass.ErrLeaseLost) {
-				p.forgetDead()
-				s.membership.Lose()
-			}
+			s.Health.Note("settle", nil)
+			count()
+			s.committed(p)
 		}
 	})
 }
 
+// commit writes a settlement outside the loop. After a success, the loop must call count.
+func (s *Settler) commit(ctx context.Context, p *pending, settlement driver.Settlement) (count func(), err error) {
+	ctx, postponed := adapter.CountPostponed(ctx)
+	result, err := s.store.Settle(ctx, settlement)
+	return func() {
+		p.Count(s.Metrics, result, postponed())
+		if len(settlement.Delivered) > 0 {
+			s.Health.NoteHistory(result.History)
+		}
+		s.Health.LogPostponed(postponed())
+	}, err
+}
+
+// fail decides how and when a settlement is written again.
+func (s *Settler) fail(p *pending, err error) {
+	switch {
+	case errclass.IsNoSpace(err) && len(p.marks)+len(p.dead) > 0:
+		s.locks.postpone(p, err)
+		s.writeAgain(p)
+		return
+	case errclass.IsLockTimeout(err):
+		p.timeouts++
+	}
+	s.Health.Note("settle", err)
+	s.failed, s.retryAt = p, time.Now().Add(s.failures.Next())
+	if errors.Is(err, errclass.ErrLeaseLost) {
+		p.forgetDead()
+		s.membership.Lose()
+	}
+}
+
+func (s *Settler) writeAgain(p *pending) { s.writing, s.failed, s.retryAt = false, p, time.Now() }
+
 // leaveOutLocked has a settlement written again without the keys of some locked rows.
 func (s *Settler) leaveOutLocked(p *pending, locks ability.Locks) {
-	s.locks.Begin(slices.Concat(p.delivered, p.untaken, p.others), locks)
+	s.locks.Begin(p.items(), locks)
 	s.locks.setAside(p)
 	// Only a crash marker has no item. Its event goes without it, because its whole destination waits.
 	for id := range locks {
 		p.unmark(id)
 	}
-	s.writing, s.failed, s.retryAt = false, p, time.Now()
+	s.writeAgain(p)
 }
 
 func (s *Settler) committed(p *pending) {

@@ -1,0 +1,80 @@
+package compete
+
+import (
+	"context"
+	"time"
+
+	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
+	"github.com/postrider/postrider/relay/internal/engine/settle"
+	"github.com/postrider/postrider/relay/internal/errclass"
+)
+
+// unwritten owns the outcomes of the claims that the database had no space to commit. Without it, each
+// claim would send the same events again. It follows the rules of package settle: deliveries are
+// written alone, and a failed event is not sent again before its attempt has been recorded.
+type unwritten struct {
+	deliveries, failures settle.Outcomes
+	failed               map[driver.RowID]driver.Ref
+	nextTry              time.Time // of the failures
+}
+
+// keep takes the outcomes of a claim that was rolled back.
+func (u *unwritten) keep(o *settle.Outcomes, rows []driver.Row) {
+	if u.failed == nil {
+		u.failed = map[driver.RowID]driver.Ref{}
+	}
+	byID := map[driver.RowID]*driver.Row{}
+	for i := range rows {
+		byID[rows[i].ID] = &rows[i]
+	}
+	s := o.Settlement(driver.Fence{})
+	for _, m := range s.Marks {
+		if settle.MustBeWritten(m, byID[m.ID]) {
+			u.failures.Add(buffer.Verdict{Mark: m})
+			u.failed[m.ID] = m.Ref
+		}
+	}
+	for _, d := range s.Dead {
+		u.failures.Add(buffer.Verdict{Death: &d})
+		u.failed[d.ID] = d.Ref
+	}
+	u.deliveries = o.OnlyDeliveries()
+}
+
+func (u *unwritten) has(row *driver.Row) bool {
+	ref, failed := u.failed[row.ID]
+	return failed && ref.EventID == row.EventID
+}
+
+// writeUnwritten comes before each claim, which must not be made after an error.
+func (c *Competitor) writeUnwritten(ctx context.Context) error {
+	u := &c.unwritten
+	if err := c.write(ctx, &u.deliveries); err != nil || time.Now().Before(u.nextTry) {
+		return err
+	}
+	err := c.write(ctx, &u.failures)
+	if errclass.IsNoSpace(err) {
+		u.nextTry = time.Now().Add(time.Second)
+		return nil
+	}
+	if err == nil {
+		u.failed = nil
+	}
+	return err
+}
+
+func (c *Competitor) write(ctx context.Context, o *settle.Outcomes) error {
+	if o.Len() == 0 {
+		return nil
+	}
+	ctx, cancel := silence.Bound(ctx, claimTimeout)
+	defer cancel()
+	result, err := c.store.Settle(ctx, o.Settlement(driver.Fence{}))
+	if err == nil {
+		o.Count(c.Metrics, result, 0)
+		*o = settle.Outcomes{}
+	}
+	return err
+}

@@ -1,0 +1,79 @@
+package membership
+
+import (
+	"context"
+	"time"
+
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/errclass"
+)
+
+// # Lanes on a full disk
+//
+// Joining, renewing, claiming and evicting can all need space, which only the delivery of the backlog
+// would free. So after each such refusal, the relay asks for the store's [ability.SpareLease]. Its one
+// holder borrows every lane that no renewing relay owns, for the length of a lease. It keeps trying the
+// refused statement, and frees the spare lease once the table shows all its lanes.
+//
+// Other relays cannot see which lanes are borrowed. When space returns, they may serve such a lane
+// until the holder's next renewal, which causes duplicates and keeps the order.
+
+// borrow follows a statement about the lease that has failed for lack of space.
+func (m *Membership) borrow(refusal error) {
+	unwilling := m.balancer.StandsBy() || m.Loop.Stopping() && !m.holdsSpare
+	if m.spare == nil || unwilling {
+		return
+	}
+	sent, term := time.Now(), m.term
+	m.busy = true
+	m.Loop.Statement(m.cfg.Lease/2, func(ctx context.Context) func() {
+		held, members, err := m.spare.HoldSpare(ctx)
+		return func() {
+			if held && !m.holdsSpare {
+				m.Log.Warn("no space for the lease: this relay delivers the lanes that no other serves",
+					"error", errclass.SafeError(refusal), errclass.HintAttr(errclass.HintOf(refusal)))
+			}
+			m.holdsSpare = held || m.holdsSpare && err != nil
+			if m.term != term {
+				return
+			}
+			m.busy = false
+			switch {
+			case err != nil:
+				m.err = err
+			case held:
+				m.err, m.borrowed = nil, driver.AllLanes
+				m.extend(sent)
+				m.takeLanes(members)
+			default:
+				m.borrowed = driver.Lanes{}
+				m.takeLanes(members)
+			}
+		}
+	})
+}
+
+// takeLanes serves this relay's lanes in the table, and the borrowed ones that still have no live owner.
+func (m *Membership) takeLanes(members []driver.Member) {
+	var recorded driver.Lanes
+	if m.balancer.StandsBy() {
+		m.borrowed = driver.Lanes{}
+	}
+	for _, member := range members {
+		if member.Instance == m.fence.Instance {
+			recorded = member.Lanes
+		} else if m.borrows() && !m.hasExpired(member) {
+			m.borrowed = m.borrowed.Minus(member.Lanes)
+		}
+	}
+	m.borrowed = m.borrowed.Minus(recorded)
+	m.setOwned(recorded.Union(m.borrowed))
+}
+
+func (m *Membership) hasExpired(other driver.Member) bool {
+	_, encoded := selfreport.Detach(other.Unreachable)
+	return other.Silent > max(m.cfg.Lease, leaseOf(selfreport.Decode(encoded), &m.cfg))
+}
+
+func (l *Lease) borrows() bool { return l.borrowed != driver.Lanes{} }
