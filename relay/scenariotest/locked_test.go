@@ -231,3 +231,26 @@ func joinBesideLocks(t *testing.T, joinsAfter time.Duration) {
 		t.Errorf("2020 events were sent %d times", sent.Load())
 	}
 }
+
+func TestHiddenLock_DelaysOnlyItsKey(t *testing.T) {
+	t.Parallel()
+	for name, setting := range map[string]func(*relay.Config){"settlement": func(*relay.Config) {}, "split": branched(branchTo("orders"))} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w, locks := newWorld(t, memory.ServerConfig{}), &lockstore.Locks{Hidden: true}
+				w.write("orders", keys(500), 2)
+				locked := w.db.Pending()[250]
+				locks.Lock(time.Minute, locked)
+				n := w.node(nil, setting, func(c *relay.Config) { c.Databases[0].Store = locks.On(w.db.Connect()) })
+				time.Sleep(5 * lockstore.Wait)
+				w.onlyPending(locked.Key.Key, 2)
+				time.Sleep(30 * time.Second)
+				if got := n.status().Error; got != "" {
+					t.Errorf("the database counts as down: %s", got)
+				}
+				w.drained(time.Minute)
+				w.checkAt("orders", keys(500), 2)
+			})
+		})
+	}
+}

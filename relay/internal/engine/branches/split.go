@@ -40,8 +40,9 @@ type Splitter struct {
 	poller   *poll.Poller
 	settler  *settle.Settler
 
-	rests map[string]*rest // by topic, until a split of it succeeds
-	next  time.Time        // of the first step of a rest
+	narrowing narrowing
+	rests     map[string]*rest // by topic, until a split of it succeeds
+	next      time.Time        // of the first step of a rest
 }
 
 // NewSplitter returns the splitter for the topics of a registry.
@@ -60,7 +61,10 @@ type rest struct {
 }
 
 // splitFailure is the result of an event whose call of Split has failed.
-type splitFailure struct{ cause error }
+type splitFailure struct {
+	cause    error
+	rowsFree bool // the store has found neither its rows nor their table locked
+}
 
 func (f *splitFailure) Error() string { return f.cause.Error() }
 
@@ -86,8 +90,11 @@ func (s *Splitter) Prepare(items []*buffer.Item) func(context.Context) []error {
 			inUse[t.Name] = s.registry.conditions.inUse(t)
 		}
 	}
+	parts := s.narrowing.divide(items)
 	return func(ctx context.Context) []error {
-		return s.splitUnlessLocked(ctx, items, expectsLocks, func() []error { return s.splitAll(ctx, items, inUse, failures, earlierRelay) })
+		return s.splitParts(items, parts, func(items []*buffer.Item) []error {
+			return s.splitUnlessLocked(ctx, items, expectsLocks, func() []error { return s.splitAll(ctx, items, inUse, failures, earlierRelay) })
+		})
 	}
 }
 
@@ -195,7 +202,7 @@ func (s *Splitter) noteResult(items []*buffer.Item, call *topicSplit, result abi
 	for j, i := range call.at {
 		switch it := items[i]; {
 		case err != nil:
-			errs[i] = &splitFailure{err}
+			errs[i] = &splitFailure{cause: err}
 		case refusals == nil || refusals[j] == nil:
 			s.Metrics.Split.Add(1)
 		case errors.Is(refusals[j], driver.ErrBehindRefused):

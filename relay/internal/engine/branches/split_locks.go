@@ -23,7 +23,7 @@ func (lockedRows) Unwrap() error { return errclass.ErrNotSent }
 // before the split, which saves the wait for the lock.
 func (s *Splitter) splitUnlessLocked(ctx context.Context, items []*buffer.Item, expected bool, split func() []error) []error {
 	if expected {
-		if locked := s.findLocked(ctx, items); locked != nil {
+		if _, locked := s.findLocked(ctx, items); locked != nil {
 			return errclass.SameResult(locked, len(items))
 		}
 	}
@@ -33,10 +33,12 @@ func (s *Splitter) splitUnlessLocked(ctx context.Context, items []*buffer.Item, 
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.timeout/2) // the split may have used up the time
 	defer cancel()
-	locked := s.findLocked(ctx, items)
+	rowsFree, locked := s.findLocked(ctx, items)
 	for i, err := range errs {
 		if locked != nil && mayBeLocked(err) {
 			errs[i] = locked
+		} else if failure, failed := errors.AsType[*splitFailure](err); failed {
+			failure.rowsFree = rowsFree
 		}
 	}
 	return errs
@@ -48,19 +50,23 @@ func mayBeLocked(result error) bool {
 }
 
 // findLocked returns [lockedRows] or nil.
-func (s *Splitter) findLocked(ctx context.Context, items []*buffer.Item) error {
+func (s *Splitter) findLocked(ctx context.Context, items []*buffer.Item) (rowsFree bool, locked error) {
 	rows := make([]driver.Ref, len(items))
 	for i, it := range items {
 		rows[i] = it.Row.Ref
 	}
-	if locks := s.registry.store.LockedAmong(ctx, rows); len(locks) > 0 {
-		return &lockedRows{locks}
+	locks, answered := s.registry.store.SearchLocks(ctx, rows)
+	if len(locks) > 0 {
+		return false, &lockedRows{locks}
 	}
-	return nil
+	return answered, nil
 }
 
 // awaitLocked makes the keys wait whose rows a batch has found locked.
 func (s *Splitter) awaitLocked(items []*buffer.Item, errs []error) {
+	if locked := s.narrowing.returned(items, errs); len(locked) > 0 {
+		s.settler.Locks().BeginHidden(locked)
+	}
 	for _, err := range errs {
 		if locked, ok := errors.AsType[*lockedRows](err); ok {
 			s.settler.Locks().Begin(items, locked.locks)
