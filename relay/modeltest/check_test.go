@@ -202,7 +202,7 @@ func drawHistory(rt *rapid.T, ops ...[]string) history {
 			if rapid.IntRange(0, 5).Draw(rt, "scheduled") == 0 {
 				s.schedule = between("schedule", 1*time.Millisecond, 20*time.Second)
 			}
-		case "outage", "pause", "errors", "losses", "rotate login", "lock":
+		case "outage", "pause", "errors", "losses", "rotate login", "lock", "full disk":
 			s.lasts = between("lasts", 100*time.Millisecond, 40*time.Second)
 			s.seed = rapid.Uint64().Draw(rt, "seed")
 		case "failover", "promotion", "edit routes", "revert routes", "roll", "retire", "roll back":

@@ -56,6 +56,7 @@ type history struct {
 	oneActive   bool   // the relays decide how many of them deliver
 	inbox       bool   // the broker is a SQL inbox that can move
 	locks       bool   // other sessions lock rows
+	hiddenLocks bool   // the store cannot find those locks
 	steps       []step
 	open        func(*testing.T) database // nil: in memory
 }
@@ -123,6 +124,7 @@ func (h history) run(t *testing.T) []string {
 	}
 	w.db = inMemory{memory.New(memory.Config{Name: "model", Resolve: w.resolve, Hook: w.admin.hook, CheckCopy: w.checkCopy}).Database}
 	w.admin.world = w
+	w.locks.Hidden = h.hiddenLocks
 	if h.open != nil {
 		w.db = h.open(t)
 	}
@@ -276,6 +278,8 @@ func (w *world) play(ctx context.Context, s step) {
 		if rows := w.db.Pending(); len(rows) > 0 {
 			w.locks.Lock(s.lasts, rows[s.seed%uint64(len(rows))])
 		}
+	case "full disk":
+		w.fillDisk(s)
 	case "overflow":
 		w.db.(inMemory).Overflow()
 	case "outage":
