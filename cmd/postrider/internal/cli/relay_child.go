@@ -9,10 +9,8 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"os/signal"
 	"strings"
 	"sync"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -93,13 +91,10 @@ func (c *childMode) bind(ctx context.Context, log *slog.Logger) (context.Context
 	if !c.untilStdinCloses {
 		return ctx, stop
 	}
-	// The parent also reads the log. Once it is gone, the next line would end the relay before it
-	// has recorded its outcomes and released its lanes.
-	signal.Ignore(syscall.SIGPIPE)
 	var once sync.Once
 	stopFor := func(cause string) {
-		stop() // first, because a full pipe blocks the log
 		once.Do(func() { log.Info("stopping: waiting for the events in flight", "cause", cause) })
+		stop()
 	}
 	go func() {
 		if c.stream != nil {

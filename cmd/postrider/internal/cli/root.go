@@ -76,6 +76,7 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 // execute runs a command line and returns the exit code. It prints an error as one line,
 // followed by the error's hint if it has one.
 func (a *app) execute(ctx context.Context, args []string) int {
+	defer a.term.flushLog()
 	root := a.root()
 	root.SetArgs(args)
 	err := usage.CheckCommand(root, args)

@@ -15,6 +15,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/logqueue"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/escape"
@@ -112,11 +113,8 @@ func (t *terminal) logger(l config.Log) *slog.Logger {
 		level = slog.LevelInfo // the configuration allows only names that it knows
 	}
 	options := &slog.HandlerOptions{Level: level}
-	out := scrubbing{escaping{t.stderr}, t.secrets}
-	if l.Format == "json" {
-		return advice.Logger(slog.New(slog.NewJSONHandler(out, options)), t.scoped)
-	}
-	return advice.Logger(slog.New(slog.NewTextHandler(out, options)), t.scoped)
+	t.queueLog(l.Format)
+	return advice.Logger(newLogger(scrubbing{escaping{t.stderr}, t.secrets}, l.Format, options), t.scoped)
 }
 
 // oneLine joins the lines of a text and takes out what a terminal would obey:
@@ -138,6 +136,9 @@ func oneLine(text string) string {
 
 // isTerminal reports whether a person is likely to watch the output.
 func isTerminal(out any) bool {
+	if queue, ok := out.(*logqueue.Queue); ok {
+		out = queue.Output()
+	}
 	f, ok := out.(*os.File)
 	if !ok {
 		return false

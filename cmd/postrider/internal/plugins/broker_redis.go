@@ -2,6 +2,10 @@ package plugins
 
 import (
 	"cmp"
+	"context"
+	"log"
+
+	client "github.com/redis/go-redis/v9"
 
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
@@ -31,3 +35,11 @@ func redisSource(c config.Consumer, o *sourceOptions) (consumer.Client, error) {
 	cfg.Connect = server.Connect
 	return source.New(cfg)
 }
+
+// UseStandardLog makes the Redis client write through package log. By itself it writes to standard
+// error, where a stalled reader would stop its connections.
+func UseStandardLog() { client.SetLogger(redisLog{}) }
+
+type redisLog struct{}
+
+func (redisLog) Printf(_ context.Context, format string, args ...any) { log.Printf(format, args...) }

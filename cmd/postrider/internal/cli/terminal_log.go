@@ -1,0 +1,47 @@
+package cli
+
+import (
+	"bytes"
+	"io"
+	"log"
+	"log/slog"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/logqueue"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+)
+
+// logFlushTime is how long an ending command waits for the reader of its log.
+const logFlushTime = time.Second
+
+// queueLog keeps the reader of the process's error output from stopping or ending a command that
+// logs. All later text for that output goes through the queue, so that it stays in order.
+func (t *terminal) queueLog(format string) {
+	if t.stderr != io.Writer(os.Stderr) {
+		return
+	}
+	signal.Ignore(syscall.SIGPIPE)
+	t.stderr = logqueue.New(t.stderr, func(dropped int) []byte {
+		var line bytes.Buffer
+		newLogger(&line, format, nil).Warn("log lines dropped: standard error did not take them", "lines", dropped)
+		return line.Bytes()
+	})
+	log.SetOutput(t.stderr) // net/http writes there
+	plugins.UseStandardLog()
+}
+
+func (t *terminal) flushLog() {
+	if queue, ok := t.stderr.(*logqueue.Queue); ok {
+		queue.Flush(logFlushTime)
+	}
+}
+
+func newLogger(out io.Writer, format string, options *slog.HandlerOptions) *slog.Logger {
+	if format == "json" {
+		return slog.New(slog.NewJSONHandler(out, options))
+	}
+	return slog.New(slog.NewTextHandler(out, options))
+}
