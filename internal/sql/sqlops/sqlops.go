@@ -187,7 +187,7 @@ func (db Database) write(ctx context.Context, f func(context.Context, *sql.Tx) e
 			return err
 		}
 	}
-	if err := f(ctx, tx); err != nil {
+	if err := operate.UnlessBlocked(ctx, db, true, func(ctx context.Context) error { return f(ctx, tx) }); err != nil {
 		return err
 	}
 	return tx.Commit()

@@ -216,7 +216,11 @@ func (c *actionCommand) run(cmd *cobra.Command, args []string) error {
 		if err != nil {
 			return err
 		}
-		plan, err := session.plan(ctx, c.action, filter, c.all || c.dryRun)
+		var plan *operate.Plan
+		err = operate.UnlessBlocked(ctx, session.Backend, false, func(ctx context.Context) (err error) {
+			plan, err = session.plan(ctx, c.action, filter, c.all || c.dryRun)
+			return err
+		})
 		if err != nil {
 			return err
 		}

@@ -214,14 +214,21 @@ func (c *statusCommand) statusOf(ctx context.Context, d config.Database, lease t
 		return s
 	}
 	defer db.Close() //nolint:errcheck // it only read
+	err = operate.UnlessBlocked(ctx, db.Backend(), false, func(ctx context.Context) error { return c.read(ctx, d, db, lease, &s) })
+	if err != nil {
+		s.fail(d, err)
+	}
+	return s
+}
+
+func (c *statusCommand) read(ctx context.Context, d config.Database, db *connection, lease time.Duration, s *outboxStatus) (err error) {
 	if d.IsPattern() {
-		err = c.reportSchemas(ctx, d, db, &s)
+		err = c.reportSchemas(ctx, d, db, s)
 	} else {
 		s.Report, err = c.reportOf(ctx, d, db)
 	}
 	if err != nil {
-		s.fail(d, err)
-		return s
+		return err
 	}
 	s.Report = s.WithBranches()
 	tables := db.outbox()
@@ -229,7 +236,7 @@ func (c *statusCommand) statusOf(ctx context.Context, d config.Database, lease t
 	// A role for monitoring may read the view alone: then there is nothing to say
 	// of relays, and that is no error.
 	if err := tables.Complete(ctx, &s.Status); err == nil && d.IsPattern() {
-		c.addTenants(ctx, d, db, &s)
+		c.addTenants(ctx, d, db, s)
 	}
 	s.Capture = db.captureStatus(ctx)
 	if name := c.loader.flags.consumer; name != "" {
@@ -241,7 +248,10 @@ func (c *statusCommand) statusOf(ctx context.Context, d config.Database, lease t
 	for i := range s.Relays {
 		s.Relays[i].Host = oneLine(s.Relays[i].Host)
 	}
-	return s
+	if errors.Is(context.Cause(ctx), operate.ErrBlocked) {
+		return ctx.Err()
+	}
+	return nil
 }
 
 func (s *outboxStatus) fail(d config.Database, err error) {

@@ -1,0 +1,47 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// BlockerFinder is an optional interface of a [Backend] whose statements wait for locks.
+type BlockerFinder interface {
+	// Blocker names a session for whose lock on the outbox a statement has waited for several
+	// seconds, or returns "". Locks on single rows count only if rows is set.
+	Blocker(ctx context.Context, rows bool) string
+}
+
+// lockPatience is longer than a competing claim keeps its rows with the default publish timeout.
+const lockPatience = 8 * time.Second
+
+// ErrBlocked says that a command has given up waiting for a lock.
+var ErrBlocked = errors.New("gave up waiting for a lock")
+
+// UnlessBlocked runs work, and cancels it with [ErrBlocked] if it keeps waiting for another session.
+// Work that is only slow goes on. writes says that it can wait for single rows.
+func UnlessBlocked(ctx context.Context, backend any, writes bool, work func(context.Context) error) error {
+	finder, ok := backend.(BlockerFinder)
+	if !ok {
+		return work(ctx)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watch := time.AfterFunc(lockPatience, func() {
+		for ; ctx.Err() == nil; wait(ctx, time.Second) {
+			if session := finder.Blocker(ctx, writes); session != "" {
+				cancel(relay.Hint(fmt.Errorf("%w that is held by %s", ErrBlocked, session), "commit or roll back that transaction, or end its session"))
+			}
+		}
+	})
+	defer watch.Stop()
+	err := work(ctx)
+	if err != nil && errors.Is(context.Cause(ctx), ErrBlocked) {
+		return context.Cause(ctx)
+	}
+	return err
+}
