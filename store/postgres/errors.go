@@ -25,6 +25,15 @@ var errNotOpen = errors.New("store not open")
 // the name is resolved again at the next try.
 var errNotPrimary = errors.New("server is read-only or in recovery")
 
+// notWritable is errNotPrimary with its cause.
+func notWritable(standby bool) error {
+	if standby {
+		return relay.Hint(fmt.Errorf("%w: it is a standby", errNotPrimary), "give the address of the primary")
+	}
+	return relay.Hint(fmt.Errorf("%w: it is a primary with default_transaction_read_only = on", errNotPrimary),
+		"a hosted primary may set that when its disk is full, so check the disk; then turn it off for the server, the database and the role")
+}
+
 // isStale reports whether the pool's connections must not be trusted any more.
 func isStale(err error) bool {
 	return errors.Is(err, errNotPrimary) || isOutdatedPlan(err) || sqlcode.Postgres(err).Stale()

@@ -50,7 +50,7 @@ func (s *Store) Open(ctx context.Context) (relay.Server, error) {
 	}
 	if !facts.Primary {
 		s.db.distrust()
-		return relay.Server{}, explain(fmt.Errorf("database %q: %w", facts.Database, errNotPrimary))
+		return relay.Server{}, explain(fmt.Errorf("database %q: %w", facts.Database, notWritable(facts.Standby)))
 	}
 	tables, err := s.catalog.describeTables(ctx)
 	if err != nil {
@@ -114,6 +114,7 @@ type serverFacts struct {
 	Version        int    `json:"version"`
 	Name           string `json:"name"`
 	Encoding       string `json:"encoding"`
+	Standby        bool   `json:"standby"`
 	Primary        bool   `json:"primary"`
 	Role           string `json:"role"`
 	Database       string `json:"database"`

@@ -40,7 +40,7 @@ func TestOpen_SaysWhatKeepsItFromServing(t *testing.T) {
 		{"no schema", `DROP SCHEMA {{schema}} CASCADE`, "schema", "migrate up", true},
 		{"row-level security", `ALTER TABLE {{outbox}} ENABLE ROW LEVEL SECURITY`, "row-level security", "BYPASSRLS", true},
 		{"newer tables", `UPDATE {{version}} SET version = 99`, "version 99", "newer release", true},
-		{"read-only", `ALTER ROLE /relay/ SET default_transaction_read_only = on`, "read-only", "primary", false},
+		{"read-only", `ALTER ROLE /relay/ SET default_transaction_read_only = on`, "a primary with default_transaction_read_only", "disk", false},
 		{"no login", `ALTER ROLE /relay/ NOLOGIN`, "", "", false},
 		{"another password", `ALTER ROLE /relay/ PASSWORD 'other'`, "", "password", false},
 	} {

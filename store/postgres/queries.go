@@ -63,6 +63,7 @@ SELECT json_build_object(
 	'name', current_setting('server_version'),
 	'encoding', (SELECT pg_encoding_to_char(encoding) FROM pg_database WHERE datname = current_database()),
 	'primary', NOT pg_is_in_recovery() AND current_setting('transaction_read_only') = 'off',
+	'standby', pg_is_in_recovery(),
 	'role', current_user,
 	'database', current_database(),
 	'fsync', current_setting('fsync'),

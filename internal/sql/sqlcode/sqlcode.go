@@ -108,6 +108,9 @@ func LacksSpace(err error) bool {
 	return Of(err) == DiskFull || strings.Contains(err.Error(), "No space left on device") || strings.Contains(err.Error(), "quota exceeded")
 }
 
+const readOnlyHint = "if the server is a standby, give the address of the primary; if it is the primary, check its disk, " +
+	"and the setting default_transaction_read_only (PostgreSQL) or read_only (MySQL)"
+
 const sessionEnded = "database: session ended or refused"
 
 var troubles = map[Kind][2]string{
@@ -126,6 +129,6 @@ var troubles = map[Kind][2]string{
 	LockTimeout:       {"database: locked"},
 	Deadlock:          {"database: deadlock"},
 	Timeout:           {"database: no answer in time"},
-	ReadOnly:          {"database: read-only", "give the address of the primary"},
+	ReadOnly:          {"database: read-only", readOnlyHint},
 	DiskFull:          {"database: no space left", NoSpaceHint},
 }
