@@ -33,7 +33,7 @@ import (
 //
 // While the event's route is on trial ([readiness.Trial]), a refusal goes to that judge too.
 //
-// A request that has reached a customer always counts, so that only the route's schedule repeats it.
+// Otherwise, a request that has reached a customer counts, so that only the route's schedule repeats it.
 // The judge then decides only whether the customer's other events wait.
 type Policy struct {
 	*env.Env
@@ -82,7 +82,7 @@ func (p *Policy) weighRefusals(b *Batch, errs []error) {
 		}
 	}
 	for i, it := range b.Items {
-		if errs[i] != nil && errclass.Refused(errs[i]) && !destination.ReachedCustomer(errs[i]) {
+		if errs[i] != nil && errclass.Refused(errs[i]) {
 			errs[i] = p.trial.Refused(it.Queue.Topic.Route, it.Dest, &it.Row, errs[i])
 		}
 	}

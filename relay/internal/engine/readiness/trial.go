@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -39,8 +40,9 @@ type Trial struct {
 	proven     map[*routing.Route]bool // an event was accepted; a reload that changes a route makes another
 	brokers    map[string]bool         // the same, by the broker's name
 	suspicions map[*routing.Route]*suspicion
-	counted    refusals // the events whose refusal has counted here
-	poison     []string // the last events that were refused here and for another relay too
+	counted    refusals        // the events whose refusal has counted here
+	failing    map[string]bool // the customers whose refusals count although the trial goes on
+	poison     []string        // the last events that were refused here and for another relay too
 }
 
 // suspicion is what was refused of a route that is on trial.
@@ -57,6 +59,8 @@ type suspicion struct {
 	// and the route has been quiet. The relay is ready, but the route's refusals still use no attempts.
 	excused  bool
 	troubled time.Time // when that lease began
+	// ofCustomers says that customers have refused the events (trial_customers.go).
+	ofCustomers bool
 }
 
 const (
@@ -72,7 +76,7 @@ const (
 func NewTrial(lease time.Duration, balancer *membership.Balancer, router *destinations.Router, breaker *destinations.Breaker) *Trial {
 	return &Trial{
 		lease: lease, balancer: balancer, router: router, breaker: breaker,
-		proven: map[*routing.Route]bool{}, brokers: map[string]bool{}, suspicions: map[*routing.Route]*suspicion{},
+		proven: map[*routing.Route]bool{}, brokers: map[string]bool{}, suspicions: map[*routing.Route]*suspicion{}, failing: map[string]bool{},
 	}
 }
 
@@ -81,6 +85,7 @@ func (t *Trial) Accepted(route *routing.Route) {
 	if !t.proven[route] {
 		t.proven[route], t.brokers[route.Broker] = true, true
 		delete(t.suspicions, route)
+		clear(t.failing)
 	}
 }
 
@@ -91,20 +96,27 @@ func (t *Trial) Refused(route *routing.Route, d *destinations.Destination, row *
 	s, witness := t.suspicions[route], t.witness(route)
 	inherits := s == nil && witness == "" && t.suspectsBroker(route.Broker)
 	onTrial := s != nil || witness != "" || inherits
-	if !onTrial || failsAsBefore || slices.Contains(t.poison, event) {
+	failsForOthers := slices.Contains(t.poison, event) || t.failing[d.ID]
+	if !onTrial || failsAsBefore || failsForOthers {
 		t.counted.add(event, time.Now(), 2*t.lease)
 		return refusal
 	}
 	if s == nil {
 		s = &suspicion{since: time.Now(), witness: witness, firm: inherits, events: map[string]*destinations.Destination{}}
+		s.ofCustomers = destination.ReachedCustomer(refusal)
 		t.suspicions[route] = s
 	}
 	s.cause, s.yieldsUntil, s.excused = refusal, time.Now().Add(t.lease), false
-	if len(s.events) < firmEvents {
+	knownCustomer := s.ofCustomers && s.has(d)
+	if len(s.events) < firmEvents && !knownCustomer {
 		s.events[event] = d
 		s.firm = s.firm || len(s.events) == firmEvents
 	}
-	return errclass.Unavailable(errclass.Hint(errors.New(errclass.CauseOf(refusal)), trialHint))
+	outage := errclass.Unavailable(errclass.Hint(errors.New(errclass.CauseOf(refusal)), trialHint))
+	if s.ofCustomers && witness != "" { // only without a witness are the customers unserved
+		return &destination.CustomerError{Err: outage}
+	}
+	return outage
 }
 
 // suspectsBroker reports whether a broker has accepted nothing here, and a route of it is firmly suspected.
@@ -178,6 +190,7 @@ func (t *Trial) unreachable(now time.Time) (names []string) {
 	for route, s := range t.suspicions {
 		if now.Before(s.yieldsUntil) {
 			names = append(names, routeEntry(route))
+			names = append(names, s.customerEntries()...)
 		}
 	}
 	slices.Sort(names)
@@ -194,7 +207,8 @@ func (t *Trial) heard(now time.Time) (cleared []string) {
 		if !t.brokers[route.Broker] || s.keepsEventsAway(now) {
 			s.troubled = now
 		}
-		if tested {
+		unproven := s.ofCustomers && s.weighCustomers(others, t.lease, now)
+		if tested && !s.ofCustomers {
 			s.excused = !answersSuspects(others[i]) && now.Sub(s.troubled) > t.lease
 			s.firm = s.firm || now.Sub(s.since) > t.lease
 		}
@@ -204,7 +218,11 @@ func (t *Trial) heard(now time.Time) (cleared []string) {
 			if poison {
 				t.poison = appendRecent(t.poison, event)
 			}
-			if poison || !tested && !s.firm {
+			elsewhereToo := poison || unproven
+			if elsewhereToo && s.ofCustomers {
+				t.failing[d.ID] = true
+			}
+			if elsewhereToo || !tested && !s.firm {
 				delete(s.events, event)
 				t.resume(s, d, now)
 			}
@@ -227,7 +245,7 @@ func (s *suspicion) keepsEventsAway(now time.Time) bool {
 
 // resume ends the outage of a destination once nothing that it has refused speaks against this relay.
 func (t *Trial) resume(s *suspicion, d *destinations.Destination, now time.Time) {
-	if !d.IsClosed() && !slices.Contains(slices.Collect(maps.Values(s.events)), d) {
+	if !d.IsClosed() && !s.has(d) {
 		d.Outage.BrokerRecovered(now)
 		t.breaker.EndPause(d)
 	}

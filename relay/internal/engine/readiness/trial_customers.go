@@ -1,0 +1,49 @@
+package readiness
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
+	"github.com/postrider/postrider/relay/internal/engine/membership"
+	"github.com/postrider/postrider/relay/internal/naming"
+)
+
+// # Trials at customers
+//
+// Some customer always refuses everything, so neither time nor the number of events makes a suspicion
+// firm there. A suspicion keeps one event of each customer, and asks the other relays about that customer:
+//
+//	another relay delivers to one of them, or firmCustomers refuse    the suspicion is firm
+//	another relay has the event refused, or a lease passes otherwise  that customer's refusals count
+
+// firmCustomers is how many refusing customers make a suspicion firm.
+const firmCustomers = 3
+
+func (s *suspicion) has(d *destinations.Destination) bool {
+	return slices.Contains(slices.Collect(maps.Values(s.events)), d)
+}
+
+// customerEntries returns the names under which the other relays are asked.
+func (s *suspicion) customerEntries() (names []string) {
+	if !s.ofCustomers {
+		return nil
+	}
+	for _, d := range s.events {
+		names = append(names, naming.HashKey(d.ID))
+	}
+	return names
+}
+
+// weighCustomers reports whether the suspicion is over for lack of evidence.
+func (s *suspicion) weighCustomers(others []membership.Peer, lease time.Duration, now time.Time) (over bool) {
+	for _, name := range s.customerEntries() {
+		for _, other := range others {
+			reaches, _ := other.Answer(name)
+			s.firm = s.firm || reaches
+		}
+	}
+	s.firm = s.firm || len(s.events) >= firmCustomers
+	return !s.firm && now.Sub(s.since) > lease
+}
