@@ -131,6 +131,12 @@ func (w *world) start(ctx context.Context) {
 	if w.h.inbox {
 		cfg.Brokers["default"] = &inboxClient{Broker: cfg.Brokers["default"], inbox: &w.inbox}
 	}
+	if w.h.customers {
+		for i := range routes {
+			routes[i].Destination = "{topic}.{key}"
+		}
+		cfg.Brokers["default"] = w.toCustomers(cfg.Brokers["default"])
+	}
 	if w.h.oneActive {
 		cfg.Active = 0
 	}

@@ -57,6 +57,7 @@ type history struct {
 	inbox       bool   // the broker is a SQL inbox that can move
 	locks       bool   // other sessions lock rows
 	hiddenLocks bool   // the store cannot find those locks
+	customers   bool   // the broker posts to a customer for each topic and key
 	steps       []step
 	open        func(*testing.T) database // nil: in memory
 }
@@ -73,6 +74,8 @@ type world struct {
 	deploy *deployer  // nil without rollouts
 	inbox  inbox
 	locks  lockstore.Locks
+
+	customers customers
 
 	mu      sync.Mutex
 	answers map[string]int       // answers given, by payload
@@ -280,6 +283,8 @@ func (w *world) play(ctx context.Context, s step) {
 		}
 	case "full disk":
 		w.fillDisk(s)
+	case "dead customer", "unreachable customer", "slow customer":
+		w.customers.fail(s)
 	case "overflow":
 		w.db.(inMemory).Overflow()
 	case "outage":
