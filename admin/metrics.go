@@ -54,8 +54,8 @@ func trueOrAbsent(b bool) string {
 var metrics = []metric{
 	byTopic("outbox_pending_events", "Events that are due and not delivered, held ones included. Only one relay of an outbox reports event counts, and counting stops at 10,000 (100,000 in SQLite and adopted tables).",
 		func(t relay.TopicReport) float64 { return float64(t.PendingEvents) }),
-	peak(byTopic("outbox_oldest_pending_seconds", "Time since the oldest pending event became due. Alert on this metric first, except where the label customers is true.",
-		func(t relay.TopicReport) float64 { return t.OldestPendingSeconds })),
+	peak(withHoldups(byTopic("outbox_oldest_pending_seconds", "Time since the oldest pending event became due. Alert on this metric first, except where the label customers is true. Such a topic also has a series without that label while anything but a customer holds its events.",
+		func(t relay.TopicReport) float64 { return t.OldestPendingSeconds }))),
 	byTopic("outbox_held_events", "Pending events whose key waits for a retry, an operator or a slow destination.",
 		func(t relay.TopicReport) float64 { return float64(t.HeldEvents) }),
 	byTopic("outbox_scheduled_events", "Events that their writer scheduled for a later time.",
@@ -204,6 +204,24 @@ func byTopic(name, help string, value func(relay.TopicReport) float64) metric {
 		}
 		return samples
 	}}
+}
+
+// withHoldups adds a series without the label customers for each topic for customers that is held up.
+func withHoldups(ages metric) metric {
+	read := ages.read
+	ages.read = func(d relay.DatabaseStatus) []sample {
+		samples := read(d)
+		if d.Report == nil {
+			return samples
+		}
+		for _, t := range d.Report.Topics {
+			if t.Customers && t.HeldUpSeconds > 0 {
+				samples = append(samples, sample{labels: []string{t.Topic, t.Branch, ""}, value: t.HeldUpSeconds})
+			}
+		}
+		return samples
+	}
+	return ages
 }
 
 // reported is a gauge of the whole outbox. It is absent where another relay reports.

@@ -32,6 +32,7 @@ func bounded(r *relay.Report, limit int) *relay.Report {
 			rest, ofCustomers.Customers = &ofCustomers, true
 		}
 		rest.PendingEvents += t.PendingEvents
+		own.OldestPendingSeconds = max(own.OldestPendingSeconds, t.HeldUpSeconds)
 		rest.HeldEvents += t.HeldEvents
 		rest.ScheduledEvents += t.ScheduledEvents
 		rest.DeadEvents += t.DeadEvents

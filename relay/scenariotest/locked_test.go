@@ -7,12 +7,14 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/test/lockstore"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -251,6 +253,25 @@ func TestHiddenLock_DelaysOnlyItsKey(t *testing.T) {
 				w.drained(time.Minute)
 				w.checkAt("orders", keys(500), 2)
 			})
+		})
+	}
+}
+
+func TestLockedTable_IsNoOutageAfterwards(t *testing.T) {
+	t.Parallel()
+	for events, within := range []time.Duration{30 * time.Second, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memory.ServerConfig{})
+			var waited atomic.Bool
+			n := w.node(func(c fault.Call) (f fault.Fault) {
+				if c.Method == "HeldKeys" && !waited.Swap(true) {
+					f.Before = time.Hour
+				}
+				return f
+			})
+			w.until(time.Minute, "the timeout", func() bool { return n.status().Error != "" })
+			w.write("orders", keys(1), events)
+			w.until(within, "the end of the outage", func() bool { return n.status().Error == "" })
 		})
 	}
 }

@@ -5,12 +5,14 @@ import (
 	"context"
 	"slices"
 
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
 )
 
 // Some customer is always down. So the old events and the dead letters of a topic that goes to customers
-// are only notes. That takes a live relay, which would report a failure on its own side as an outage.
+// are only notes. That takes a live relay, which would report a failure on its own side as an outage
+// or a holdup.
 
 // markCustomers marks those topics. The relays and the pauses must have been read.
 func (s *Status) markCustomers(pattern bool) {
@@ -26,6 +28,15 @@ func (s *Status) markCustomers(pattern bool) {
 			return ofTopic && cmp.Or(p.Branch, t.Branch) == t.Branch
 		}
 		s.Topics[i].Customers = slices.ContainsFunc(s.Relays, sends) && !slices.ContainsFunc(s.Pauses, holds)
+		for _, r := range s.Relays {
+			heldUp := selfreport.HeldUpFor(r.report.Holdups, operate.StoredTopic(t.Topic, t.Branch))
+			if r.expired && r.Lanes > 0 {
+				heldUp = r.SilentSeconds
+			}
+			if s.Topics[i].Customers {
+				s.Topics[i].HeldUpSeconds = max(s.Topics[i].HeldUpSeconds, min(heldUp, t.OldestPendingSeconds))
+			}
+		}
 	}
 }
 
@@ -58,8 +69,9 @@ func (s *Status) OldestOwn() (oldest relay.TopicReport) {
 	unserved, excused := slices.ContainsFunc(s.Relays, Relay.failsCustomers), false
 	for _, t := range s.Topics {
 		if t.Customers && !unserved {
-			excused = true
-		} else if oldest.Topic == "" || t.OldestPendingSeconds > oldest.OldestPendingSeconds {
+			excused, t.OldestPendingSeconds = true, t.HeldUpSeconds
+		}
+		if oldest.Topic == "" || t.OldestPendingSeconds > oldest.OldestPendingSeconds {
 			oldest = t
 		}
 	}

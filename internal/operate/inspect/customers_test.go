@@ -48,3 +48,17 @@ func TestCustomers_AnOutageSaysWhoCanEndIt(t *testing.T) {
 		}
 	}
 }
+
+func TestCustomers_AHoldupCountsAsAge(t *testing.T) {
+	t.Parallel()
+	s := NewStatus("db")
+	s.Topics = []relay.TopicReport{{Topic: "webhooks", PendingEvents: 5, OldestPendingSeconds: 9000}}
+	s.Relays = []Relay{{report: selfreport.Report{
+		Holdups: []selfreport.Holdup{{Topic: "other", Seconds: 700}, {Topic: "webhooks", Seconds: 600}},
+		Fleet:   &selfreport.Announcement{Addresses: []selfreport.Address{{Topic: "webhooks", Branches: []string{""}, Customers: true}}},
+	}}}
+	s.markCustomers(false)
+	if got := s.OldestOwn(); got.Topic != "webhooks" || got.OldestPendingSeconds != 600 {
+		t.Errorf("the oldest is %+v", got)
+	}
+}

@@ -29,3 +29,20 @@ func ExplainLock(holder string) (cause, hint string) {
 	}
 	return "a row is locked by " + cmp.Or(holder, "another session"), hint
 }
+
+// Holdup says for how long events of a stored topic for customers have waited for something on the
+// relay's side, such as a lock or the copies of a former branch.
+type Holdup struct {
+	Topic   string `json:"topic"`
+	Seconds int64  `json:"seconds"`
+}
+
+// HeldUpFor returns the longest holdup of a stored topic in seconds, or 0.
+func HeldUpFor(all []Holdup, topic string) (seconds float64) {
+	for _, h := range all {
+		if h.Topic == topic {
+			seconds = max(seconds, float64(h.Seconds))
+		}
+	}
+	return seconds
+}

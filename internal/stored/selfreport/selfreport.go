@@ -27,6 +27,8 @@ type Report struct {
 	Drains []Drain `json:"drains,omitempty"`
 	// Locks may lack the last ones.
 	Locks []Lock `json:"locks,omitempty"`
+	// Holdups may lack the shortest ones.
+	Holdups []Holdup `json:"holdups,omitempty"`
 	// Remarks are about background work, and keep no event waiting.
 	Remarks []Remark `json:"remarks,omitempty"`
 	// Partial says that the lists are incomplete.
@@ -50,6 +52,8 @@ const ListedLacks = 8
 type Remark struct {
 	Problem string `json:"problem"`
 	Hint    string `json:"hint,omitempty"`
+	// Urgent says that it does harm already.
+	Urgent bool `json:"urgent,omitempty"`
 }
 
 // Outage is a destination that is down.
@@ -156,6 +160,9 @@ func (r Report) encode() string {
 		case r.Fleet != nil && len(r.Fleet.Routed) > 1:
 			r.Fleet = new(*r.Fleet)
 			r.Fleet.Routed = r.Fleet.Routed[:len(r.Fleet.Routed)/2]
+			continue
+		case len(r.Holdups) > 1:
+			r.Holdups = r.Holdups[:len(r.Holdups)/2]
 			continue
 		case len(r.Locks) > 1:
 			r.Locks = r.Locks[:len(r.Locks)/2]

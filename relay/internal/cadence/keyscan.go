@@ -38,8 +38,11 @@ func (k *KeyScan) NextPage() (at time.Time, ok bool) { return k.next, !k.inFligh
 func (k *KeyScan) BeginPage() { k.inFlight = true }
 
 // Failed is told that a page could not be read. An urgent scan waits too, or it would spin while the
-// database is unavailable.
-func (k *KeyScan) Failed(sent, now time.Time) { k.rest(sent, now) }
+// database is unavailable. The wait is short, because the database counts as failing until the next page.
+func (k *KeyScan) Failed(sent, now time.Time) {
+	k.inFlight = false
+	k.next = now.Add(max(k.sweep, now.Sub(sent)))
+}
 
 // Returned is told that a page was read, and whether others follow it.
 func (k *KeyScan) Returned(more bool, sent, now time.Time) {

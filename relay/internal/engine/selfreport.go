@@ -47,7 +47,8 @@ func (s selfReporter) lines(now time.Time) []string {
 	slices.Sort(r.NoRoute)
 	r.Drains = s.Metrics.Drains.Watch(s.registry.Waits(), now)
 	r.Locks = append(s.settler.Locks().Report(), s.maintenance.Locks(now)...)
-	r.Remarks = slices.Concat(s.maintenance.Remarks(), branches.RemarksOf(s.registry))
+	r.Holdups = s.holdups(now)
+	r.Remarks = slices.Concat(s.Health.Remarks(now), s.maintenance.Remarks(), branches.RemarksOf(s.registry))
 	return r.Attach(lines)
 }
 

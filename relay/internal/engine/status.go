@@ -6,9 +6,11 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -85,6 +87,9 @@ func (p *pump) markCustomers(topics []driver.TopicReport, pauses destinations.Pa
 	for i := range topics {
 		t := p.outbox.Topic(topics[i].Topic, p.plans.Latest().Routes)
 		topics[i].Customers = t.Route != nil && destination.ServesCustomers(t.Route.Adapter) && !pauses.Topic(t)
+		if holdups := p.heldUp.Load(); holdups != nil && topics[i].Customers {
+			topics[i].HeldUpSeconds = min(selfreport.HeldUpFor(*holdups, topics[i].Topic), topics[i].OldestPendingSeconds)
+		}
 	}
 	return topics
 }
@@ -96,6 +101,7 @@ func (p *pump) describe(d *spec.DatabaseStatus) {
 	if cause := p.Health.Orphans(); cause != nil {
 		d.Error = cmp.Or(d.Error, *cause)
 	}
+	p.heldUp.Store(p.allHoldups(time.Now()))
 	p.tailer.Describe(d)
 	m.Describe(d)
 	d.InMemory, d.MemoryBytes = p.buffer.Len(), p.buffer.Memory.Used()

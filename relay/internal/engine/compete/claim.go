@@ -94,6 +94,9 @@ func (cl *claim) run(ctx context.Context) (err error) {
 	if err == nil {
 		c.Health.LogPostponed(postponedDead())
 	}
+	if err == nil && cl.Delivered() > 0 {
+		c.Health.EventsFlow()
+	}
 	if errclass.IsNoSpace(err) {
 		c.unwritten.keep(&cl.Outcomes, claimed)
 		if cl.Delivered() > 0 { // the backlog drains at its usual pace

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -20,13 +22,14 @@ type Health struct {
 	log  *slog.Logger
 	loop *eventloop.Loop
 
-	err          error
-	failing      map[string]string // the error category of each kind of work that fails
-	since        time.Time
-	failures     int
-	refusals     int
-	historyFails bool
-	schemas      []driver.SchemaTrouble
+	err        error
+	failing    map[string]string // the error category of each kind of work that fails
+	since      time.Time
+	failures   int
+	refusals   int
+	historyErr error
+	historyAt  time.Time // of the last try to write the history
+	schemas    []driver.SchemaTrouble
 
 	// Other goroutines read these.
 	opened, leased    atomic.Bool
@@ -108,12 +111,22 @@ func (h *Health) NoteFirstOpen(err error) {
 
 // Succeeded ends the error of one kind of work, and every error about a connection.
 func (h *Health) Succeeded(work string) {
+	h.end(func(other, category string) bool {
+		return other == work || errclass.ConcernsConnection(category) // the database answered
+	})
+}
+
+// EventsFlow is told that deliveries have committed. It ends the errors of all work that was only too slow
+// or met a lock, because such work may not run again for minutes.
+func (h *Health) EventsFlow() {
+	h.end(func(_, category string) bool { return sqlcode.IsDelay(category) })
+}
+
+func (h *Health) end(over func(work, category string) bool) {
 	if len(h.failing) == 0 {
 		return
 	}
-	maps.DeleteFunc(h.failing, func(other, category string) bool {
-		return other == work || errclass.ConcernsConnection(category) // the database answered
-	})
+	maps.DeleteFunc(h.failing, over)
 	if len(h.failing) == 0 {
 		h.err = nil
 		h.log.Info("database reachable", "after", time.Since(h.since).Round(time.Millisecond))
@@ -136,10 +149,25 @@ func (h *Health) NoteOrphans(err error) {
 
 // NoteHistory records whether a settle could write the history of delivered events.
 func (h *Health) NoteHistory(err error) {
-	if err != nil && !h.historyFails {
+	if err != nil && h.historyErr == nil {
 		h.log.Error("history not written: delivered events are removed without being kept", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
 	}
-	h.historyFails = err != nil
+	h.historyErr, h.historyAt = err, time.Now()
+}
+
+// historyNews is how long a failure of the history is reported if no other delivery follows.
+const historyNews = 5 * time.Minute
+
+// Remarks reports that the history cannot be written, which may be the only sign of a full disk.
+func (h *Health) Remarks(now time.Time) []selfreport.Remark {
+	if h.historyErr == nil || now.Sub(h.historyAt) > historyNews {
+		return nil
+	}
+	remark := selfreport.Remark{Problem: errclass.SafeError(h.historyErr), Hint: "look for a full disk, or for a lock or a missing privilege on the history", Urgent: true}
+	if errclass.IsNoSpace(h.historyErr) {
+		remark.Hint = sqlcode.NoSpaceHint
+	}
+	return []selfreport.Remark{remark}
 }
 
 // LogPostponed follows each announcement of dead letters that the store could not write.

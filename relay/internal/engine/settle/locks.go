@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
@@ -234,6 +235,16 @@ func (l *LockWaits) lasting() map[buffer.LockName]*lockWait {
 	maps.Copy(all, l.waits)
 	maps.DeleteFunc(all, func(_ buffer.LockName, w *lockWait) bool { return w.lapses() })
 	return all
+}
+
+// Oldest returns, by topic, when the oldest of the rows that keep a key waiting became due.
+func (l *LockWaits) Oldest() map[string]time.Time {
+	oldest := map[string]time.Time{}
+	for name, w := range l.lasting() {
+		queued := w.locked.Row.Queued
+		oldest[name.Topic] = instant.Earlier(cmp.Or(oldest[name.Topic], queued), queued)
+	}
+	return oldest
 }
 
 // Report lists the waits by topic and session.

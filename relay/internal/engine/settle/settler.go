@@ -272,6 +272,7 @@ func (s *Settler) commit(ctx context.Context, p *pending, settlement driver.Sett
 	return func() {
 		p.Count(s.Metrics, result, postponed())
 		if len(settlement.Delivered) > 0 {
+			s.Health.EventsFlow()
 			s.Health.NoteHistory(result.History)
 		}
 		s.Health.LogPostponed(postponed())

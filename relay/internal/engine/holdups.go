@@ -1,0 +1,47 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/stored/selfreport"
+)
+
+// holdups lists the topics for customers in which this relay keeps events waiting, the longest wait first.
+// A whole topic's wait counts from its start, because its oldest event may belong to a dead customer.
+func (p *pump) holdups(now time.Time) (all []selfreport.Holdup) {
+	before, locked := p.waitingSince, p.settler.Locks().Oldest()
+	p.waitingSince = map[string]time.Time{}
+	if !p.membership.Delivers() {
+		return nil
+	}
+	for t := range p.router.Topics() {
+		if t.Route == nil || !destination.ServesCustomers(t.Route.Adapter) {
+			continue
+		}
+		var waited time.Duration
+		if p.router.Waits(t) {
+			p.waitingSince[t.Name] = cmp.Or(before[t.Name], now)
+			waited = now.Sub(p.waitingSince[t.Name])
+		}
+		if queued := locked[t.Name]; !queued.IsZero() {
+			waited = max(waited, p.connection.Now().Sub(queued))
+		}
+		if waited >= time.Second {
+			all = append(all, selfreport.Holdup{Topic: t.Name, Seconds: int64(waited.Seconds())})
+		}
+	}
+	slices.SortFunc(all, func(a, b selfreport.Holdup) int { return cmp.Compare(b.Seconds, a.Seconds) })
+	return all
+}
+
+// allHoldups adds those of the other relays, because only one relay reports an outbox's ages.
+func (p *pump) allHoldups(now time.Time) *[]selfreport.Holdup {
+	all := p.holdups(now)
+	for _, other := range p.membership.Balancer().Others() {
+		all = append(all, other.Report.Holdups...)
+	}
+	return &all
+}
