@@ -55,6 +55,9 @@ func (o *source) examine(ctx context.Context) Checkup {
 	if tables, err := o.session(""); err == nil {
 		patient.OldestOwn = tables.inspect.OldestOwnSeconds
 	}
+	if tables, err := o.session(""); err == nil && o.DB != nil {
+		patient.More = []doctor.Check{{Name: "relays", Run: tables.inspect.CheckRelays}}
+	}
 	if o.DB != nil {
 		patient.Checker = sqldoctor.Server{DB: o.DB, Dialect: o.Dialect, Names: o.names("")}
 	}

@@ -134,7 +134,12 @@ func Examine(ctx context.Context, d Database) Checkup {
 	if !d.InUse { // otherwise its relay has logged the findings
 		checks = append(checks, Check{Name: "setup", Run: e.setup})
 	}
-	checks = append(checks, Check{Name: "backlog", Run: e.backlog, OfTables: true}, Check{Name: "disk", Run: e.disk, OfTables: true})
+	if _, reports := d.Store.(relay.Reporter); reports {
+		checks = append(checks, Check{Name: "backlog", Run: e.backlog, OfTables: true})
+	}
+	if _, measures := d.Store.(relay.Sizer); measures && d.DiskBudget > 0 {
+		checks = append(checks, Check{Name: "disk", Run: e.disk, OfTables: true})
+	}
 	if d.Checker != nil {
 		ofServer, err := d.Checker.Checks(d)
 		if err != nil {
@@ -215,11 +220,7 @@ func unusable(err error) (found Findings) {
 }
 
 func (e *exam) backlog(ctx context.Context) (found Findings, _ error) {
-	reporter, ok := e.Store.(relay.Reporter)
-	if !ok {
-		return found, nil
-	}
-	r, err := reporter.Report(ctx)
+	r, err := e.Store.(relay.Reporter).Report(ctx)
 	if err != nil {
 		return unusable(err), nil
 	}
@@ -246,11 +247,7 @@ func (e *exam) backlog(ctx context.Context) (found Findings, _ error) {
 }
 
 func (e *exam) disk(ctx context.Context) (found Findings, _ error) {
-	sizer, ok := e.Store.(relay.Sizer)
-	if !ok || e.DiskBudget == 0 {
-		return found, nil
-	}
-	used, err := sizer.DiskBytes(ctx)
+	used, err := e.Store.(relay.Sizer).DiskBytes(ctx)
 	if err == nil && used > e.DiskBudget {
 		found.add(Action, "deliver the backlog, shorten retention, or raise disk_budget", "the outbox takes %s, over the disk budget of %s",
 			byteSize(used), byteSize(e.DiskBudget))

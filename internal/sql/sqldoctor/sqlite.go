@@ -8,11 +8,13 @@ import (
 )
 
 // Rights, indexes and the journal mode are the store's: it does not open without them.
-var sqliteChecks = []check{
+var sqliteChecks = append([]check{
 	{name: "outboxes", run: otherOutboxes(sqliteOutboxes)},
 	{name: "transactions", run: (*exam).sqliteTransactions, ofTables: true},
 	{name: "durability", run: (*exam).sqliteDurability},
-}
+}, spaceChecks...)
+
+const sqliteFile = `SELECT file FROM pragma_database_list WHERE name = 'main'`
 
 // logBytes is four times what the store cuts the log to whenever it can.
 const logBytes = 256 << 20
@@ -20,7 +22,7 @@ const logBytes = 256 << 20
 // sqliteTransactions looks at the log, since SQLite has no list of its readers.
 func (e *exam) sqliteTransactions(ctx context.Context) error {
 	var file string
-	if err := e.DB.QueryRowContext(ctx, `SELECT file FROM pragma_database_list WHERE name = 'main'`).Scan(&file); err != nil {
+	if err := e.DB.QueryRowContext(ctx, sqliteFile).Scan(&file); err != nil {
 		return err
 	}
 	log, err := os.Stat(file + "-wal")

@@ -319,6 +319,7 @@ func examineDatabase(ctx context.Context, conn connector, cfg *config.Config, d 
 	if _, splits := store.(relay.Splitter); splits {
 		patient.More = append(patient.More, doctor.Check{Name: "retirements", Run: tables.CheckRetirements, OfTables: true})
 	}
+	patient.More = append(patient.More, doctor.Check{Name: "relays", Run: tables.CheckRelays, OfTables: true})
 	if d.Columns != nil {
 		patient.Adopted = &doctor.Adopted{Table: d.Table, Faults: func(ctx context.Context) (doctor.Findings, error) { return faultsOf(ctx, d, db) }}
 	}

@@ -111,7 +111,7 @@ func operateMongoDB(t *testing.T, env []string) {
 	says(t, env, "prune --until 0s --by carol --yes")
 	says(t, env, "operations list", "replay", "finished")
 	says(t, env, "audit", "carol", "resume")
-	says(t, env[:1], "doctor", "fewer than three members", "setup, backlog, disk, members")
+	says(t, env[:1], "doctor", "fewer than three members", "setup, backlog, members")
 }
 
 func TestMongoDB_CommandsAndThePageWork(t *testing.T) {

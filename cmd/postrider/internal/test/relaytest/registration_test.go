@@ -135,7 +135,7 @@ func TestRegistration_CommandsNeedNoSQL(t *testing.T) {
 	says("why "+id, "delivered")
 	clitest.Must(t, env, "replay", "--topic", "orders", "--by", "carol", "--yes")
 	says("relay --once", id)
-	clitest.Contains(t, clitest.Must(t, env[:1], "doctor"), "note (durability): nothing is on disk", "checked: setup, backlog, disk, durability")
+	clitest.Contains(t, clitest.Must(t, env[:1], "doctor"), "note (durability): nothing is on disk", "checked: setup, backlog, durability")
 	says("bench drain --events 20", "key-19", "ratio")
 	says("bench latency --duration 20ms", "p99")
 	says("migrate down", "undone collections")
