@@ -14,6 +14,8 @@ type BlockerFinder interface {
 	// Blocker names a session for whose lock on the outbox a statement has waited for several
 	// seconds, or returns "". Locks on single rows count only if rows is set.
 	Blocker(ctx context.Context, rows bool) string
+	// TimedOutBy names the likely holder if err says that the server has ended such a wait, or returns "".
+	TimedOutBy(ctx context.Context, err error, rows bool) string
 }
 
 // lockPatience is longer than a competing claim keeps its rows with the default publish timeout.
@@ -34,7 +36,7 @@ func UnlessBlocked(ctx context.Context, backend any, writes bool, work func(cont
 	watch := time.AfterFunc(lockPatience, func() {
 		for ; ctx.Err() == nil; wait(ctx, time.Second) {
 			if session := finder.Blocker(ctx, writes); session != "" {
-				cancel(relay.Hint(fmt.Errorf("%w that is held by %s", ErrBlocked, session), "commit or roll back that transaction, or end its session"))
+				cancel(blockedBy(session))
 			}
 		}
 	})
@@ -43,5 +45,12 @@ func UnlessBlocked(ctx context.Context, backend any, writes bool, work func(cont
 	if err != nil && errors.Is(context.Cause(ctx), ErrBlocked) {
 		return context.Cause(ctx)
 	}
+	if session := finder.TimedOutBy(ctx, err, writes); session != "" {
+		return fmt.Errorf("%w: %w", blockedBy(session), err)
+	}
 	return err
+}
+
+func blockedBy(session string) error {
+	return relay.Hint(fmt.Errorf("%w that is held by %s", ErrBlocked, session), "commit or roll back that transaction, or end its session")
 }

@@ -15,6 +15,8 @@ type blockedBy string
 
 func (b blockedBy) Blocker(context.Context, bool) string { return string(b) }
 
+func (blockedBy) TimedOutBy(context.Context, error, bool) string { return "" }
+
 func TestUnlessBlocked_EndsOnlyWorkThatWaitsForASession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := func(ctx context.Context) error {

@@ -2,7 +2,9 @@ package sqlops
 
 import (
 	"context"
+	"time"
 
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -62,6 +64,20 @@ func (db Database) mysqlBlocker(ctx context.Context, names outbox.Names, rows bo
 	if db.on(db.DB).Row(ctx, mysqlWaits, names.Table, names.Prefix+"_", rows)(&waits) != nil || waits == 0 {
 		return ""
 	}
+	return db.likelyBlocker(ctx, rows)
+}
+
+// TimedOutBy implements [operate.BlockerFinder]. Only on MySQL does a command's session limit its waits.
+func (db Database) TimedOutBy(ctx context.Context, err error, rows bool) string {
+	if err == nil || sqlcode.Of(err) != sqlcode.LockTimeout || sqlcode.Postgres(err) != sqlcode.None {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // the pool may have no second connection
+	defer cancel()
+	return db.likelyBlocker(ctx, rows)
+}
+
+func (db Database) likelyBlocker(ctx context.Context, rows bool) string {
 	session := "another session, which SHOW PROCESSLIST lists for a user with the privilege PROCESS"
 	_ = db.on(db.DB).Row(ctx, mysqlBlocker, rows)(&session)
 	return session
