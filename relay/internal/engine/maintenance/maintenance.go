@@ -139,9 +139,9 @@ func (m *Maintenance) StepHousekeeping(now time.Time) {
 		m.disk.measure(ctx) // also if housekeeping fails, because the tables grow then
 		kept, err := m.store.Keep(ctx)
 		var delay []selfreport.Remark
-		if errclass.IsDelay(err) { // if that is an outage, fetches and renewals report it
+		if errclass.IsDelay(err) || errclass.IsNoSpace(err) { // if that is an outage, fetches and renewals report it
 			f := driver.Finding{Problem: "the clean-up is delayed: " + errclass.SafeError(err), Hint: errclass.HintOf(err)}
-			delay = []selfreport.Remark{{Problem: f.Problem, Hint: errclass.CleanText(f.Hint, errclass.MaxErrorBytes)}}
+			delay = []selfreport.Remark{{Problem: f.Problem, Hint: errclass.CleanText(f.Hint, errclass.MaxErrorBytes), Urgent: errclass.IsNoSpace(err)}}
 			kept.Findings, err = append(kept.Findings, f), nil
 		}
 		return func() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -21,6 +22,7 @@ import (
 
 // borrow follows a statement about the lease that has failed for lack of space.
 func (m *Membership) borrow(refusal error) {
+	m.nextRenew = instant.Later(m.nextRenew, time.Now().Add(m.tick()/4)) // the server logs each refusal
 	unwilling := m.balancer.StandsBy() || m.Loop.Stopping() && !m.holdsSpare
 	if m.spare == nil || unwilling {
 		return
