@@ -60,6 +60,7 @@ type Membership struct {
 
 	spare      ability.SpareLease // nil if the store has none
 	holdsSpare bool
+	askedSpare time.Time
 }
 
 // Settings are those of the relay and of one database.
@@ -229,7 +230,7 @@ func (m *Membership) renew(now time.Time) {
 	}
 	var members []driver.Member
 	var attended func() bool
-	dropsSpare := m.holdsSpare && !m.borrows()
+	dropsSpare := m.holdsSpare && !m.needsSpare(now)
 	attend := m.sessions.prepare(m.members, now)
 	m.write(func(ctx context.Context, fence driver.Fence) (err error) {
 		attended = attend(ctx, fence)

@@ -28,7 +28,7 @@ func (m *Membership) borrow(refusal error) {
 		return
 	}
 	sent, term := time.Now(), m.term
-	m.busy = true
+	m.busy, m.askedSpare = true, sent
 	m.Loop.Statement(m.cfg.Lease/2, func(ctx context.Context) func() {
 		held, members, err := m.spare.HoldSpare(ctx)
 		return func() {
@@ -76,6 +76,11 @@ func (m *Membership) takeLanes(members []driver.Member) {
 func (m *Membership) hasExpired(other driver.Member) bool {
 	_, encoded := selfreport.Detach(other.Unreachable)
 	return other.Silent > max(m.cfg.Lease, leaseOf(selfreport.Decode(encoded), &m.cfg))
+}
+
+// needsSpare also holds between two refusals, as while the lease of a dead relay runs out.
+func (m *Membership) needsSpare(now time.Time) bool {
+	return m.borrows() || now.Sub(m.askedSpare) < m.cfg.Lease
 }
 
 func (l *Lease) borrows() bool { return l.borrowed != driver.Lanes{} }
