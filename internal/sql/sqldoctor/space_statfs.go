@@ -9,13 +9,13 @@ import (
 	"github.com/postrider/postrider/internal/operate/doctor"
 )
 
-var spaceChecks = []check{{name: "space", run: (*exam).sqliteSpace}}
+var spaceChecks = []check{{name: "space", run: func(e *exam, ctx context.Context) error { return sqliteSpace(ctx, e) }}}
 
 // leastSpace is what the log needs for a settlement of usual events.
 const leastSpace = 1 << 20
 
 // sqliteSpace asks the file system, because on a full disk no relay can record its error.
-func (e *exam) sqliteSpace(ctx context.Context) error {
+func sqliteSpace(ctx context.Context, e *exam) error {
 	var file string
 	if err := e.DB.QueryRowContext(ctx, sqliteFile).Scan(&file); err != nil {
 		return err
