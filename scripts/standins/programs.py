@@ -21,7 +21,7 @@ DEMO_PASSED = r"(?m)^committed=[1-9].* lost=0 invented=0 out_of_order=0"
 
 @cache
 def build(platform: str, package: str = "cmd/postrider") -> Path:
-    """Build a program as a release does, but without optimization, as "make cross-check" does."""
+    """Build a program as a release does, but without optimization, which is quicker."""
     system, processor = platform.split("/")
     name = Path(package).name + (".exe" if system == "windows" else "")
     program = ROOT / "bin/standins" / f"{system}-{processor}" / name
