@@ -51,6 +51,7 @@ unpin_java() (
 	for driver in $drivers; do
 		version=$(sed -n "s,.*<version>\(.*\)</version><!-- $driver -->,\1,p" postrider/pom.xml)
 		sed -i "s,<$driver.version>[^<]*,<$driver.version>${version:?}," pom.xml
+		sed -i "/<artifactId>$driver-jdbc</{n;s,>[^<]*<,>$version<,;}" ../../docs/guides/java.md # a test compares them
 	done
 )
 

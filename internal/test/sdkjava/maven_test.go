@@ -20,7 +20,7 @@ func usualDatabases(t *testing.T) []string {
 	return []string{
 		"POSTRIDER_TEST_REQUIRE=none", // a suite leaves out MySQL
 		"POSTRIDER_JDBC_POSTGRES=" + jdbcURL(t, "postgresql", testenv.Postgres(t).Database(t)),
-		"POSTRIDER_JDBC_MARIADB=" + jdbcURL(t, "mariadb", testenv.MariaDB(t).Database(t)),
+		"POSTRIDER_JDBC_MARIADB=" + jdbcURL(t, "mariadb", testenv.MariaDB(t).Database(t)) + "&sslMode=disable", // Connector/J 4 wants TLS
 		"POSTRIDER_JAVA_MONGODB=" + mongotest.MigratedURL(t),
 	}
 }
