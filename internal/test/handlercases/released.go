@@ -10,17 +10,24 @@ import (
 	"github.com/postrider/postrider/internal/test/testutil"
 )
 
-// lastOverHTTP is the last release whose libraries call their handlers as webhooks.
-const lastOverHTTP = "8e0487d699e7af792acd76b3dbdf06020059b73f"
+// releases has one release for each way in which libraries have called their handlers.
+var releases = map[string]string{
+	"as webhooks":    "8e0487d699e7af792acd76b3dbdf06020059b73f",
+	"without tables": "99a6e4488ea86c10f71c4f9b972ce037ea080cd9",
+}
 
-// ReleasedSource returns a folder with the files of the last release that has no stream.
-func ReleasedSource(t *testing.T) string {
+// EachRelease runs a test with a folder that has the files of each of those releases.
+func EachRelease(t *testing.T, test func(t *testing.T, root string)) {
 	t.Helper()
-	dir := t.TempDir()
-	if out, err := exec.CommandContext(t.Context(), "../../../scripts/extract.sh", lastOverHTTP, dir).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	for name, commit := range releases {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			if out, err := exec.CommandContext(t.Context(), "../../../scripts/extract.sh", commit, dir).CombinedOutput(); err != nil {
+				t.Fatalf("%v: %s", err, out)
+			}
+			test(t, dir)
+		})
 	}
-	return dir
 }
 
 // RunSideBySide tests that an application with a released library delivers through the current

@@ -17,7 +17,9 @@ func TestHandlers(t *testing.T) {
 func TestHandlers_BesideAReleasedLibrary(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	handlercases.RunSideBySide(t, handlerApplication(t, handlercases.ReleasedSource(t)), handlerApplication(t, inRepository(t, ".")))
+	handlercases.EachRelease(t, func(t *testing.T, root string) {
+		handlercases.RunSideBySide(t, handlerApplication(t, root), handlerApplication(t, inRepository(t, ".")))
+	})
 }
 
 func handlerApplication(t *testing.T, root string) []string {

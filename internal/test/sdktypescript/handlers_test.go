@@ -25,9 +25,11 @@ func TestHandlers_BesideAReleasedLibrary(t *testing.T) {
 	sdk, script := paths(t)
 	run(t, command(t, sdk, script, "build"))
 	t.Parallel() // only now, because two builds at once can collide
-	released := filepath.Join(handlercases.ReleasedSource(t), "sdk", "typescript")
-	run(t, command(t, released, "ln", "-s", filepath.Join(sdk, "node_modules")))
-	run(t, command(t, released, "node", "tools/build.mjs"))
-	const application = "test/handler-app.mjs"
-	handlercases.RunSideBySide(t, []string{"node", filepath.Join(released, application)}, []string{"node", filepath.Join(sdk, application)})
+	handlercases.EachRelease(t, func(t *testing.T, root string) {
+		released := filepath.Join(root, "sdk", "typescript")
+		run(t, command(t, released, "ln", "-s", filepath.Join(sdk, "node_modules")))
+		run(t, command(t, released, "node", "tools/build.mjs"))
+		const application = "test/handler-app.mjs"
+		handlercases.RunSideBySide(t, []string{"node", filepath.Join(released, application)}, []string{"node", filepath.Join(sdk, application)})
+	})
 }

@@ -90,7 +90,9 @@ def test_the_relays_page(shop):
     assert shop.column("SELECT order_id FROM invoices, inbox") == [17]
     shop.sql("DELETE FROM invoices")
     page["test_an_order_is_billed"](
-        lambda id: shop.sql(f"INSERT INTO outbox (topic, payload) VALUES ('order.placed', '{{\"id\": {id}}}')"),
+        lambda id: shop.sql(
+            f"INSERT INTO outbox (topic, payload) VALUES ('order.placed', '{{\"id\": {id}}}')"
+        ),
         lambda: shop.column("SELECT order_id FROM invoices"),
     )
 
