@@ -29,7 +29,7 @@ type Report struct {
 	Locks []Lock `json:"locks,omitempty"`
 	// Holdups may lack the shortest ones.
 	Holdups []Holdup `json:"holdups,omitempty"`
-	// Remarks are about background work, and keep no event waiting.
+	// Remarks are about background work, or explain what the tables show.
 	Remarks []Remark `json:"remarks,omitempty"`
 	// Partial says that the lists are incomplete.
 	Partial bool `json:"partial,omitempty"`

@@ -48,7 +48,7 @@ func (s selfReporter) lines(now time.Time) []string {
 	r.Drains = s.Metrics.Drains.Watch(s.registry.Waits(), now)
 	r.Locks = append(s.settler.Locks().Report(), s.maintenance.Locks(now)...)
 	r.Holdups = s.holdups(now)
-	r.Remarks = slices.Concat(s.Health.Remarks(now), s.maintenance.Remarks(), branches.RemarksOf(s.registry))
+	r.Remarks = slices.Concat(s.Health.Remarks(now), s.maintenance.Remarks(), s.screen.Remarks(), branches.RemarksOf(s.registry))
 	return r.Attach(lines)
 }
 

@@ -32,6 +32,7 @@ type components struct {
 	pauses      *destinations.Pauses
 	router      *destinations.Router
 	breaker     *destinations.Breaker
+	screen      *buffer.Screen
 	buffer      *buffer.Buffer
 	settler     *settle.Settler
 	maintenance *maintenance.Maintenance
@@ -55,11 +56,11 @@ type components struct {
 // wire makes the components for one run.
 func (p *pump) wire() {
 	p.wireDatabase()
-	screen := buffer.NewScreen(p.connection, &p.share)
-	screen.Consult(p.membership.Balancer())
-	p.wireRows(screen)
+	p.screen = buffer.NewScreen(p.connection, &p.share)
+	p.screen.Consult(p.membership.Balancer())
+	p.wireRows(p.screen)
 	p.wireReading()
-	p.wireSending(screen)
+	p.wireSending(p.screen)
 	p.wireFleet()
 	p.Health.Forget()
 }

@@ -31,6 +31,7 @@ type Screen struct {
 	share      *routing.Share
 	peers      Peers // nil in a dry run
 
+	awaitedType  string
 	warnedOfType time.Time
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -46,12 +47,31 @@ func (s *Screen) handledElsewhere(it *Item) (host string, found bool) {
 
 // awaitHandler holds an event for a tenth of its age, so that a wait that lasts costs few writes.
 func (s *Screen) awaitHandler(it *Item, host string) driver.Mark {
-	cause := errclass.Hint(fmt.Errorf("the type %q has a handler in the instance on %s, but not in the one that has this key", it.Type(), host),
-		"finish the rollout, or give all instances the same handlers; for a second kind of worker, see docs/guides/workers.md")
+	cause := handledOn(host, it.Type())
+	s.awaitedType = it.Type()
 	if time.Since(s.warnedOfType) >= time.Minute {
 		s.warnedOfType = time.Now()
 		s.Log.Warn("events wait for another instance", "cause", errclass.SafeError(cause), errclass.HintAttr(errclass.HintOf(cause)))
 	}
 	age := s.connection.Now().Sub(it.Row.Queued)
 	return it.Deferred(max(age/10, backoff.FirstRetry), cause)
+}
+
+func handledOn(host, eventType string) error {
+	return errclass.Hint(fmt.Errorf("the type %q has a handler in the instance on %s, but not in the one that has the event's key", eventType, host),
+		"finish the rollout, or give all instances the same handlers; for a second kind of worker, see docs/guides/workers.md")
+}
+
+// Remarks tells "status" of the last type that was held, for as long as another instance handles it.
+// That command shows the cause of only the oldest held event.
+func (s *Screen) Remarks() []selfreport.Remark {
+	if s.awaitedType == "" {
+		return nil
+	}
+	host, found := s.peers.HandlerOf(s.awaitedType)
+	if !found {
+		return nil
+	}
+	cause := handledOn(host, s.awaitedType)
+	return []selfreport.Remark{{Problem: "instances have different handlers: " + errclass.SafeError(cause), Hint: errclass.HintOf(cause)}}
 }
