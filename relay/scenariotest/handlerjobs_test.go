@@ -108,9 +108,11 @@ func TestHandlerStop_ASuccessorWithAnotherNameWaits(t *testing.T) {
 		old := w.instance(jobs.in(w), forAnHour)
 		w.writeType("report", []string{"long"}, 0)
 		time.Sleep(time.Second)
-		w.instance(jobs.in(w), func(c *relay.Config) { c.Targets["default"] = relay.Target{Handler: "billing"} })
+		renamed := func(c *relay.Config) { c.Targets["default"] = relay.Target{Handler: "billing"} }
+		w.instance(jobs.in(w), renamed)
 		old.cancel()
-		time.Sleep(time.Second)
+		time.Sleep(time.Minute)
+		w.instance(jobs.in(w), renamed) // it finds all lanes free
 		w.writeType("placed", keys(40), 0)
 		time.Sleep(10 * time.Minute)
 		if got := w.accepted(); len(got) > 0 {
