@@ -73,6 +73,11 @@ def test_the_way_from_nothing_to_a_handled_event(command, tmp_path):
         assert process.wait(PATIENCE) == 0
 
 
+def test_no_page_runs_a_relay_at_import():
+    for page in [SDK.parents[1] / "README.md", *GUIDES.parent.rglob("*.md")]:
+        assert not re.findall(r"(?m)^\S*[Rr]elay\b.*\.run\(\)$", page.read_text("utf-8")), page
+
+
 def test_the_relays_page(shop):
     async def serve():
         async with page["lifespan"](None):

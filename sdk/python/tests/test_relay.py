@@ -289,6 +289,24 @@ def test_no_relay_starts_while_the_main_module_is_imported_again(shop, tmp_path,
     assert shop.ids() == []
 
 
+POOLING = """
+import multiprocessing, sqlite3
+from postrider import Event, Outbox
+with sqlite3.connect("shop.db") as conn:
+    conn.execute("BEGIN IMMEDIATE")
+    Outbox().write(conn, Event("orders", b"1"))
+multiprocessing.get_context("spawn").Pool(1).apply(abs, [1])
+"""
+
+
+def test_the_workers_of_a_pool_do_not_repeat_a_scripts_write(shop, tmp_path):
+    (tmp_path / "app.py").write_text(POOLING)
+    with python("app.py", cwd=tmp_path, stderr=PIPE) as app:
+        for _ in range(2):
+            assert "no event can be written" in next(line for line in app.stderr if "Error:" in line)
+    assert len(shop.ids()) == 1
+
+
 def test_sigterm_ends_a_run(shop, tmp_path):
     write(shop, Event("orders", b"1"))
     code = "import postrider; (r := postrider.Relay('sqlite:shop.db', lambda _: print(r.pid))).run()"

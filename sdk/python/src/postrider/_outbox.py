@@ -11,9 +11,10 @@ from typing import Any, ClassVar
 from ._drivers import AsyncTransaction, Transaction, adapt, adapt_async
 from ._drivers.base import Args, AsyncDriver, Driver
 from ._drivers.guard import awaited_before_commit
-from ._errors import RowsError
+from ._errors import Error, RowsError
 from ._event import JSON, Event, new_id, to_json
 from ._names import Dialect, Names, render
+from ._reimport import refuse_during_reimport
 from ._schema import note_writer
 from ._validate import check, given_id, header_bytes, header_problem
 
@@ -119,6 +120,7 @@ class Outbox:
         return list(map(_id, rows))
 
     def _rows(self, dialect: Dialect, events: Sequence[Event]) -> list[Row]:
+        refuse_during_reimport(Error, "no event can be written")
         trace = _trace_headers(self._trace) if self._trace else None
         # MySQL's topic and key are binary columns. As bytes, and as JSON in ASCII, the values
         # do not depend on the connection's character set.

@@ -10,7 +10,6 @@ that gevent replaces, and looks it up late: a server may patch only after it has
 
 import json
 import logging
-import multiprocessing
 import os
 import queue
 import selectors
@@ -31,6 +30,7 @@ from ._calls import Calls
 from ._errors import RelayError
 from ._forks import close_in_forks, no_fork
 from ._frames import BrokenFrameError, FrameWriter
+from ._reimport import refuse_during_reimport
 
 _START_TIMEOUT = 120  # seconds; a relay gives up on opening a database much sooner
 _SERVER_START_TIMEOUT = 10  # seconds; gunicorn kills a worker that is silent for 30
@@ -188,18 +188,8 @@ class _Process:
                 _log.log(level, "%s", text)
 
 
-def _refuse_while_main_is_imported() -> None:
-    """Raise in a new process of multiprocessing, while that runs the main module again."""
-    # multiprocessing reads the same attribute before it starts a process of its own.
-    if getattr(multiprocessing.current_process(), "_inheriting", False):
-        raise RelayError(
-            "the relay cannot start while multiprocessing imports the main module again "
-            "(hint: move your script's statements under 'if __name__ == \"__main__\":')"
-        )
-
-
 def launch(command: Command, cwd: str | None, reports_start: bool = True) -> _Process:
-    _refuse_while_main_is_imported()
+    refuse_during_reimport(RelayError, "the relay cannot start")
     try:
         return _Process(command, cwd, reports_start)
     except OSError as error:
