@@ -7,7 +7,7 @@ import { idsOf, isMany, recorderOf, Writer } from "./outbox.js";
 import { reportProgress } from "./progress.js";
 import { refusalOf } from "./refusal.js";
 import { type Key, kindOf } from "./rules.js";
-import { hasMethod, type Statement } from "./session.js";
+import { codeOf, hasMethod, type Statement } from "./session.js";
 import { noteProcessed } from "./tasks.js";
 
 interface Prepared {
@@ -39,7 +39,17 @@ function requireTransaction(db: Database): void {
 const caches = new WeakMap<Database, Map<string, Prepared>>();
 const maxCached = 32; // Each batch size is another statement.
 
-function run(db: Database, { sql, args }: Statement): number {
+function run(db: Database, statement: Statement): number {
+  try {
+    return runCached(db, statement);
+  } catch (error) {
+    if (codeOf(error) !== "ERR_INVALID_STATE") throw error;
+    caches.delete(db); // A database of node:sqlite was closed and opened again, which ends its statements.
+    return runCached(db, statement);
+  }
+}
+
+function runCached(db: Database, { sql, args }: Statement): number {
   let cache = caches.get(db);
   if (!cache) caches.set(db, (cache = new Map<string, Prepared>()));
   let prepared = cache.get(sql);

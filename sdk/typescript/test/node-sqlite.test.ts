@@ -41,6 +41,14 @@ describe.skipIf(oldestNode)("node:sqlite", () => {
     expect(await written()).toMatchObject([{ id, json: { id: 17 } }]);
   });
 
+  test("a database that was closed and opened again takes events", async () => {
+    inTransaction(() => new Outbox().write(db, event));
+    db.close();
+    db.open();
+    inTransaction(() => new Outbox().write(db, event));
+    expect(await written()).toHaveLength(2);
+  });
+
   test("a batch beyond the limit on parameters keeps its order", () => {
     const ids = inTransaction(() => new Outbox().write(db, largeBatch));
     expect(db.prepare("SELECT event_id FROM outbox ORDER BY id").all().map((row) => row.event_id).join()).toBe(ids.join());
