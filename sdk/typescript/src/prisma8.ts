@@ -9,9 +9,12 @@ export interface Prisma8Transaction {
   execute(plan: never): PromiseLike<{ affectedRows: number }>;
 }
 
-/** Recognizes a client of Prisma 8 or its transaction. */
+/** Recognizes a client of Prisma 8 on PostgreSQL, or its transaction. */
 export function isPrisma8(tx: unknown): tx is Prisma8Transaction {
-  return hasMethod(tx, "execute") && hasMethod((tx as { raw?: unknown }).raw, "sql");
+  if (!hasMethod(tx, "execute") || !hasMethod((tx as { raw?: unknown }).raw, "sql")) return false;
+  // Only a plan names the database. Building one sends nothing.
+  const plan = (tx as Prisma8Transaction).raw.sql`SELECT 1`.affectedCount().build() as { meta?: { target?: string } };
+  return plan.meta?.target === "postgres";
 }
 
 /** Splits a statement at its placeholders. Prisma infers no type for null, so NULL becomes part of the text. */

@@ -122,6 +122,11 @@ describe.each(tiered(drivers, ({ name, server }) => usual.test(`${name} on ${ser
     expect(await written()).toEqual([]);
   });
 
+  test.runIf(name === "Prisma 8")("a transaction on another database is unsupported", () => {
+    const sql = () => ({ affectedCount: () => ({ build: () => ({ meta: { target: "mysql" } }) }) });
+    expect(() => outbox().write({ invalidated: false, execute() {}, raw: { sql } }, event)).toThrow(UnsupportedClientError);
+  });
+
   test.runIf(name === "Prisma 8")("a write shares the fate of its nested transaction", async () => {
     await d.transaction(async (tx) => {
       await expect(d.nested!(tx, (inner) => outbox().write(inner, event).then(() => Promise.reject(failure)))).rejects.toBe(failure);
