@@ -31,14 +31,16 @@ func (d *directoryLocks) attend(database string, leases *lease.Attendance, f rel
 	if d.closed {
 		return nil, errClosed
 	}
-	if d.held == nil {
-		d.files, d.held = lockfile.Set{}, lease.Locks{}
-	}
 	database, err = filepath.EvalSymlinks(database)
 	if err != nil { // Windows cannot resolve the paths of some volumes
 		return nil, fmt.Errorf("%w: %w", errors.ErrUnsupported, err)
 	}
-	fileOf := func(f relay.Fence) string { return fmt.Sprintf("%s-relay-%016x", database, lease.Key(f)) }
+	prefix := database + "-relay-"
+	if d.held == nil {
+		d.files, d.held = lockfile.Set{}, lease.Locks{}
+		lockfile.Sweep(prefix) // nobody watches a relay whose lease ended long ago
+	}
+	fileOf := func(f relay.Fence) string { return fmt.Sprintf("%s%016x", prefix, lease.Key(f)) }
 
 	for _, ended := range leases.Ended(d.held) {
 		d.files.Release(fileOf(ended))

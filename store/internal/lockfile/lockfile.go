@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"strings"
 )
 
 // Set is the files that one owner holds, by their names. It is not safe for concurrent use.
@@ -51,4 +53,18 @@ func (s Set) Release(name string) {
 func Free(name string) bool {
 	err := removeUnlessHeld(name)
 	return err == nil || errors.Is(err, fs.ErrNotExist)
+}
+
+// Sweep removes the empty files that nobody holds, and whose names begin with a prefix.
+func Sweep(prefix string) {
+	dir := filepath.Dir(prefix)
+	entries, _ := os.ReadDir(dir) // a file that stays does no harm
+	for _, entry := range entries {
+		if !entry.Type().IsRegular() || !strings.HasPrefix(entry.Name(), filepath.Base(prefix)) {
+			continue
+		}
+		if info, err := entry.Info(); err == nil && info.Size() == 0 {
+			_ = removeUnlessHeld(filepath.Join(dir, entry.Name()))
+		}
+	}
 }

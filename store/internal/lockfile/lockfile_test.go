@@ -42,3 +42,18 @@ func TestHold_ReplacesARemovedFile(t *testing.T) {
 		t.Error("free while it is held")
 	}
 }
+
+func TestSweep_RemovesOnlyAbandonedLocks(t *testing.T) {
+	held, base := Set{}, filepath.Join(t.TempDir(), "app.db")
+	testutil.Must(t, held.Hold(base+"-relay-held"))
+	defer held.Release(base + "-relay-held")
+	for suffix, content := range map[string]string{"-relay-left": "", "-relay-notes": "text", "-wal": ""} {
+		testutil.Must(t, os.WriteFile(base+suffix, []byte(content), 0o600))
+	}
+	Sweep(base + "-relay-")
+	for suffix, stays := range map[string]bool{"-relay-held": true, "-relay-left": false, "-relay-notes": true, "-wal": true} {
+		if _, err := os.Stat(base + suffix); (err == nil) != stays {
+			t.Errorf("%s: want it to stay: %t, but got the error %v", suffix, stays, err)
+		}
+	}
+}
