@@ -25,6 +25,8 @@ import (
 
 // client owns or borrows the connections to the file, and runs transactions on them.
 type client struct {
+	fullAt atomic.Pointer[time.Time] // when a write last lacked space
+
 	cfg      Config
 	expanded sync.Map // SQL text with the names in double braces → with the real ones
 	mu       sync.Mutex
@@ -244,6 +246,11 @@ func (db *client) retry(ctx context.Context, f func(*pool) error) error {
 			return err
 		}
 		err = f(p)
+		if isFull(err) && try == 1 {
+			db.fullAt.Store(new(time.Now()))
+			db.checkpoint(ctx, p)
+			continue
+		}
 		if err == nil || !isBusy(err) || try == tries {
 			return err
 		}

@@ -47,6 +47,12 @@ func (s *Store) Settle(ctx context.Context, st relay.Settlement) (relay.Settled,
 		return relay.Settled{}, nil
 	}
 	out, err := s.settler.settle(ctx, st, func(context.Context, transaction) (relay.Settlement, error) { return st, nil })
+	if isFull(err) && len(st.Marks)+len(st.Dead) == 0 {
+		if s.db.cfg.Retention != NoRetention {
+			out.History = fmt.Errorf("%w: %w", relay.ErrNoHistory, err)
+		}
+		out.Missed, err = s.settler.deleteInParts(ctx, st.Delivered)
+	}
 	return out, s.db.explain("settle events of outbox", err)
 }
 
@@ -59,6 +65,9 @@ func (se *settler) settle(ctx context.Context, st relay.Settlement, only func(co
 			st, err := only(ctx, tx)
 			if err != nil {
 				return err
+			}
+			if history && len(st.Delivered) > 0 && se.db.wasFull() {
+				return errHistory{errWasFull}
 			}
 			out, err = se.settleIn(ctx, tx, st, history)
 			if err == nil && !history && se.db.cfg.Retention != NoRetention {

@@ -136,6 +136,26 @@ func TestFullDisk_DoctorNoticesItUnderSQLite(t *testing.T) {
 	clitest.Contains(t, clitest.Exits(t, clitest.ExitFailed, d.Env(), "doctor").Out, "0 B of free space")
 }
 
+func TestFullDisk_SQLiteDrainsWithinItsLog(t *testing.T) {
+	t.Parallel()
+	disk := smallDisk(t)
+	d := clitest.Database{URL: "sqlite:" + disk + "/app.db"}.Migrated(t)
+	application := d.Connect(t)
+	for range 30 {
+		_, err := application.ExecContext(t.Context(), `WITH RECURSIVE g(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM g WHERE n < 100)
+			INSERT INTO outbox (topic, key, payload) SELECT 't', n, printf('%1500d', n) FROM g; PRAGMA wal_checkpoint(PASSIVE)`)
+		testutil.Must(t, err)
+	}
+	fillUp(t, disk)
+	sent := t.TempDir() + "/sent.jsonl"
+	relay := clitest.StartRelay(t, d.Env(), "--broker", "file:"+sent)
+	clitest.AwaitRows(t, d, relay, "outbox", 0)
+	relay.MustStop(t)
+	if n := len(clitest.ReadLines(t, sent)); n != 3000 {
+		t.Errorf("3000 events were sent %d times", n)
+	}
+}
+
 func TestLog_AStalledOrClosedPipeStopsNothing(t *testing.T) {
 	t.Parallel()
 	for _, state := range []string{"stalled", "closed"} {
