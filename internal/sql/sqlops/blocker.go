@@ -21,14 +21,13 @@ WHERE NOT w.granted AND w.waitstart < clock_timestamp() - interval '5 seconds'
 		WHERE l.pid = w.pid AND (c.relname = $1::text OR starts_with(c.relname, $2::text)) AND ($3::bool OR NOT l.granted AND l.locktype = 'relation'))
 ORDER BY cardinality(pg_blocking_pids(b.pid)), w.waitstart DESC LIMIT 1`
 
-// mysqlWaits counts such statements. Without the privilege PROCESS, a wait for a row shows only as a
-// write that takes long.
+// mysqlWaits counts such statements that wait for a table. The server itself ends a wait for a row.
 //
-// Parameters as postgresBlocker.
+// $1 and $2 as postgresBlocker.
 const mysqlWaits = `
 SELECT COUNT(*) FROM information_schema.PROCESSLIST
 WHERE USER = SUBSTRING_INDEX(USER(), '@', 1) AND DB <=> DATABASE() AND TIME >= 5 AND (LOCATE($1, INFO) OR LOCATE($2, INFO))
-	AND (STATE LIKE 'Waiting for%lock' OR $3 AND (INFO LIKE '%UPDATE%' OR INFO LIKE '%DELETE%' OR INFO LIKE '%INSERT%'))`
+	AND STATE LIKE 'Waiting for%lock'`
 
 // mysqlBlocker names the oldest transaction that does not wait, or else a change of a table. It needs
 // the privilege PROCESS.
@@ -61,7 +60,7 @@ func (db Database) postgresBlocker(ctx context.Context, names outbox.Names, rows
 
 func (db Database) mysqlBlocker(ctx context.Context, names outbox.Names, rows bool) string {
 	var waits int
-	if db.on(db.DB).Row(ctx, mysqlWaits, names.Table, names.Prefix+"_", rows)(&waits) != nil || waits == 0 {
+	if db.on(db.DB).Row(ctx, mysqlWaits, names.Table, names.Prefix+"_")(&waits) != nil || waits == 0 {
 		return ""
 	}
 	return db.likelyBlocker(ctx, rows)
