@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"text/tabwriter"
 	"time"
 
@@ -27,6 +28,10 @@ type outboxStatus struct {
 	inspect.Status
 	scope advice.Scope
 }
+
+// statusReaders is how many databases are read at once. Each may wait for a lock, but they may also share
+// the connections of one server.
+const statusReaders = 4
 
 // statusCommand reports the backlog and the relays of each database.
 type statusCommand struct {
@@ -65,8 +70,17 @@ func (c *statusCommand) run(cmd *cobra.Command, _ []string) error {
 	}
 	statuses := make([]outboxStatus, len(databases))
 	assessment := inspect.Assessment{LateAfter: time.Duration(cfg.Admin.StallAfter)}
+	var reading sync.WaitGroup
+	places := make(chan struct{}, statusReaders)
 	for i, d := range databases {
-		statuses[i] = c.statusOf(cmd.Context(), d, time.Duration(cfg.Relay.Lease))
+		places <- struct{}{}
+		reading.Go(func() {
+			statuses[i] = c.statusOf(cmd.Context(), d, time.Duration(cfg.Relay.Lease))
+			<-places
+		})
+	}
+	reading.Wait()
+	for i, d := range databases {
 		statuses[i].scope, statuses[i].Routed = c.loader.flags.scope(d, cfg), routedBy(cfg, d)
 		c.conn.addDestinations(cmd.Context(), cfg, d, &statuses[i].Status)
 		statuses[i].Hint = c.term.scoped(statuses[i].Hint)
