@@ -53,6 +53,8 @@ type Announcement struct {
 	Carries []string `json:"carries,omitempty"`
 	// Seals says that this relay keeps the seals in a record of branches, and an operator's retirement.
 	Seals bool `json:"seals,omitempty"`
+	// RefusedByCustomers says that Refused includes what customers have refused.
+	RefusedByCustomers bool `json:"refused_by_customers,omitempty"`
 	// Permits says that it goes on making the copies of a branch that routes are only permitted to leave out.
 	Permits bool `json:"permits,omitempty"`
 	// Omits says that its routes leave out such a branch.

@@ -103,14 +103,14 @@ func (t *Trial) Refused(route *routing.Route, d *destinations.Destination, row *
 	}
 	if s == nil {
 		s = &suspicion{since: time.Now(), witness: witness, firm: inherits, events: map[string]*destinations.Destination{}}
-		s.ofCustomers = destination.ReachedCustomer(refusal)
+		s.ofCustomers = d.IsCustomer()
 		t.suspicions[route] = s
 	}
 	s.cause, s.yieldsUntil, s.excused = refusal, time.Now().Add(t.lease), false
 	knownCustomer := s.ofCustomers && s.has(d)
 	if len(s.events) < firmEvents && !knownCustomer {
 		s.events[event] = d
-		s.firm = s.firm || len(s.events) == firmEvents
+		s.firm = s.firm || len(s.events) == firmEvents && !s.ofCustomers
 	}
 	outage := errclass.Unavailable(errclass.Hint(errors.New(errclass.CauseOf(refusal)), trialHint))
 	if s.ofCustomers && witness != "" { // only without a witness are the customers unserved
@@ -164,6 +164,7 @@ func routeEntry(r *routing.Route) string {
 }
 
 func (t *Trial) announce(a *selfreport.Announcement) {
+	a.RefusedByCustomers = true
 	inUse := map[*routing.Route]bool{}
 	for _, route := range t.router.Routes() {
 		inUse[route] = true
