@@ -54,7 +54,7 @@ func trueOrAbsent(b bool) string {
 var metrics = []metric{
 	byTopic("outbox_pending_events", "Events that are due and not delivered, held ones included. Only one relay of an outbox reports event counts, and counting stops at 10,000 (100,000 in SQLite and adopted tables).",
 		func(t relay.TopicReport) float64 { return float64(t.PendingEvents) }),
-	peak(withHoldups(byTopic("outbox_oldest_pending_seconds", "Time since the oldest pending event became due. Alert on this metric first, except where the label customers is true. Such a topic also has a series without that label while anything but a customer holds its events.",
+	peak(withHoldups(byTopic("outbox_oldest_pending_seconds", "Time since the oldest pending event became due. Alert on this metric first, except where the label customers is true. Such a topic also has a series without that label while a lock, a full disk or a change of branches holds its events.",
 		func(t relay.TopicReport) float64 { return t.OldestPendingSeconds }))),
 	byTopic("outbox_held_events", "Pending events whose key waits for a retry, an operator or a slow destination.",
 		func(t relay.TopicReport) float64 { return float64(t.HeldEvents) }),

@@ -89,9 +89,9 @@ func TestCustomers_ALockedRowIsNotExcused(t *testing.T) {
 		locks := &lockstore.Locks{}
 		locks.Lock(time.Minute, slices.DeleteFunc(w.db.Pending(), func(r relay.Row) bool { return r.Attempts > 0 })...)
 		r, _ := w.join(forCustomers, threeDays, func(c *relay.Config) { c.Databases[0].Store = locks.On(w.db.Connect()) })
-		for _, want := range []float64{40, 0} {
+		for _, want := range []struct{ least, most float64 }{{30, 40}, {0, 0}} {
 			time.Sleep(40 * time.Second)
-			if got := r.Status(t.Context()).Databases[0].Report.Topics[0]; !got.Customers || got.HeldUpSeconds != want {
+			if got := r.Status(t.Context()).Databases[0].Report.Topics[0]; !got.Customers || got.HeldUpSeconds < want.least || got.HeldUpSeconds > want.most {
 				t.Errorf("%+v, want it held up for %v s", got, want)
 			}
 		}

@@ -148,3 +148,21 @@ func TestFullDisk_DrainsManyHeldKeys(t *testing.T) {
 		}
 	})
 }
+
+func TestFullDisk_AClaimGetsPastABatchOfFailedEvents(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		var refusals atomic.Int64
+		w := newWorld(t, refusingBad(&refusals))
+		_, sent, full := w.fullDisk(lockstore.NoMarks)
+		for range 120 {
+			w.put("orders", "", "bad")
+		}
+		w.write("orders", keys(5), 20)
+		w.node(nil, full, func(c *relay.Config) { c.Databases[0].Claim = relay.ClaimCompeting })
+		time.Sleep(time.Minute)
+		w.onlyPending("", 120)
+		if sent.Load() != 220 {
+			t.Errorf("220 events were sent %d times", sent.Load())
+		}
+	})
+}

@@ -275,3 +275,21 @@ func TestLockedTable_IsNoOutageAfterwards(t *testing.T) {
 		})
 	}
 }
+
+func TestHiddenLock_OnManyKeysLeavesTimeForTheOthers(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w, locks := newWorld(t, memory.ServerConfig{}), &lockstore.Locks{Hidden: true}
+		w.write("locked", keys(60), 1)
+		locks.Lock(6*time.Minute, w.db.Pending()...)
+		w.node(nil, func(c *relay.Config) { c.Databases[0].Store = locks.On(w.db.Connect()) })
+		time.Sleep(3 * time.Minute)
+		for range 50 {
+			w.put("orders", "other", "other")
+			time.Sleep(lockstore.Wait + time.Second)
+			if pending := len(w.db.Pending()); pending != 60 {
+				t.Fatalf("%d rows are pending", pending)
+			}
+		}
+		w.drained(90 * time.Second)
+	})
+}

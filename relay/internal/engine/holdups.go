@@ -10,9 +10,9 @@ import (
 )
 
 // holdups lists the topics for customers in which this relay keeps events waiting, the longest wait first.
-// A whole topic's wait counts from its start, because its oldest event may belong to a dead customer.
+// A wait counts from its start, because its oldest event may belong to a dead customer.
 func (p *pump) holdups(now time.Time) (all []selfreport.Holdup) {
-	before, locked := p.waitingSince, p.settler.Locks().Oldest()
+	before, locks := p.waitingSince, append(p.settler.Locks().Report(), p.competitor.Locks()...)
 	p.waitingSince = map[string]time.Time{}
 	if !p.membership.Delivers() {
 		return nil
@@ -21,14 +21,12 @@ func (p *pump) holdups(now time.Time) (all []selfreport.Holdup) {
 		if t.Route == nil || !destination.ServesCustomers(t.Route.Adapter) {
 			continue
 		}
-		var waited time.Duration
-		if p.router.Waits(t) {
-			p.waitingSince[t.Name] = cmp.Or(before[t.Name], now)
-			waited = now.Sub(p.waitingSince[t.Name])
+		locked := slices.ContainsFunc(locks, func(l selfreport.Lock) bool { return l.Topic == t.Name })
+		if !locked && !p.router.Waits(t) {
+			continue
 		}
-		if queued := locked[t.Name]; !queued.IsZero() {
-			waited = max(waited, p.connection.Now().Sub(queued))
-		}
+		p.waitingSince[t.Name] = cmp.Or(before[t.Name], now)
+		waited := now.Sub(p.waitingSince[t.Name])
 		if waited >= time.Second {
 			all = append(all, selfreport.Holdup{Topic: t.Name, Seconds: int64(waited.Seconds())})
 		}

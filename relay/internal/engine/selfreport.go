@@ -46,7 +46,7 @@ func (s selfReporter) lines(now time.Time) []string {
 	}
 	slices.Sort(r.NoRoute)
 	r.Drains = s.Metrics.Drains.Watch(s.registry.Waits(), now)
-	r.Locks = append(s.settler.Locks().Report(), s.maintenance.Locks(now)...)
+	r.Locks = slices.Concat(s.settler.Locks().Report(), s.competitor.Locks(), s.maintenance.Locks(now))
 	r.Holdups = s.holdups(now)
 	r.Remarks = slices.Concat(s.Health.Remarks(now), s.maintenance.Remarks(), s.screen.Remarks(), branches.RemarksOf(s.registry))
 	return r.Attach(lines)

@@ -69,6 +69,7 @@ func (cl *claim) run(ctx context.Context) (err error) {
 	began := time.Now()
 	var locked, published time.Time
 	var claimed []driver.Row
+	limit := c.rows + min(len(c.unwritten.failed), mostPassed)
 	cl.excluded = len(excluded)
 	cl.fresh = !cl.sparing && c.pace.freshProbes > 0 && len(c.router.Probing()) > 0
 	if cl.sparing {
@@ -77,7 +78,7 @@ func (cl *claim) run(ctx context.Context) (err error) {
 		ctx = adapter.WithoutRetries(ctx)
 	}
 	ctx, postponedDead := adapter.CountPostponed(ctx)
-	cl.claimed, err = c.store.Claimer.Compete(adapter.WithClaimBytes(ctx, c.cfg.Share.Budget), c.rows, excluded, func(ctx context.Context, rows []driver.Row) driver.Settlement {
+	cl.claimed, err = c.store.Claimer.Compete(adapter.WithClaimBytes(ctx, c.cfg.Share.Budget), limit, excluded, func(ctx context.Context, rows []driver.Row) driver.Settlement {
 		locked, claimed = time.Now(), rows
 		cl.publish(ctx, rows)
 		published = time.Now()
@@ -98,8 +99,9 @@ func (cl *claim) run(ctx context.Context) (err error) {
 		c.Health.EventsFlow()
 	}
 	if errclass.IsNoSpace(err) {
+		failedBefore := len(c.unwritten.failed)
 		c.unwritten.keep(&cl.Outcomes, claimed)
-		if cl.Delivered() > 0 { // the backlog drains at its usual pace
+		if cl.Delivered() > 0 || len(c.unwritten.failed) > failedBefore { // the backlog drains at its usual pace
 			err = c.write(ctx, &c.unwritten.deliveries)
 		}
 	}
@@ -147,7 +149,7 @@ func (cl *claim) publish(ctx context.Context, rows []driver.Row) {
 		cl.decided++
 	}
 	c.screen.LogExpired(expired)
-	cl.full = len(rows) == c.rows || cl.bytes >= c.cfg.Share.Budget
+	cl.full = len(rows) >= c.rows || cl.bytes >= c.cfg.Share.Budget
 	cl.skipped = c.search.skip(cl, items)
 	if cl.skipped {
 		cl.deferred = cl.full

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/settle"
@@ -17,13 +18,14 @@ import (
 type unwritten struct {
 	deliveries, failures settle.Outcomes
 	failed               map[driver.RowID]driver.Ref
-	nextTry              time.Time // of the failures
+	byTopic              map[string]int // counts them
+	nextTry              time.Time      // of the failures
 }
 
 // keep takes the outcomes of a claim that was rolled back.
 func (u *unwritten) keep(o *settle.Outcomes, rows []driver.Row) {
 	if u.failed == nil {
-		u.failed = map[driver.RowID]driver.Ref{}
+		u.failed, u.byTopic = map[driver.RowID]driver.Ref{}, map[string]int{}
 	}
 	byID := map[driver.RowID]*driver.Row{}
 	for i := range rows {
@@ -34,11 +36,13 @@ func (u *unwritten) keep(o *settle.Outcomes, rows []driver.Row) {
 		if settle.MustBeWritten(m, byID[m.ID]) {
 			u.failures.Add(buffer.Verdict{Mark: m})
 			u.failed[m.ID] = m.Ref
+			u.byTopic[byID[m.ID].Topic]++
 		}
 	}
 	for _, d := range s.Dead {
 		u.failures.Add(buffer.Verdict{Death: &d})
 		u.failed[d.ID] = d.Ref
+		u.byTopic[byID[d.ID].Topic]++
 	}
 	u.deliveries = o.OnlyDeliveries()
 }
@@ -46,6 +50,17 @@ func (u *unwritten) keep(o *settle.Outcomes, rows []driver.Row) {
 func (u *unwritten) has(row *driver.Row) bool {
 	ref, failed := u.failed[row.ID]
 	return failed && ref.EventID == row.EventID
+}
+
+// mostPassed bounds the rows that a claim takes only to get past them.
+const mostPassed = 5000
+
+// Locks reports the failed events that wait for space.
+func (c *Competitor) Locks() (all []selfreport.Lock) {
+	for topic, events := range c.unwritten.byTopic {
+		all = append(all, selfreport.Lock{Topic: topic, Keys: events, Holder: selfreport.FullDisk})
+	}
+	return all
 }
 
 // writeUnwritten comes before each claim, which must not be made after an error.
@@ -60,7 +75,7 @@ func (c *Competitor) writeUnwritten(ctx context.Context) error {
 		return nil
 	}
 	if err == nil {
-		u.failed = nil
+		u.failed, u.byTopic = nil, nil
 	}
 	return err
 }

@@ -24,6 +24,7 @@ type Health struct {
 
 	err        error
 	failing    map[string]string // the error category of each kind of work that fails
+	delays     map[string]delay  // by kind of work, until its own success
 	since      time.Time
 	failures   int
 	refusals   int
@@ -35,6 +36,13 @@ type Health struct {
 	opened, leased    atomic.Bool
 	unopened, orphans atomic.Pointer[string]
 	findings          atomic.Pointer[[]driver.Finding]
+}
+
+// delay is the last of some timeouts in a row.
+type delay struct {
+	err   error
+	times int
+	at    time.Time
 }
 
 // Err returns the latest error, while any work fails.
@@ -88,6 +96,12 @@ func (h *Health) Note(work string, err error) {
 		h.refusals++
 	}
 	category := errclass.TroubleOf(err)
+	if errclass.IsDelay(err) {
+		if h.delays == nil {
+			h.delays = map[string]delay{}
+		}
+		h.delays[work] = delay{err, h.delays[work].times + 1, time.Now()}
+	}
 	logged := slices.Contains(slices.Collect(maps.Values(h.failing)), category)
 	if len(h.failing) == 0 {
 		h.failing, h.since = map[string]string{}, time.Now()
@@ -111,6 +125,7 @@ func (h *Health) NoteFirstOpen(err error) {
 
 // Succeeded ends the error of one kind of work, and every error about a connection.
 func (h *Health) Succeeded(work string) {
+	delete(h.delays, work)
 	h.end(func(other, category string) bool {
 		return other == work || errclass.ConcernsConnection(category) // the database answered
 	})
@@ -136,7 +151,7 @@ func (h *Health) end(over func(work, category string) bool) {
 // Forget clears all errors. After lanes have moved, the work that failed may belong to
 // another relay, and no success here would clear its error. A problem that persists is
 // logged again.
-func (h *Health) Forget() { h.failing, h.err = nil, nil }
+func (h *Health) Forget() { h.failing, h.delays, h.err = nil, nil, nil }
 
 // NoteOrphans records whether some lanes cannot be claimed.
 func (h *Health) NoteOrphans(err error) {
@@ -158,16 +173,23 @@ func (h *Health) NoteHistory(err error) {
 // historyNews is how long a failure of the history is reported if no other delivery follows.
 const historyNews = 5 * time.Minute
 
-// Remarks reports that the history cannot be written, which may be the only sign of a full disk.
-func (h *Health) Remarks(now time.Time) []selfreport.Remark {
+// Remarks reports that the history cannot be written, which may be the only sign of a full disk, and
+// the work that keeps timing out although events flow.
+func (h *Health) Remarks(now time.Time) (all []selfreport.Remark) {
+	for work, d := range h.delays {
+		lasts := d.times > 1 && now.Sub(d.at) < time.Minute
+		if lasts && h.failing[work] == "" {
+			all = append(all, selfreport.Remark{Problem: "a statement keeps timing out: " + errclass.SafeError(d.err), Hint: errclass.HintOf(d.err), Urgent: true})
+		}
+	}
 	if h.historyErr == nil || now.Sub(h.historyAt) > historyNews {
-		return nil
+		return all
 	}
 	remark := selfreport.Remark{Problem: errclass.SafeError(h.historyErr), Hint: "look for a full disk, or for a lock or a missing privilege on the history", Urgent: true}
 	if errclass.IsNoSpace(h.historyErr) {
 		remark.Hint = sqlcode.NoSpaceHint
 	}
-	return []selfreport.Remark{remark}
+	return append(all, remark)
 }
 
 // LogPostponed follows each announcement of dead letters that the store could not write.

@@ -226,6 +226,7 @@ func (m *Membership) renew(now time.Time) {
 	lines, ok := m.events.Renewal(now)
 	if !ok {
 		m.Log.Error("publish overdue, lease not renewed", "timeout", m.cfg.PublishTimeout)
+		m.dropSpare()
 		return
 	}
 	var members []driver.Member

@@ -25,6 +25,7 @@ func (m *Membership) borrow(refusal error) {
 	m.nextRenew = instant.Later(m.nextRenew, time.Now().Add(m.tick()/4)) // the server logs each refusal
 	unwilling := m.balancer.StandsBy() || m.Loop.Stopping() && !m.holdsSpare
 	if m.spare == nil || unwilling {
+		m.dropSpare()
 		return
 	}
 	sent, term := time.Now(), m.term
@@ -54,6 +55,16 @@ func (m *Membership) borrow(refusal error) {
 			}
 		}
 	})
+}
+
+// dropSpare leaves the borrowed lanes to another relay, because this one cannot deliver.
+func (m *Membership) dropSpare() {
+	if !m.holdsSpare {
+		return
+	}
+	m.setOwned(m.owned.Minus(m.borrowed))
+	m.borrowed = driver.Lanes{}
+	m.write(func(ctx context.Context, _ driver.Fence) error { return m.spare.DropSpare(ctx) }, func(err error) { m.holdsSpare = err != nil })
 }
 
 // takeLanes serves this relay's lanes in the table, and the borrowed ones that still have no live owner.

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
@@ -39,12 +38,13 @@ type LockWaits struct {
 	lease  *membership.Lease
 	buffer *buffer.Buffer
 
-	waits     map[buffer.LockName]*lockWait
-	free      []buffer.LockName             // by the last check
-	retried   map[buffer.LockName]*lockWait // those that takeFree has returned, until the commit
-	checking  bool
-	nextCheck time.Time
-	lastFull  time.Time // when a settlement last lacked space
+	waits      map[buffer.LockName]*lockWait
+	free       []buffer.LockName             // by the last check
+	retried    map[buffer.LockName]*lockWait // those that takeFree has returned, until the commit
+	checking   bool
+	nextCheck  time.Time
+	nextHidden time.Time
+	lastFull   time.Time // when a settlement last lacked space
 }
 
 // lockWait is one key that waits. Its items are detached.
@@ -146,14 +146,18 @@ func (l *LockWaits) step(now time.Time) {
 	if busy || len(l.waits) == 0 || !l.Loop.Reached(l.nextCheck, now) {
 		return
 	}
-	var asked []*lockWait
+	var asked, hidden []*lockWait
 	for name, w := range l.waits { // in random order, so each gets a turn
-		if w.until.IsZero() {
+		switch {
+		case w.until.IsZero():
 			asked = append(asked, w)
-		} else if !now.Before(w.until) {
+		case w.hidden() && w.Len() > 0:
+			hidden = append(hidden, w)
+		case !now.Before(w.until):
 			l.free = append(l.free, name)
 		}
 	}
+	l.retryHidden(hidden, now)
 	asked = asked[:min(len(asked), settleRows)]
 	rows := make([]driver.Ref, len(asked))
 	for i, w := range asked {
@@ -194,6 +198,9 @@ func (l *LockWaits) takeFree() *pending {
 		l.retried[name] = w
 		p.then = append(p.then, func() {
 			delete(l.retried, name)
+			if l.waits[name] == nil && w.hidden() {
+				l.nextHidden, l.nextCheck = time.Time{}, time.Time{}
+			}
 			if l.waits[name] == nil {
 				l.buffer.Unmarked.Remove(name.Key)
 				l.buffer.Locked.End(name)
@@ -235,16 +242,6 @@ func (l *LockWaits) lasting() map[buffer.LockName]*lockWait {
 	maps.Copy(all, l.waits)
 	maps.DeleteFunc(all, func(_ buffer.LockName, w *lockWait) bool { return w.lapses() })
 	return all
-}
-
-// Oldest returns, by topic, when the oldest of the rows that keep a key waiting became due.
-func (l *LockWaits) Oldest() map[string]time.Time {
-	oldest := map[string]time.Time{}
-	for name, w := range l.lasting() {
-		queued := w.locked.Row.Queued
-		oldest[name.Topic] = instant.Earlier(cmp.Or(oldest[name.Topic], queued), queued)
-	}
-	return oldest
 }
 
 // Report lists the waits by topic and session.

@@ -21,7 +21,8 @@ const (
 	// narrowAfter is the number of such timeouts. After the first, the lock may just have ended.
 	narrowAfter = 2
 	// Only another write can show that such a lock has ended, and the other keys wait for that write.
-	// So a key rests for hiddenRest times the number of these keys, up to longestHiddenRest.
+	// So one key's outcomes are tried in each hiddenRest, and the next key's at once after a success. A key
+	// that waits for a split rests for hiddenRest times the number of these keys, up to longestHiddenRest.
 	hiddenRest        = 10 * time.Second
 	longestHiddenRest = time.Minute
 )
@@ -38,12 +39,22 @@ func (l *LockWaits) BeginHidden(items []*buffer.Item) {
 		}
 	}
 	l.Begin(items, locks)
+	l.nextHidden = time.Now().Add(hiddenRest)
 	for _, it := range items {
 		l.waits[buffer.LockNameOf(&it.Row)].until = time.Now().Add(rest)
 	}
 }
 
 func (w *lockWait) hidden() bool { return !w.until.IsZero() && !w.needsSpace() }
+
+// retryHidden frees the key whose outcomes have waited longest for their next try, if that is due.
+func (l *LockWaits) retryHidden(waits []*lockWait, now time.Time) {
+	if len(waits) == 0 || now.Before(l.nextHidden) {
+		return
+	}
+	first := slices.MinFunc(waits, func(a, b *lockWait) int { return a.until.Compare(b.until) })
+	l.free, l.nextHidden = append(l.free, buffer.LockNameOf(&first.locked.Row)), now.Add(hiddenRest)
+}
 
 // byKey divides the outcomes that have an item.
 func (p *pending) byKey() (parts []*pending) {
@@ -90,7 +101,7 @@ func (s *Settler) keyByKey(p *pending, fence driver.Fence) func(context.Context)
 			counts = append(counts, count)
 		}
 		return func() {
-			*p = pending{then: p.then, timeouts: narrowAfter - 1}
+			*p = pending{then: p.then, timeouts: narrowAfter}
 			for i, count := range counts {
 				count()
 				s.committed(parts[i])
