@@ -291,7 +291,7 @@ const (
 		WHERE lane = 0 RETURNING epoch`
 	insertLane  = `INSERT OR IGNORE INTO {{lane}} (lane) VALUES (0)`
 	insertRelay = `INSERT OR REPLACE INTO {{relay}} (instance, epoch, beat, host, version, claim)
-		VALUES (?1, ?2, 1, ?3, ?4, ?5)`
+		VALUES (?1, ?2, 0, ?3, ?4, ?5)`
 	// Package heartbeat describes the beat. ?4 is 1 if the relay attends, or else 0.
 	updateBeat = `UPDATE {{relay}} SET beat = max(beat / 2 + 1, ` + now + `) * 2 + ?4, unreachable = ?3
 		WHERE instance = ?1 AND epoch = ?2`

@@ -58,6 +58,9 @@ var ownershipCases = []testcase{
 		if len(two) != 2 || two[0].Fence != b || two[1].Fence != a {
 			t.Fatalf("members %+v", two)
 		}
+		if one[1].Beat != 0 { // others would take its missing report for that of an earlier release
+			t.Errorf("a relay that has only joined has the beat %d, want 0", one[1].Beat)
+		}
 		if two[0].Beat <= one[0].Beat || two[1].Beat != one[1].Beat {
 			t.Errorf("beats %d %d, then %d %d", one[0].Beat, one[1].Beat, two[0].Beat, two[1].Beat)
 		}
