@@ -55,7 +55,8 @@ public final class Handlers implements Relay.Handler {
     find(event.type()).handler().handle(event);
   }
 
-  Class<?> owner() {
+  /** Returns the class that has made this table, after which a relay names it. */
+  public Class<?> owner() {
     return owner;
   }
 

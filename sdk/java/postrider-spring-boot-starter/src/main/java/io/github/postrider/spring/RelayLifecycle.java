@@ -1,5 +1,6 @@
 package io.github.postrider.spring;
 
+import io.github.postrider.Handlers;
 import io.github.postrider.Names;
 import io.github.postrider.Received;
 import io.github.postrider.Relay;
@@ -78,7 +79,8 @@ final class RelayLifecycle implements SmartLifecycle, DisposableBean {
           "the handler \"" + name + "\" is @Async, so an event would count as delivered before it is handled"
               + " (hint: remove the annotation; the relay already calls the handler on several threads)");
     }
-    builder.handler(handler).handlerName(type.getName().replaceFirst("(?<=.)\\$.*", "") + "." + name);
+    Class<?> owner = handler instanceof Handlers table ? table.owner() : type;
+    builder.handler(handler).handlerName(owner.getName().replaceFirst("(?<=.)\\$.*", "") + "." + name);
   }
 
   private static void ifSet(String property, Consumer<String> setter) {
