@@ -20,7 +20,7 @@ import (
 const (
 	// quick is the longest time of a quick call.
 	quick = time.Second
-	// A type that has calls running needs so many quick ones in a row, the last a moment ago. One
+	// A type that has calls running needs so many quick ones, the last a moment ago. One
 	// quick call says little about a burst that follows it.
 	convincing = 4
 	// keptKinds bounds the memory. A kind that is forgotten proves itself again.
@@ -30,7 +30,7 @@ const (
 // kind groups the calls that probably take equally long.
 type kind struct{ topic, eventType string }
 
-// streak counts the latest calls of a kind, as far as they were quick.
+// streak counts the latest quick calls of a kind. A slow call halves it.
 type streak struct {
 	calls int
 	ended time.Time
@@ -108,7 +108,7 @@ func (p *places) release(c *call) {
 	}
 	now := time.Now()
 	if c.hung || now.Sub(c.began) > quick {
-		delete(p.streaks, c.kind)
+		p.streaks[c.kind] = streak{calls: p.streaks[c.kind].calls / 2} // an outlier must not end the proof
 	} else if !errors.Is(c.outcome, relay.ErrNotSent) {
 		p.streaks[c.kind] = streak{min(p.streaks[c.kind].calls+1, convincing), now}
 	}

@@ -60,6 +60,8 @@ type Request struct {
 	Topic, Type string
 	// InTx says that the call needs one of Config.Slots.
 	InTx bool
+	// Ignored says that the call does nothing, so that its success proves nothing.
+	Ignored bool
 	// Send passes the call to a library. It runs under the pool's lock, which keeps the calls in order.
 	Send func()
 	// Launch begins the call in another goroutine. Its context ends at the timeout.
@@ -88,8 +90,8 @@ const sharedFor = time.Minute
 type call struct {
 	name string
 	kind
-	inTx, inDrain bool
-	send          func() // nil once it has run, so that a hung call keeps no payload
+	inTx, inDrain, ignored bool
+	send                   func() // nil once it has run, so that a hung call keeps no payload
 
 	tries    int           // that wait for it now
 	queued   *list.Element // in queue or ahead
@@ -186,7 +188,7 @@ func (p *Pool) Close(ctx context.Context) bool {
 
 func (p *Pool) enqueue(r *Request) *call {
 	c := &call{
-		name: r.Name, kind: kind{r.Topic, r.Type}, inTx: r.InTx && p.cfg.Slots != nil, send: r.Send,
+		name: r.Name, kind: kind{r.Topic, r.Type}, inTx: r.InTx && p.cfg.Slots != nil, ignored: r.Ignored, send: r.Send,
 		started: make(chan struct{}), ended: make(chan struct{}),
 	}
 	c.queued = p.queue.PushBack(c)

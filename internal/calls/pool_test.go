@@ -169,3 +169,14 @@ func TestPool_RemembersLittleOfEndedCalls(t *testing.T) {
 		t.Errorf("%d calls, %d kinds and %d timeouts", len(p.byName), len(p.places.streaks), len(p.timeouts.last))
 	}
 }
+
+func TestTimeouts_AnIgnoredEventIsNoEvidence(t *testing.T) {
+	withEachLimit(t, 4, func(h *handler) {
+		result := h.try("slow", reports)
+		ignored := h.Try(h.t.Context(), &Request{Name: "viewed", Ignored: true, Launch: func(context.Context) { h.End("viewed", nil) }})
+		h.End("slow", TimedOut(errors.New("cancelled")))
+		if err := <-result; ignored != nil || !relay.IsUnavailable(err) {
+			h.t.Errorf("got %v and %v", ignored, err)
+		}
+	})
+}

@@ -43,7 +43,7 @@ func (t *timeouts) nextNumber() uint64 {
 
 // judge returns the result that the relay gets for an outcome.
 func (t *timeouts) judge(c *call, outcome error) error {
-	if outcome == nil {
+	if outcome == nil && !c.ignored {
 		t.passed = max(t.passed, c.number)
 		if c.inTx {
 			t.passedInTx = max(t.passedInTx, c.number)

@@ -112,7 +112,7 @@ func (b *Broker[T]) deliver(ctx context.Context, sent *relay.Event) error {
 	attempt := ability.AttemptOf(ctx)
 	e.Attempt, e.LastAttempt = attempt.Used+1, attempt.Last
 	name := sent.Database + "\x00" + sent.DedupID + "\x00" + sent.Topic + "\x00" + sent.Key // a replay has another
-	request := calls.Request{Name: name, Topic: sent.Destination, Type: e.Type, InTx: !entry.WithoutTx}
+	request := calls.Request{Name: name, Topic: sent.Destination, Type: e.Type, InTx: !entry.WithoutTx, Ignored: entry.Ignored}
 	return b.runner.run(ctx, request, func(ctx context.Context) error {
 		if !entry.WithoutTx {
 			return b.transact(ctx, e)

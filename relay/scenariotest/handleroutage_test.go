@@ -20,7 +20,7 @@ type dependency struct {
 
 // failing returns a dependency of a running instance, which goes down after both types have passed.
 func (w *world) failing(types string) *dependency {
-	d, v := new(dependency), w.version("*")
+	d, v := new(dependency), w.version("*", "-viewed")
 	v.work = func(_ context.Context, e relay.Event) error {
 		time.Sleep(time.Millisecond)
 		if d.down.Load() && relay.MatchTopic(types, e.Type) {
@@ -62,7 +62,8 @@ func TestHandlerOutage_OfAllTypesCostsOnlyProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		server := w.failing("*")
-		for range 1000 {
+		w.writeType("viewed", []string{"ignored"}, 0) // its success is no sign of health
+		for range 500 {
 			w.writeType("mail", []string{""}, 0)
 			w.writeType("placed", []string{""}, 0)
 		}

@@ -63,7 +63,10 @@ func (s *Stream) deliver(ctx context.Context, e *relay.Event) error {
 	if pool != s.calls {
 		s.withJobs.LoadOrStore(s.Destination(*e), true)
 	}
-	err = pool.Try(ctx, &calls.Request{Name: r.name, Topic: e.Destination, Type: e.Type, Send: func() { s.out.queue(r.head, r.body) }})
+	err = pool.Try(ctx, &calls.Request{
+		Name: r.name, Topic: e.Destination, Type: e.Type, Ignored: !s.Handles(cmp.Or(e.Type, e.Topic)),
+		Send: func() { s.out.queue(r.head, r.body) },
+	})
 	if failure, ok := errors.AsType[*raised](err); ok {
 		return explained{err, causeOf(failure.message, e)}
 	}

@@ -160,8 +160,7 @@ func (d *Destination) WorthSearching() bool {
 	if d.CustomerFails() { // an event that has reached the customer is held anyway
 		return false
 	}
-	othersMayPass := d.Judge.Pauses() <= SearchRounds || d.Judge.Types.Mixed()
-	doubtful := errclass.IsAmbiguous(d.Judge.Cause()) || !d.Judge.Asked() && othersMayPass
+	doubtful := errclass.IsAmbiguous(d.Judge.Cause()) || !d.Judge.Asked() && d.Judge.Pauses() <= SearchRounds
 	return doubtful && !d.Hangs() && !d.IsClosed()
 }
 

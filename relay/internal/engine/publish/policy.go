@@ -112,6 +112,8 @@ func (p *Policy) observe(b *Batch, errs []error) {
 		err := errs[i]
 		r := resultOf(it, err)
 		switch {
+		case err == nil && it.Unhandled(): // an ignored event passes in any outage
+			continue
 		case err == nil:
 		case errclass.Postponed(err), errclass.Refused(err) && errclass.Panicked(err): // the destination was not asked
 			continue
