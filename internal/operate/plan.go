@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -164,6 +165,9 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 	switch {
 	case a == Skip && !f.Named():
 		err = pl.findHead(ctx, p)
+	case a == Retry && !f.Named(): // a second call could overtake the one that runs
+		p.wanted = func(e Event) bool { return !waitnote.Runs(e.Cause) || !e.Due.After(now) }
+		err = pl.find(ctx, p, p.add)
 	case a == Cancel:
 		if err = pl.countUnsplit(ctx, p); err == nil {
 			err = pl.find(ctx, p, newCancellation(pl, p).add)

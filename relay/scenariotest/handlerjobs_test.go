@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -44,10 +45,11 @@ func TestHandlerStop_ALongCallHoldsOnlyItsKey(t *testing.T) {
 		stopsFirst, dies bool
 		result           error
 		calls            int64
+		attempts         int
 	}{
 		"it succeeds":          {calls: 1},
 		"the stop comes first": {stopsFirst: true, calls: 1},
-		"it fails":             {result: relay.Rejected(errRefused), calls: 2},
+		"it fails":             {result: relay.Rejected(errRefused), calls: 2, attempts: 1},
 		"its instance dies":    {dies: true, calls: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -55,7 +57,7 @@ func TestHandlerStop_ALongCallHoldsOnlyItsKey(t *testing.T) {
 				w, jobs := newWorld(t, memory.ServerConfig{}), longJobs{results: make(chan error)}
 				key, neighbour := keysOfLaneZero() // the first lane to move
 				others := append(keys(40), neighbour)
-				old := w.instance(jobs.in(w), forAnHour)
+				old := w.instance(jobs.in(w), handlerRoute(10), forAnHour)
 				w.writeType("report", []string{key}, 0)
 				w.writeType("placed", []string{key}, 1)
 				time.Sleep(20 * time.Second)
@@ -73,6 +75,10 @@ func TestHandlerStop_ALongCallHoldsOnlyItsKey(t *testing.T) {
 					time.Sleep(time.Second)
 				}
 				time.Sleep(10 * time.Minute)
+				plan, err := operate.New(w.db.OperatorBackend(), false).Plan(t.Context(), operate.Retry, operate.Filter{})
+				if err != nil || plan.Total != 0 {
+					t.Errorf("a retry of all events would take the running one: %+v (error: %v)", plan, err)
+				}
 				if jobs.begun.Load() != 1 {
 					t.Fatalf("%d calls at once", jobs.begun.Load())
 				}
@@ -84,6 +90,11 @@ func TestHandlerStop_ALongCallHoldsOnlyItsKey(t *testing.T) {
 				}
 				close(jobs.results)
 				w.drained(5 * time.Second)
+				for _, d := range w.db.Delivered() {
+					if d.Type == "report" && d.Attempts != c.attempts {
+						t.Errorf("%d attempts, want %d", d.Attempts, c.attempts)
+					}
+				}
 				if w.firsts([]string{key}, 2) > 0 || jobs.begun.Load() != c.calls {
 					t.Errorf("a duplicate, or %d calls instead of %d", jobs.begun.Load(), c.calls)
 				}

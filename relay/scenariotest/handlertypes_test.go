@@ -82,7 +82,7 @@ func TestHandlerTypes_ANewTypeWaitsForTheVersionThatHandlesIt(t *testing.T) {
 				time.Sleep(10 * time.Millisecond) // the old relay has not heard of it yet
 				w.writeType("paid", keys(40), 0)
 				w.writeType("placed", keys(40), 1)
-				time.Sleep(30 * time.Second)
+				time.Sleep(2 * time.Minute)
 				if held := fmt.Sprint(w.db.Held()); !strings.Contains(held, `the type "paid" has a handler in the instance on`) {
 					t.Errorf("the held rows do not tell the cause: %s", held)
 				}

@@ -131,7 +131,7 @@ func headReasons(e, head Event) []Reason {
 			Hint: advice.RetryOrSkip(advised(head)),
 		}}
 	case relay.HeldRetry:
-		if head.Cause == waitnote.StillRunning && head.DueInSeconds > 0 {
+		if waitnote.Runs(head.Cause) && head.DueInSeconds > 0 {
 			return []Reason{{Code: code + "_retry", Text: subject + " is held: " + head.Cause, Hint: "wait for that call to end"}}
 		}
 		if note, cause, ok := waitnote.Cut(head.Cause); ok && note.Until.After(note.Due()) {

@@ -8,6 +8,7 @@ package waitnote
 
 import (
 	"regexp"
+	"strings"
 	"time"
 )
 
@@ -55,3 +56,6 @@ func Cut(lastError string) (n Note, rest string, ok bool) {
 // StillRunning is the last error of a row that is held because a handler's call for it goes on,
 // although its lane has moved.
 const StillRunning = "its handler still runs in another instance, and a retry would start a second call"
+
+// Runs reports whether a last error ends with [StillRunning], which a crash marker can precede.
+func Runs(lastError string) bool { return strings.HasSuffix(lastError, StillRunning) }

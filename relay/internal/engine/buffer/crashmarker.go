@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/errclass"
 )
@@ -57,7 +58,7 @@ func CrashMarkerOf(r *driver.Row) (m CrashMarker) {
 	if r.LastError == errclass.ErrCrashed.Error() {
 		return CrashMarker{Sends: HandlerTrialAfter}
 	}
-	if parts := markerText.FindStringSubmatch(r.LastError); parts != nil {
+	if parts := markerText.FindStringSubmatch(strings.TrimSuffix(r.LastError, "; "+waitnote.StillRunning)); parts != nil {
 		m.Sends, _ = strconv.Atoi(parts[1])
 		m.Survived, _ = strconv.Atoi(parts[2])
 		m.Waited = parts[3] != ""

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
@@ -45,7 +46,8 @@ func (s *Screen) handledElsewhere(it *Item) (host string, found bool) {
 	return s.peers.HandlerOf(it.Type())
 }
 
-// awaitHandler holds an event for a tenth of its age, so that a wait that lasts costs few writes.
+// awaitHandler holds an event for a small part of its age: 3 seconds after a rollout of ten minutes.
+// A wait that lasts for hours then costs few writes.
 func (s *Screen) awaitHandler(it *Item, host string) driver.Mark {
 	cause := handledOn(host, it.Type())
 	s.awaitedType = it.Type()
@@ -53,8 +55,8 @@ func (s *Screen) awaitHandler(it *Item, host string) driver.Mark {
 		s.warnedOfType = time.Now()
 		s.Log.Warn("events wait for another instance", "cause", errclass.SafeError(cause), errclass.HintAttr(errclass.HintOf(cause)))
 	}
-	age := s.connection.Now().Sub(it.Row.Queued)
-	return it.Deferred(max(age/10, backoff.FirstRetry), cause)
+	age := s.connection.Now().Sub(instant.Later(it.Row.Queued, it.Row.Available))
+	return it.Deferred(max(age/200, backoff.FirstRetry), cause)
 }
 
 func handledOn(host, eventType string) error {

@@ -22,6 +22,7 @@ type batch struct {
 	turns    int    // the events of the key that has the most
 	retries  int    // the retry limit if it holds retries ([admit.RetryPace]), and otherwise 0
 	marked   bool   // it holds one event, which gets a crash marker
+	holdsKey bool   // when it returned, the table held its key for it ([keyHolds])
 	term     uint64 // of the lease
 	reserved buffer.Reservation
 	split    func(context.Context) []error // replaces the publish if its events are split
@@ -145,7 +146,7 @@ func (s *batcher) takeFrom(b *batch, d *destinations.Destination, retries bool, 
 			return
 		}
 		if d.IsHalfOpen() {
-			at = nextProbe(d, line, retries)
+			at = s.nextProbe(d, line, retries)
 		}
 		q := line[at]
 		var alone, marked, waits bool
@@ -213,9 +214,14 @@ func needsMarker(d *destinations.Destination, r *driver.Row, ramping bool) bool 
 }
 
 // nextProbe chooses the ready queue with which to probe a destination.
-func nextProbe(d *destinations.Destination, line []*buffer.Queue, retries bool) int {
+func (s *batcher) nextProbe(d *destinations.Destination, line []*buffer.Queue, retries bool) int {
 	if d.Outlet.Handler != nil {
-		mayPass := func(q *buffer.Queue) bool { return q.Len() > 0 && !d.Judge.Types.Fails(q.First().Type()) }
+		mayPass := func(q *buffer.Queue) bool {
+			if q.Len() == 0 || q.First().Unhandled() || s.waits(q.First()) {
+				return false
+			}
+			return !d.Judge.Types.Fails(q.First().Type())
+		}
 		if at := slices.IndexFunc(line, mayPass); at >= 0 {
 			return at
 		}

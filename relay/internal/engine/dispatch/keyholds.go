@@ -1,8 +1,10 @@
 package dispatch
 
 import (
+	"errors"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/env"
@@ -14,9 +16,9 @@ import (
 // keyHolds lets a lane move while a handler's call goes on in it, which can take minutes.
 //
 // The call's row is marked as waiting for a retry, and the mark is renewed like a lease. The lane's
-// next owner then leaves that key alone, and delivers the others. If the call succeeds, its row is
-// settled as usual. If it fails, the hold ends at once, and the new owner makes the next attempt.
-// If this relay dies, the hold runs out.
+// next owner then leaves that key alone, and delivers the others. The call's outcome is recorded as
+// usual, and the new owner makes any further attempt. If the call hangs or this relay dies,
+// the hold runs out.
 type keyHolds struct {
 	*env.Env
 	length    time.Duration
@@ -28,9 +30,9 @@ type keyHolds struct {
 }
 
 type keyHold struct {
-	text      string // the row's last error
-	renewAt   time.Time
-	committed bool
+	text    string // the row's last error
+	renewAt time.Time
+	until   time.Time // zero until the first mark has committed
 }
 
 // longCall is how long a lane that should move waits for a call.
@@ -54,7 +56,7 @@ func (k *keyHolds) step(now time.Time, inFlight map[*batch]time.Time) {
 	for b, h := range k.holds {
 		text := waitnote.StillRunning
 		if m := k.slowStart.marked[b]; m != nil {
-			text = m.marker.String()
+			text = m.marker.String() + "; " + text
 		}
 		due := text != h.text || k.Loop.Reached(h.renewAt, now)
 		if !due || !k.mayWrite(b, now) {
@@ -63,7 +65,7 @@ func (k *keyHolds) step(now time.Time, inFlight map[*batch]time.Time) {
 		h.text, h.renewAt = text, now.Add(k.length/4)
 		mark := b.Items[0].Deferred(k.length, nil)
 		mark.Error = text
-		k.settler.Mark(nil, mark, func() { h.committed = true })
+		k.settler.Mark(nil, mark, func() { h.until = now.Add(k.length) })
 	}
 }
 
@@ -81,19 +83,23 @@ func (k *keyHolds) mayWrite(b *batch, now time.Time) bool {
 }
 
 // has reports whether the table holds a batch's key, so that its lane need not wait.
-func (k *keyHolds) has(b *batch) bool { return k.holds[b] != nil && k.holds[b].committed }
+func (k *keyHolds) has(b *batch) bool {
+	return k.holds[b] != nil && time.Now().Before(k.holds[b].until)
+}
 
 // returned ends a batch's hold, before its result is recorded.
 func (k *keyHolds) returned(b *batch, err error) {
 	if k.holds[b] == nil {
 		return
 	}
+	b.holdsKey = k.has(b) && k.mayWrite(b, time.Now())
 	delete(k.holds, b)
 	it := b.Items[0]
 	k.settler.Unmark(it)
-	getsVerdict := err == nil || errclass.Refused(err) && k.lease.Decides(&it.Row, b.term)
-	keepsMarker := b.marked && k.slowStart.brokeOff(b, err)
-	if !getsVerdict && !keepsMarker && k.mayWrite(b, time.Now()) {
-		k.settler.Mark(nil, it.Deferred(0, err), nil)
+	decides := b.holdsKey || k.lease.Decides(&it.Row, b.term)
+	getsVerdict := err == nil || errclass.Refused(err) && decides
+	runsOut := errors.Is(err, ability.ErrOverdue) || b.marked && k.slowStart.brokeOff(b, err)
+	if !getsVerdict && !runsOut && k.mayWrite(b, time.Now()) {
+		k.settler.Mark(nil, it.Deferred(errclass.RetryDelay(err), err), nil)
 	}
 }

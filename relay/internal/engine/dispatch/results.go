@@ -135,7 +135,7 @@ func (r *resultHandler) learn(b *batch, errs []error, accepted int, took time.Du
 // are dropped come back in order with a later fetch.
 func (r *resultHandler) keyFailed(b *batch, failed []*buffer.Item, err error) {
 	head := failed[0]
-	decides := r.lease.Decides(&head.Row, b.term)
+	decides := r.lease.Decides(&head.Row, b.term) || b.holdsKey && errclass.Refused(err)
 	if !decides && (errclass.Refused(err) || errclass.IsAmbiguous(err)) {
 		r.buffer.Drop(head.Queue, failed)
 		return

@@ -68,9 +68,10 @@ func crashedTrials(it *buffer.Item) int {
 	return buffer.CrashMarkerOf(&it.Row).Sudden() - buffer.HandlerTrialAfter
 }
 
-// trialsLeft includes the one that is about to begin.
+// trialsLeft includes the one that is about to begin. Earlier failures never take away the shared trial.
 func trialsLeft(it *buffer.Item) int {
-	return max(it.Queue.Topic.Route.Policy.MaxCrashes-it.Row.Attempts, 1) - crashedTrials(it)
+	limit := it.Queue.Topic.Route.Policy.MaxCrashes
+	return max(limit-it.Row.Attempts, min(limit, 2), 1) - crashedTrials(it)
 }
 
 // sharesTrial reports whether other events may run during a batch's trial.
