@@ -171,9 +171,9 @@ func (p *patient) cure(f doctor.Finding, first string) {
 // backlogAndDisk is the same on every kind of database.
 func (p *patient) backlogAndDisk(analyze ...string) {
 	p.t.Helper()
-	p.DiskBudget = 1 << 20
-	p.passes("backlog")
 	p.until("no check of the disk without a budget", func(c doctor.Checkup) bool { return !slices.Contains(c.Checked, "disk") })
+	p.DiskBudget = 1 << 20
+	p.passes("backlog", "disk")
 	key, large := "key", "zeroblob(4000000)"
 	switch p.Dialect {
 	case outbox.Postgres:
