@@ -132,7 +132,7 @@ func TestHandlerCrash_UsesTheAttemptsOfItsEventOnly(t *testing.T) {
 				w.put("orders", "bad", "behind")
 				w.write("mail", keys(20), 2)
 				crashes := w.supervise(c.instances, container, handlerRoute(c.attempts))
-				if most := len(c.poison) * (c.attempts + 3); crashes > most {
+				if most := len(c.poison) * (max(c.attempts, 2) + 3); crashes > most { // a shared trial comes before the last
 					t.Errorf("%d crashes, want at most %d", crashes, most)
 				}
 				if len(w.db.Dead()) != len(c.poison) || len(w.db.Delivered()) != 46 {
@@ -184,7 +184,7 @@ func TestHandlerCrash_BlocksItsEventWithoutALimitOfAttempts(t *testing.T) {
 	inAndOutOfContainers(t, func(t *testing.T, w *world, container bool) {
 		w.put("orders", "bad", "!kills")
 		crashes := w.supervise(1, container, handlerRoute(0))
-		if held := w.db.Held(); crashes > 4 || len(held) != 1 || held[0].State != relay.HeldBlocked {
+		if held := w.db.Held(); crashes > 5 || len(held) != 1 || held[0].State != relay.HeldBlocked {
 			t.Errorf("after %d crashes: %+v", crashes, held)
 		}
 	})
@@ -239,9 +239,9 @@ func TestHandlerCrash_SuspectsRunOneAtATimeBesideOtherEvents(t *testing.T) {
 		}
 		_, err := w.db.Connect().Settle(t.Context(), relay.Settlement{Marks: marks})
 		testutil.Must(t, err)
-		for run := range 4 {
+		for run, attempts := range []int{0, 10, 10, 10} {
 			var jobs longJobs
-			n := w.instance(jobs.in(w), handlerRoute(10), forAnHour)
+			n := w.instance(jobs.in(w), handlerRoute(attempts), forAnHour)
 			w.until(time.Minute, "a trial", func() bool { return jobs.begun.Load() > 0 })
 			w.writeType("placed", keys(20), run)
 			w.until(5*time.Second, "the other events", func() bool { return len(w.db.Pending()) == 80 })

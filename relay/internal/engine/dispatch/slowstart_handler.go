@@ -23,7 +23,7 @@ import (
 //   - Trials begin at the second crash. They run one at a time, but beside ordinary events, because a
 //     call can take minutes. Another event may then have caused a crash, so only the marker counts it.
 //   - The last trial that the route's MaxCrashes allows runs alone. If it crashes too, all of them become
-//     attempts, and the event is given up. Without a limit, there is one trial, and the event is blocked.
+//     attempts, and the event is given up. Without a limit, there are two trials, and the event is blocked.
 
 // exitTime is how far apart the parent's end may break a call and stop the relay, in either order.
 const exitTime = time.Second
@@ -68,10 +68,10 @@ func crashedTrials(it *buffer.Item) int {
 	return buffer.CrashMarkerOf(&it.Row).Sudden() - buffer.HandlerTrialAfter
 }
 
-// trialsLeft includes the one that is about to begin. Earlier failures never take away the shared trial.
+// trialsLeft includes the one that is about to begin. Whatever the limit is, the first is a shared one.
 func trialsLeft(it *buffer.Item) int {
 	limit := it.Queue.Topic.Route.Policy.MaxCrashes
-	return max(limit-it.Row.Attempts, min(limit, 2), 1) - crashedTrials(it)
+	return max(limit-it.Row.Attempts, 2) - crashedTrials(it)
 }
 
 // sharesTrial reports whether other events may run during a batch's trial.
@@ -106,7 +106,7 @@ func (s *slowStart) owesAttempts(it *buffer.Item) bool {
 
 // chargeTrials counts the earlier trials as attempts, and returns the result of the last.
 func chargeTrials(it *buffer.Item) error {
-	it.AddAttempts(crashedTrials(it) - 1)
+	it.AddAttempts(min(crashedTrials(it), it.Queue.Topic.Route.Policy.MaxCrashes) - 1)
 	if it.Queue.Topic.Route.Policy.IsLast(it.Row.Attempts + 1) {
 		return errclass.Rejected(errclass.ErrCrashed)
 	}
