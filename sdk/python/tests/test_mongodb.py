@@ -4,7 +4,6 @@ import asyncio
 import functools
 import inspect
 import os
-import sys
 from contextlib import suppress
 from hashlib import sha256
 from threading import Event as Signal
@@ -391,7 +390,6 @@ def test_a_bound_session_works(mongodb):
     assert counts(mongodb) == [1, 1, 0]
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="the call of a coroutine function is not noticed")
 def test_a_forgotten_await_prevents_the_commit(mongodb):
     async def main():
         async with AsyncMongoClient(url()) as client:
