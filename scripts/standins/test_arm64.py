@@ -18,6 +18,6 @@ class UnderQemu(unittest.TestCase):
     def test_demo(self) -> None:
         print(run("qemu-aarch64", "--version").splitlines()[0], flush=True)
         # The demo has a lease of two seconds, which an emulated relay cannot keep behind other work.
-        emulated = ["nice", "-n", "-10", "unshare", "--map-root-user", "--mount", "sh", "-ec", WITH_QEMU, "sh"]
+        emulated = ["nice", "-n-10", "unshare", "--map-root-user", "--mount", "sh", "-ec", WITH_QEMU, "sh"]
         self.assertIn("linux/arm64", run(*emulated, build("linux/arm64"), "version"))
         self.assertRegex(run(*emulated, build("linux/arm64"), "demo", "--events=200"), DEMO_PASSED)
