@@ -17,7 +17,7 @@ import (
 //
 // The URL then counts as hanging, and its requests get the whole timeout.
 
-var errGaveWay = fmt.Errorf("no answer: %w early, for another URL of its host (setting relay.publish_timeout prevents that)", context.DeadlineExceeded)
+var errGaveWay = fmt.Errorf("no answer: request cancelled early, because other URLs of this host were waiting (setting relay.publish_timeout prevents that): %w", context.DeadlineExceeded)
 
 const giveWayEvery = 250 * time.Millisecond
 

@@ -100,7 +100,7 @@ func (r *rivalDetector) findings(ctx context.Context, sess *session, joined bool
 		return nil, err
 	}
 	return []relay.Finding{{
-		Problem: "table " + sess.table.Source + ": something else marks its rows as sent or deletes them, and the relay does not send a row that ends before it is read",
+		Problem: "table " + sess.table.Source + ": something else marks its rows as sent or deletes them, and rows that it marks or deletes first are never sent",
 		Hint:    "turn off the application's own dispatcher or completion of events, or exclude its rows with where",
 	}}, nil
 }
