@@ -97,3 +97,12 @@ func TestHelp_BeginsWithDemoAndInit(t *testing.T) {
 		t.Errorf("other commands come first:\n%s", help)
 	}
 }
+
+func TestHelp_LeavesOutTheFlagsOfTheLibraries(t *testing.T) {
+	t.Parallel()
+	help := clitest.Must(t, nil, "relay", "--help")
+	clitest.Contains(t, help, "--once", "--log-format")
+	if shown := regexp.MustCompile(`--(until-stdin-closes|report-start|handler-\w+|\w+-schema)`).FindAllString(help, -1); shown != nil {
+		t.Errorf("the help shows %q", shown)
+	}
+}

@@ -63,7 +63,8 @@ func (c *initCommand) run(ctx context.Context) error {
 	case err != nil:
 		return err
 	case len(cfg.Brokers) != 1:
-		return wrongWithHint("pass --broker URL; to try Postrider without a broker, pass --broker stdout:", "init needs exactly one broker")
+		return wrongWithHint("pass --broker URL; to try Postrider without a broker, pass --broker stdout: "+
+			`(a handler in your application needs no broker and no file, only "postrider migrate up")`, "init needs exactly one broker")
 	case c.topic == "":
 		return wrong("--topic is empty")
 	}

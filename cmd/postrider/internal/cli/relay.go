@@ -55,6 +55,9 @@ func newRelayCommand(a *app) *cobra.Command {
 	cmd.Flags().StringVar(&c.assembler.handler, "handler-name", "", "tell other relays that the default broker is the parent's handler of this `name`")
 	addApplicationFlags(cmd, &c.parent)
 	c.dry, c.child = newDryRun(a, cmd), newChildMode(a.term, cmd)
+	for _, name := range []string{"until-stdin-closes", "report-start", "handler-stream", "handler-name", "writer-schema", "current-schema"} {
+		cmd.Flag(name).Hidden = true // only the libraries pass it
+	}
 	return cmd
 }
 

@@ -19,16 +19,22 @@ databases:
     # How long delivered events are kept, for "postrider tail" and "postrider replay".
     retention: 24h
 
-# The message brokers that the relay publishes to.
+# The message brokers that the relay publishes to. You need none if your application starts
+# the relay with a handler, from the library for Go, Python, Node.js or Java.
 brokers:
   - name: default%s
 
 # Without routes, each event goes to the destination that has the name of its topic.
 # With routes, the first matching route wins, and an event that matches none stays pending.
 # A route with "branches" sends each event to several places.
+# By default, a rejected event is retried without limit, while later events of its key wait.
+# After "max_attempts", "on_failure" applies: "dead_letter" sets the event aside so that its
+# key continues, and "block" keeps the key waiting for an operator.
 # routes:
 #   - topic: "orders.*"
 #     destination: "shop.{topic}"
+#     max_attempts: 20
+#     on_failure: dead_letter
 #   - topic: "*"
 
 # The relay serves its web page, health checks and metrics at this address.

@@ -22,13 +22,22 @@ func Configuration(repository fs.FS) (string, error) {
 	p := newPage("Configuration", "cmd/postrider/internal/config/config.go and the brokers' Config comments")
 	p.block("These are the settings of `postrider.yaml`. See also [an example, environment variables and secrets](input.md), " +
 		"[the fields of `columns`](../guides/mapping.md) and [the brokers' pages](brokers/README.md).")
+	var imported [][]string
 	for section := range reflect.TypeFor[config.Config]().Fields() {
 		p.block("## " + section.Tag.Get("yaml"))
 		p.block(prose(section.Tag.Get("doc")))
 		if section.Type.Kind() == reflect.Slice {
 			p.block("This is a list, and each item has these settings:")
 		}
-		p.table(settingRows("", section.Type), "Setting", "Value", "Default", "Meaning")
+		var rows [][]string
+		for _, row := range settingRows("", section.Type) {
+			if strings.HasPrefix(row[0], "`debezium.") {
+				imported = append(imported, row)
+			} else {
+				rows = append(rows, row)
+			}
+		}
+		p.table(rows, "Setting", "Value", "Default", "Meaning")
 	}
 	p.block("## Options of each broker")
 	folders, err := fs.ReadDir(repository, "broker")
@@ -45,6 +54,9 @@ func Configuration(repository fs.FS) (string, error) {
 			p.table(rows, "Option", "Meaning")
 		}
 	}
+	p.block("## Settings imported from Debezium")
+	p.block("[`postrider import debezium`](../guides/migrate/debezium.md) writes these settings of a [broker](#brokers). You seldom need to edit them.")
+	p.table(imported, "Setting", "Value", "Default", "Meaning")
 	return p.String(), nil
 }
 
