@@ -18,5 +18,6 @@ if [ ! -f "$peers/installed" ]; then
 	"$peers/python/bin/pip" install -q "pgqueuer[asyncpg]==$pgqueuer" uvloop
 	touch "$peers/installed"
 fi
+go build -o "$peers/benchworker" ./examples/internal/benchworker
 unset POSTRIDER_TEST_TMPDIR # commits must reach a disk
 exec go test ./internal/test/handlerbench -run xxx -bench Handlers -benchtime 1x "$@"

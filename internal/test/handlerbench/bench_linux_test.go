@@ -2,6 +2,7 @@ package handlerbench
 
 import (
 	"bufio"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -19,8 +20,14 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
+var (
+	rounds   = flag.Int("rounds", 3, "how often each contestant is measured")
+	percent  = flag.Int("percent", 100, "the size of the backlogs, relative to those of the manual")
+	language = flag.String("language", "", "measure only the columns that begin with this text")
+)
+
 const (
-	rounds   = 3
+	goInTx   = "Go in a transaction"
 	patience = 2 * time.Minute
 
 	jobs = `(SELECT n, jsonb_build_object('n', n, 'of', $1::int, 'ms', $2::int, 'pad', repeat('0', 260)) AS job
@@ -30,6 +37,8 @@ const (
 		SELECT 0, 'bench', 'queued', convert_to(job::text, 'UTF8') FROM ` + jobs
 	intoGraphile = `SELECT count(*) FROM graphile_worker.add_jobs(ARRAY(SELECT json_populate_record(NULL::graphile_worker.job_spec,
 		json_build_object('identifier', 'bench', 'payload', job)) FROM ` + jobs + `))`
+	intoRiver = `WITH added AS (INSERT INTO river_job (kind, max_attempts, args) SELECT 'bench', 25, job FROM ` + jobs + `)
+		SELECT pg_notify('public.river_insert', '{"queue": "default"}')`
 )
 
 type contestant struct{ language, name, table, insert string }
@@ -39,6 +48,10 @@ var contestants = []contestant{
 	{"Node.js", "graphile-worker", "graphile_worker._private_jobs", intoGraphile},
 	{"Python", "Postrider", "outbox", intoOutbox},
 	{"Python", "PgQueuer", "pgqueuer", intoPgqueuer},
+	{"Go", "Postrider", "outbox", intoOutbox},
+	{"Go", "River", "river_job", intoRiver},
+	{goInTx, "Postrider", "outbox", intoOutbox},
+	{goInTx, "River", "river_job", intoRiver},
 }
 
 // figures are the table's rows, in the order in which they are measured.
@@ -65,8 +78,9 @@ func BenchmarkHandlers(b *testing.B) {
 		figure string
 	}
 	results := map[cell][]float64{}
-	for range rounds {
-		for _, c := range contestants {
+	chosen := slices.DeleteFunc(slices.Clone(contestants), func(c contestant) bool { return !strings.HasPrefix(c.language, *language) })
+	for range *rounds {
+		for _, c := range chosen {
 			w := startWorker(b, c, server.Database(b, testenv.Migrated(outbox.Names{})))
 			w.handle(200, 0) // it opens its connections
 			for _, f := range figures {
@@ -76,13 +90,13 @@ func BenchmarkHandlers(b *testing.B) {
 		}
 	}
 	fmt.Print("\n| 32 calls at once |")
-	for _, c := range contestants {
+	for _, c := range chosen {
 		fmt.Printf(" %s, %s |", c.language, c.name)
 	}
-	fmt.Println("\n|" + strings.Repeat("---|", 1+len(contestants)))
+	fmt.Println("\n|" + strings.Repeat("---|", 1+len(chosen)))
 	for _, f := range figures {
 		fmt.Printf("| %s |", f.name)
-		for _, c := range contestants {
+		for _, c := range chosen {
 			fmt.Printf(" "+f.format+" |", median(results[cell{c, f.name}]))
 		}
 		fmt.Println()
@@ -101,12 +115,21 @@ type worker struct {
 	log   testutil.Buffer
 }
 
-func startWorker(b *testing.B, c contestant, url string) *worker {
-	program, script := "node", "../../../sdk/typescript/bench/handlers.mjs"
-	if c.language == "Python" {
-		program, script = filepath.Join(os.Getenv("HANDLER_PEERS"), "python/bin/python3"), "../../../sdk/python/tools/benchmark_handlers.py"
+func (c contestant) command(b *testing.B, url string) *exec.Cmd {
+	ctx, peers := b.Context(), os.Getenv("HANDLER_PEERS")
+	switch c.language {
+	case "Node.js":
+		return exec.CommandContext(ctx, "node", "../../../sdk/typescript/bench/handlers.mjs", c.name, url, testenv.Command(b))
+	case "Python":
+		python := filepath.Join(peers, "python/bin/python3")
+		return exec.CommandContext(ctx, python, "../../../sdk/python/tools/benchmark_handlers.py", c.name, url, testenv.Command(b))
+	default:
+		return exec.CommandContext(ctx, filepath.Join(peers, "benchworker"), "-tx="+strconv.FormatBool(c.language == goInTx), c.name, url)
 	}
-	w := &worker{contestant: c, b: b, cmd: exec.CommandContext(b.Context(), program, script, c.name, url, testenv.Command(b))}
+}
+
+func startWorker(b *testing.B, c contestant, url string) *worker {
+	w := &worker{contestant: c, b: b, cmd: c.command(b, url)}
 	w.cmd.Stderr = &w.log
 	output, err := w.cmd.StdoutPipe()
 	testutil.Must(b, err)
@@ -154,6 +177,7 @@ func (w *worker) handle(count, milliseconds int) time.Duration {
 }
 
 func (w *worker) rate(count, milliseconds int) float64 {
+	count = max(1, *percent*count/100)
 	return float64(count) / w.handle(count, milliseconds).Seconds()
 }
 

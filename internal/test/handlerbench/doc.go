@@ -4,7 +4,13 @@
 // once. Postrider has its defaults otherwise, and the peers work in batches. A payload has about 300
 // bytes, and each event has its own key.
 //
+// In the columns "Go in a transaction", the handler also inserts a row that must commit exactly once.
+// Postrider uses its inbox for that, and River completes the job in the same transaction. River's
+// FetchCooldown is 2 ms in place of 100 ms.
+//
 // One writer commits a group of jobs with SQL, and measures from its COMMIT until the worker says that
 // it has handled them all. A large group gives a rate, and groups of one give the latency. The
 // contestants take turns, and each figure is the median of three rounds.
+//
+// ARGS="-language Go" measures one language, and ARGS="-rounds 1 -percent 2" only checks the set-up.
 package handlerbench
