@@ -98,7 +98,7 @@ func (sp *splitter) choose(ctx context.Context, tx transaction, part branches.Pa
 			return rows, i, nil
 		}
 		if size > limits.Rewritable(ctx) {
-			return nil, 0, branches.Refused(fmt.Errorf("one of its columns has %d bytes, too large for the relay's memory", size))
+			return nil, 0, branches.Refused(fmt.Errorf("its payload, headers, type or content type has %d bytes, too large for the relay's memory", size))
 		}
 		rows = append(rows, row)
 	}
