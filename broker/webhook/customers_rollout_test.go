@@ -97,3 +97,35 @@ func TestCustomers_ALockedRowIsNotExcused(t *testing.T) {
 		}
 	})
 }
+
+func TestCustomers_ABacklogIsExcusedOnlyIfItsCustomerCausesIt(t *testing.T) {
+	t.Parallel()
+	for cause, excused := range map[string]bool{"the rate limit": false, "a slow customer": true, "a dead customer": true} {
+		t.Run(cause, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, stop := start(t, forCustomers, threeDays, func(r *request) int {
+					switch cause {
+					case "a dead customer":
+						return 503
+					case "a slow customer":
+						r.takes = 3 * time.Second
+					}
+					return 200
+				})
+				stop()
+				w.writeTo("a", 2000)
+				r, stop := w.join(forCustomers, threeDays, func(c *relay.Config) {
+					if !excused {
+						c.MaxRate = 2
+					}
+				})
+				time.Sleep(time.Minute)
+				got := r.Status(t.Context()).Databases[0].Report.Topics[0]
+				if excused && got.HeldUpSeconds > 0 || !excused && got.HeldUpSeconds < 50 {
+					t.Errorf("%+v", got)
+				}
+				stop()
+			})
+		})
+	}
+}

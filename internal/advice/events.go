@@ -37,7 +37,7 @@ func RetryOrSkip(e Event) string {
 
 // OrSkip completes a remedy in an error that does not know its event.
 func OrSkip(remedy string) string {
-	return remedy + ", and then retry the event; skipping it instead " + overtaken
+	return remedy + ", and then retry; skipping the event instead " + overtaken
 }
 
 // CancelEvent is for an event that will be sent unless the operator objects.

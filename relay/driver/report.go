@@ -47,8 +47,8 @@ type TopicReport struct {
 	// Customers says that a relay sends the topic to customers, so that old events and dead letters are
 	// no incident. It is false in the report of a store.
 	Customers bool `json:"customers,omitempty"`
-	// HeldUpSeconds is for how long events of such a topic have waited for a lock, for disk space
-	// or for a change of branches. That is an incident.
+	// HeldUpSeconds is for how long events of such a topic have waited for a lock, for disk space,
+	// for a change of branches or for the relay's own limits. That is an incident.
 	HeldUpSeconds float64 `json:"held_up_seconds,omitempty"`
 }
 

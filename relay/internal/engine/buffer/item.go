@@ -73,6 +73,15 @@ func (it *Item) Standing() judge.Standing { return it.Dest.Judge.Standing(it.Eve
 // IsRetry reports whether an event has failed before, or was held because others failed.
 func (it *Item) IsRetry() bool { return ShowsFailure(&it.Row) || it.Standing().Rank > 0 }
 
+// IsNext reports whether the event is the first of a queue that is ready for a batch.
+func (it *Item) IsNext() bool {
+	q := it.Queue
+	if q == nil || q.Len() == 0 {
+		return false
+	}
+	return q.ready && q.First() == it
+}
+
 // Queue holds the waiting rows of one key, in order. A key is in at most one batch at a time, so
 // its queue is not ready while some of its rows are being sent. A row with an empty key has a
 // queue of its own, which is in no map.

@@ -130,7 +130,7 @@ func (s *Screen) Problem(row *driver.Row) error {
 	case len(row.ContentType) > maxNameBytes:
 		flaw = fmt.Sprintf("its content_type is longer than %d bytes", maxNameBytes)
 	}
-	return errclass.Hint(errors.New("the event cannot be sent: "+flaw), advice.OrSkip("correct its row"))
+	return errclass.Hint(errors.New("the event cannot be sent: "+flaw), advice.OrSkip("correct the event"))
 }
 
 // LogExpired reports the events that have expired together.
