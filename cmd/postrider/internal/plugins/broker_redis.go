@@ -3,7 +3,7 @@ package plugins
 import (
 	"cmp"
 	"context"
-	"log"
+	"log" //nolint:depguard // other libraries write to this logger
 
 	client "github.com/redis/go-redis/v9"
 

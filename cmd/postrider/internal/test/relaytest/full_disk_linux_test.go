@@ -26,7 +26,7 @@ func smallDisk(t *testing.T) string {
 	tier.Full(t)
 	dir, err := os.MkdirTemp("", "postrider-disk") //nolint:usetesting // the server's user must reach it
 	testutil.Must(t, err)
-	t.Cleanup(func() { os.Remove(dir) })
+	t.Cleanup(func() { _ = os.Remove(dir) })
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=24m"); err != nil {
 		tier.Missing(t, "the right to mount a tmpfs", "run the test as root")
 	}
@@ -172,7 +172,7 @@ func TestLog_AStalledOrClosedPipeStopsNothing(t *testing.T) {
 				t.Fatal("the pipe is not full")
 			}
 			if state == "closed" {
-				reader.Close()
+				_ = reader.Close()
 			}
 			var events strings.Builder
 			relay := exec.CommandContext(t.Context(), os.Args[0], "relay", "--broker", "stdout:")
