@@ -28,6 +28,8 @@ type configLoader struct {
 	loaded bool
 	// manySchemas says that the command accepts a pattern of schemas.
 	manySchemas bool
+	// brokerOptional says that the command works on the databases.
+	brokerOptional bool
 	// ofApplication says that a library runs the command.
 	ofApplication bool
 	// stream leads to the handler that is the broker "default". It is nil unless a library has opened one.
@@ -75,7 +77,7 @@ func (l *configLoader) loadFile(read *config.File) (*config.Config, error) {
 		Secrets:  l.term.secrets,
 		Read:     read,
 
-		OfApplication: l.ofApplication,
+		OfApplication: l.ofApplication, BrokerOptional: l.brokerOptional,
 
 		Consumer: l.flags.consumer, Only: l.flags.only, ConsumerFlags: l.consumerFlags,
 	}, known)
@@ -123,6 +125,7 @@ var errNoDatabase = errors.New("no database is configured")
 // databases returns the databases that a subcommand works on: all of the
 // configuration, or the one that --only names.
 func (l *configLoader) databases() ([]config.Database, *config.Config, error) {
+	l.brokerOptional = true
 	cfg, err := l.load()
 	if err != nil {
 		return nil, nil, err

@@ -18,6 +18,8 @@ type Config struct {
 	Metrics Metrics `yaml:"metrics" doc:"Additional names for metrics, and the limit on their label values."`
 	// Log: the log.
 	Log Log `yaml:"log" doc:"The level and format of the log."`
+
+	brokerOptional bool
 }
 
 // Database is one database with an outbox.

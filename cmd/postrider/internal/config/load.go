@@ -26,6 +26,8 @@ type Sources struct {
 	// OfApplication says that a library has passed its application's database and names. A file
 	// with several databases then keeps its URLs, and has those names as its defaults.
 	OfApplication bool
+	// BrokerOptional accepts routes without a broker, as in the file of a library's relay.
+	BrokerOptional bool
 	// Consumer narrows the configuration to the consumer of this name. Only, the value of
 	// --only, then names its database.
 	Consumer, Only string
@@ -77,6 +79,7 @@ func Load(s Sources, known Known) (*Config, error) {
 	c.overlay(s, known, lookup, problems)
 	selected := c.selectConsumer(s, problems)
 	c.readURLs(s, problems)
+	c.brokerOptional = s.BrokerOptional
 	c.check(known, problems)
 	if err := problems.err(); err != nil {
 		return nil, err

@@ -33,7 +33,7 @@ func (c *Config) completeRoutes(problems *Problems) {
 	}
 	targets := c.Targets()
 	if len(c.Brokers) == 0 {
-		if len(targets) > 0 {
+		if len(targets) > 0 && !c.brokerOptional {
 			problems.add("brokers", "missing: there are routes")
 		}
 		return

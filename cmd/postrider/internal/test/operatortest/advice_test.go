@@ -277,3 +277,16 @@ func TestAdvice_ForceReplacesOnlyTheFile(t *testing.T) {
 	d.says(d.file(toBoth), "relay --once")
 	d.want("1", "1", "1")
 }
+
+// The steps in the log of a library's relay have its file, in which the handler stands for the broker.
+func TestAdvice_WorksWithTheFileOfALibrary(t *testing.T) {
+	d := newDrill(t)
+	d.write("1")
+	d.shop.Exec(t, "UPDATE outbox SET held = 'blocked'")
+	file := clitest.PutFile(t, d.dir, "postrider.yaml", "routes: [{max_attempts: 110}]")
+	for _, command := range []string{"why 1", "events --json", "pause --topic mails", "resume --topic mails"} {
+		clitest.Must(t, d.shop.Env(), append(strings.Fields(command), "--config", file)...)
+	}
+	clitest.Contains(t, d.paste(d.says(file, "status --database "+d.shop.URL), "retry"), "done=2")
+	clitest.Contains(t, d.says(file, "relay --once --database "+d.shop.URL), "brokers: missing")
+}
