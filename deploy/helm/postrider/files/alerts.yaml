@@ -21,7 +21,7 @@ groups:
           summary: "An event of {{ $labels.topic }} in {{ $labels.database }} has waited for {{ $value | humanizeDuration }}."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxeventslate
 
-      # It replaces OutboxEventsLate for the events that go to customers.
+      # It replaces OutboxEventsLate for an outage on the way to customers.
       - alert: OutboxCustomersUnserved
         expr: |
           max by (job, database) (max_over_time(outbox_unserved_customers[90s])) > 0
