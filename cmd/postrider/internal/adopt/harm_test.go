@@ -163,7 +163,7 @@ func TestPropose_AsksIfTwoColumnsCouldBeTheKey(t *testing.T) {
 	}
 	checkShapes(t, map[string]shape{
 		"a routing key and an aggregate": {with("routing_key text!", "aggregate_id text!"), "--key aggregate_id | --key routing_key", has("key: routing_key")},
-		"a routing key and a reference":  {with("routing_key text!", "order_id bigint!"), "--key order_id", has("key: order_id")},
+		"a routing key and a reference":  {with("exchange text!", "routing_key text!", "order_id bigint!"), "--key order_id", has("key: order_id")},
 		"two keys":                       {with("entity_id text!", "shard_key text!"), "--key entity_id | --key shard_key", nil},
 		"a key and a reference":          {table: with("aggregate_id text!", "user_id bigint!"), has: has("key: aggregate_id")},
 		"a routing key alone":            {table: with("routing_key text!"), has: has("key: routing_key")},

@@ -74,13 +74,17 @@ func isCalledKey(c *Column) bool {
 }
 
 // askForKey asks if several columns could be the key, because the wrong one lets events overtake each
-// other. A routing key often names the kind of event, so it comes last, and any reference is its rival.
+// other. A routing key often names the kind of event, so it comes last. Any reference is its rival if
+// the table is for an exchange, or has no other column for that kind.
 func (f *routeFinder) askForKey() string {
 	isRoutingKey := func(c *Column) bool { return isWord(c) && plain(c.Name) == plain("routing_key") }
 	routingKeys := f.pool.free(isRoutingKey)
+	hasType := f.draft.Type != "" || len(f.pool.free(func(c *Column) bool { return slices.Contains(types, plain(c.Name)) })) > 0
+	hasExchange := slices.ContainsFunc(f.table.Columns, func(c Column) bool { return split(c.Name).has(names("exchange")) })
+	mayNameKind := len(routingKeys) > 0 && (hasExchange || !hasType)
 	candidates := f.pool.free(func(c *Column) bool {
 		listed := isWord(c) && slices.Contains(slices.Concat(keys, rareKeys), plain(c.Name)) && !isRoutingKey(c)
-		rival := len(routingKeys) > 0 && f.isReference(c)
+		rival := mayNameKind && f.isReference(c)
 		return listed || rival || isCalledKey(c)
 	})
 	candidates = append(candidates, routingKeys...)
@@ -92,9 +96,10 @@ func (f *routeFinder) askForKey() string {
 	for _, c := range candidates {
 		seen = append(seen, f.table.describe(c))
 		options = append(options, keyOption(c))
+		f.pool.use(c.Name)
 	}
 	f.report.ask(keyQuestion, seen, options...)
-	return f.pool.named(candidates[0].Name) // so that the later rules ask nothing about the key
+	return candidates[0].Name // so that the later rules ask nothing about these columns
 }
 
 const keyQuestion = "Which column is the key? Only events with the same key stay in order."
