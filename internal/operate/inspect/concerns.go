@@ -124,7 +124,7 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 	if s.DeadEvents > ofCustomers {
 		hint := "Dead letters were not delivered and are kept with their payloads. " + capital(advice.DeadLetters) + "."
 		if len(s.Rewinding) > 0 {
-			hint = `Those of the class "withdrawn" wait for the rewind, which removes them. Leave them alone until it has finished.`
+			hint = `Those of the class "withdrawn" wait for the rewind, which removes them. Neither retry nor discard those before it has finished.`
 		}
 		all = append(all, Concern{Kind: "dead", Text: counted(s.DeadEvents-ofCustomers, "event is a dead letter", "events are dead letters"), State: "dead", Hint: hint})
 	}
