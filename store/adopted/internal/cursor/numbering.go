@@ -135,7 +135,8 @@ func restartedNumber(rows []numberedRow, indexed bool) (_ int64, found bool) {
 			apart = apart || r.created.Sub(sharing[0].created).Abs() > farApart
 		}
 		onceInEach := len(sharing) > 1 && len(groups) == len(sharing)
-		isCounter := indexed && number < lowestClock || number <= 1 || apart
+		declared := indexed && number < lowestClock
+		isCounter := declared || number <= 1 || apart
 		if onceInEach && isCounter {
 			return number, true
 		}
