@@ -142,6 +142,6 @@ func (c *Consumer) readDead(ctx context.Context, tx transaction, id string) (Eve
 	if errors.Is(err, wire.ErrForeign) {
 		return e, fmt.Errorf("it cannot be applied: %w", err)
 	}
-	e.Attempt = 1
+	e.Attempt, e.LastAttempt = 1, true
 	return e, err
 }
