@@ -97,7 +97,7 @@ func IsDelay(category string) bool {
 }
 
 // NoSpaceHint says what to free. Deleting rows alone gives no space back.
-const NoSpaceHint = "enlarge the database's disk or remove other files from it, and do the same for the disk of its log; then shrink the history, outbox_delivered"
+const NoSpaceHint = "enlarge the database's disk or remove other files from it, and do the same for the disk of its log; then shrink the history, outbox_delivered, or follow docs/guides/disk-space.md if a backlog has filled it"
 
 // LacksSpace reports whether a write has failed on a full disk. For an exceeded quota, or an error of
 // a storage engine, the servers have only a general code and the system's text.
