@@ -48,7 +48,10 @@ func (s selfReporter) lines(now time.Time) []string {
 	r.Drains = s.Metrics.Drains.Watch(s.registry.Waits(), now)
 	r.Locks = slices.Concat(s.settler.Locks().Report(), s.competitor.Locks(), s.maintenance.Locks(now))
 	r.Holdups = s.holdups(now)
-	r.Remarks = slices.Concat(s.Health.Remarks(now), s.maintenance.Remarks(), s.screen.Remarks(), branches.RemarksOf(s.registry))
+	r.Remarks = slices.Concat(s.Health.Remarks(now), s.maintenance.Remarks(), branches.RemarksOf(s.registry))
+	if s.membership.Delivers() && !s.Loop.Stopping() { // otherwise no event waits here for a handler
+		r.Remarks = append(r.Remarks, s.screen.Remarks()...)
+	}
 	return r.Attach(lines)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -69,6 +70,10 @@ func (a adviser) printConcern(ctx context.Context, indent string, c inspect.Conc
 			c.Branch = cmp.Or(c.Branch, a.branch)
 		}
 		example := a.example(ctx, t.database, c)
+		if waitnote.Runs(example.Cause) { // a marker before it is a precaution, and tells of no crash
+			example.Cause = "for one of them, " + waitnote.StillRunning
+			c.Hint = strings.TrimSuffix(c.Hint, " "+advice.Retrying)
+		}
 		cause = cmp.Or(cause, example.Cause)
 		for _, step := range a.nextSteps(c, example) {
 			steps = append(steps, t.scope.Command(step))

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
@@ -289,4 +290,14 @@ func TestAdvice_WorksWithTheFileOfALibrary(t *testing.T) {
 	}
 	clitest.Contains(t, d.paste(d.says(file, "status --database "+d.shop.URL), "retry"), "done=2")
 	clitest.Contains(t, d.says(file, "relay --once --database "+d.shop.URL), "brokers: missing")
+}
+
+func TestAdvice_NoRetryOfACallThatStillRuns(t *testing.T) {
+	d := newDrill(t)
+	d.write("1")
+	d.shop.Exec(t, "UPDATE outbox SET held = 'retry', retry_at = queued_at + 60000, last_error = 'sent alone after a crash, time 1; "+waitnote.StillRunning+"'")
+	said := d.says(d.file(toBoth), "status")
+	if !strings.Contains(said, "still runs") || strings.Contains(said, "crash") || strings.Contains(said, "postrider retry") {
+		t.Errorf("status says:\n%s", said)
+	}
 }
