@@ -6,8 +6,8 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"log"
 	"log/slog"
+	"os"
 	"sync"
 	"time"
 
@@ -41,7 +41,9 @@ func main() {
 	w := &worker{handled: map[int]bool{}}
 	flag.BoolVar(&w.inTx, "tx", false, "insert a row for each job, which commits exactly once")
 	flag.Parse()
-	log.Fatal(w.run(context.Background(), flag.Arg(0), flag.Arg(1)))
+	err := w.run(context.Background(), flag.Arg(0), flag.Arg(1))
+	slog.Error("the worker has ended", "error", err)
+	os.Exit(1)
 }
 
 func (w *worker) run(ctx context.Context, name, url string) error {
