@@ -75,7 +75,7 @@ func TestTimeout_DoesNotRunWhileARequestWaitsForASlot(t *testing.T) {
 }
 
 func TestConcurrency_FailuresOnTheSameHostLeaveMostOfIt(t *testing.T) {
-	tier.CI(t)
+	tier.Full(t)
 	t.Parallel()
 	for name, fail := range map[string]func(*world){
 		"URLs hang": func(w *world) {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -122,6 +123,7 @@ func TestNetwork_AKeptConnectionHidesNoBrokenNameServer(t *testing.T) {
 }
 
 func TestCustomers_AStandbyDoesNotTakeTheirBacklogForItsOwnFailure(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for name, status := range map[string]int{"no connection": -1, "a cut connection": -2, "silence": 0, "an answer": 503} {
 		t.Run(name, func(t *testing.T) { checkTakeover(t, status) })

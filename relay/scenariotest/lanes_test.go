@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -296,6 +297,7 @@ func longestVacancy(watch time.Duration, nodes ...*node) (longest time.Duration)
 }
 
 func TestRebalance_ReleasedLanesAreClaimedSoon(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, lease := range []time.Duration{10 * time.Second, 2 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {

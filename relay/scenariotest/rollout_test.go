@@ -113,7 +113,7 @@ func TestRollout_ARelayWhoseSendsAreRefusedIsNotReady(t *testing.T) {
 
 // Relays that share the lanes deliver later than one, and cannot tail.
 func TestRollout_TheLanesReturnSoonAfterATrial(t *testing.T) {
-	tier.CI(t)
+	tier.Full(t)
 	t.Parallel()
 	for offset := range 8 { // against the other relay's renewals
 		synctest.Test(t, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
@@ -206,6 +207,7 @@ func TestStandby_ARolloutStaysHaltedWhenTheOnlyOldRelayRestarts(t *testing.T) {
 }
 
 func TestStandby_AMissingRouteIsFoundAmongManyTopics(t *testing.T) {
+	tier.Full(t)
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		w.node(nil)

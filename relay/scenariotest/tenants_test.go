@@ -120,7 +120,7 @@ func (w *tenancy) finish(limit time.Duration) {
 }
 
 func TestTenants_AHealthyWaitDoesNotGrowWithAnotherBacklog(t *testing.T) {
-	tier.CI(t)
+	tier.Full(t)
 	t.Parallel()
 	const batch = 30
 	for seed := range uint64(12) {
@@ -166,6 +166,7 @@ func TestTenants_ASlowTenantCostsNoWriteAndKeepsItsPace(t *testing.T) {
 }
 
 func TestTenants_AnEventInTheMiddleOfAnImportIsFound(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newTenancy(t, memory.ServerConfig{})
@@ -190,7 +191,7 @@ func TestTenants_AnEventInTheMiddleOfAnImportIsFound(t *testing.T) {
 }
 
 func TestTenants_ManyBusyOnesShareTheBuffer(t *testing.T) {
-	tier.CI(t)
+	tier.Full(t)
 	t.Parallel()
 	for _, c := range []struct {
 		tenants, events, batch int
@@ -304,6 +305,7 @@ func TestTenants_SkippedIDsHideNoNewEvent(t *testing.T) {
 // The retries fall due faster than their share of the destination sends them. Unless the excess is held
 // again, it fills the buffer, and a new event must wait for room.
 func TestTenants_RefusedKeysLeaveRoomForHealthyEvents(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const call = 500 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {

@@ -112,7 +112,7 @@ func printCPU(out io.Writer, packages []result) {
 		byFolder[p.folder] += p.cpu
 		total += p.cpu
 	}
-	fmt.Fprintf(out, "The tests and their servers took %.0f CPU seconds. Each package with one or more:\n", total)
+	fmt.Fprintf(out, "The tests and the processes that they waited for took %.0f CPU seconds. Each package with one or more:\n", total)
 	for _, folder := range slices.SortedFunc(maps.Keys(byFolder), func(a, b string) int { return cmp.Compare(byFolder[b], byFolder[a]) }) {
 		if byFolder[folder] >= 1 {
 			fmt.Fprintf(out, "%7.1f s  %s\n", byFolder[folder], folder)
