@@ -107,7 +107,7 @@ var errDeclined = errors.New("answered 413: the handler refused the event perman
 
 // reasons explain a 503 of the libraries' handlers.
 var reasons = map[string]error{
-	webhooksig.RetryHung: relay.Hint(errors.New("answered 503: hung calls take all places of the handler"),
+	webhooksig.RetryHung: relay.Hint(errors.New("answered 503: too many calls of the handler have timed out and are still running"),
 		"restart the application, and give a timeout to whatever the handler waits for"),
 	webhooksig.RetryUnforwarded: relay.Hint(errors.New("answered 503: the handler does not forward tasks or jobs"),
 		"pass them to the library's forward, or route their topic to an application that does"),

@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	errHung = relay.Unavailable(relay.Hint(errors.New("hung calls take all places of the handler"),
+	errHung = relay.Unavailable(relay.Hint(errors.New("too many calls of the handler have timed out and are still running"),
 		"restart the application, and pass the handler's context to whatever it waits for"))
 	errExited = relay.Rejected(errors.New("the handler ended its goroutine, as t.Fatal does"))
 )

@@ -22,7 +22,7 @@ const (
 )
 
 var (
-	errHung = relay.Unavailable(relay.Hint(errors.New("hung calls take all places of the handler"),
+	errHung = relay.Unavailable(relay.Hint(errors.New("too many calls of the handler have timed out and are still running"),
 		"restart the application, and give a timeout to whatever the handler waits for"))
 	errUnforwarded = relay.Unavailable(relay.Hint(errors.New("the handler does not forward tasks or jobs"),
 		"pass them to the library's forward, or route their topic to an application that does"))

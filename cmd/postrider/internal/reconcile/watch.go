@@ -215,7 +215,7 @@ func (w *Watch) checkHistory(ctx context.Context, c *check, since time.Time) err
 func (w *Watch) noteGaps(gaps []string) {
 	if len(gaps) > 0 && w.gap.After(w.proven()) {
 		w.gap = w.proven()
-		w.log.Error("the proof cannot advance", "cause", gaps[0], "hint", "the events of that period cannot be checked: check them another way, then restart with a later --since")
+		w.log.Error("the events of a period cannot be checked", "cause", gaps[0], "hint", "check them another way, then restart with a later --since")
 	}
 }
 
