@@ -222,7 +222,7 @@ func (s *mysqlServer) check(ctx context.Context, db *sql.DB) ([]relay.Finding, e
 		return nil, err
 	}
 	var found findings
-	found.add(readOnly, "connect to the primary", "the inbox's server is read-only")
+	found.add(readOnly, sqlcode.ReadOnlyHint, "the inbox's server is read-only")
 	found.add(early, "set it to 1", "the inbox's server answers commits before they are on the disk (innodb_flush_log_at_trx_commit): a crash loses accepted events")
 	found.add(unsynced, "set it to 1", "the inbox's server does not sync its binary log at each commit (sync_binlog): a power failure may lose accepted events")
 	found.add(engine.Valid && engine.String != "InnoDB", "ALTER TABLE … ENGINE = InnoDB",
@@ -329,7 +329,7 @@ func troubleOf(my *mysql.MySQLError) (what, hint string) {
 	case sqlcode.Denied:
 		return "a right is missing, or what it is for", "grant the broker's user INSERT on the inbox and EXECUTE on the function that the option apply names"
 	case sqlcode.ReadOnly:
-		return "the server is read-only", "connect to the primary"
+		return "the server is read-only", sqlcode.ReadOnlyHint
 	case sqlcode.DiskFull, sqlcode.NoResources, sqlcode.LimitReached:
 		return "the server is short of resources", "look at its disk, its memory and the limits of the broker's user"
 	case sqlcode.BadFunction:

@@ -165,7 +165,7 @@ func (p *postgres) check(ctx context.Context, db *sql.DB) ([]relay.Finding, erro
 		return nil, err
 	}
 	var found findings
-	found.add(readOnly, "connect to the primary", "the inbox's server is read-only")
+	found.add(readOnly, sqlcode.ReadOnlyHint, "the inbox's server is read-only")
 	found.add(early, "turn synchronous_commit on for the broker's role", "the inbox's server answers commits before they are on the disk: a crash loses accepted events")
 	found.add(unsynced, "turn fsync on", "the inbox's server has fsync off: a power failure loses accepted events, and may ruin the database")
 	found.add(!inbox.Valid, `run "postrider migrate up" in that database`, "there is no table %s", p.inbox)
@@ -239,7 +239,7 @@ func hintFor(kind sqlcode.Kind, state string) string {
 	case sqlcode.NoDatabase:
 		return "create the database, or correct its name in the broker's URL"
 	case sqlcode.ReadOnly:
-		return "this server is read-only: connect to the primary"
+		return sqlcode.ReadOnlyHint
 	case sqlcode.LoginRefused:
 		return "check user and password in the broker's URL, and the server's pg_hba.conf"
 	case sqlcode.NoResources, sqlcode.DiskFull, sqlcode.NoConnectionLeft, sqlcode.LimitReached:

@@ -108,7 +108,8 @@ func LacksSpace(err error) bool {
 	return Of(err) == DiskFull || strings.Contains(err.Error(), "No space left on device") || strings.Contains(err.Error(), "quota exceeded")
 }
 
-const readOnlyHint = "if the server is a standby, give the address of the primary; if it is the primary, check its disk, " +
+// ReadOnlyHint names both causes, because hosted servers become read-only on a full disk.
+const ReadOnlyHint = "if the server is a standby, give the address of the primary; if it is the primary, check its disk, " +
 	"and the setting default_transaction_read_only (PostgreSQL) or read_only (MySQL)"
 
 const sessionEnded = "database: session ended or refused"
@@ -129,6 +130,6 @@ var troubles = map[Kind][2]string{
 	LockTimeout:       {"database: locked"},
 	Deadlock:          {"database: deadlock"},
 	Timeout:           {"database: no answer in time"},
-	ReadOnly:          {"database: read-only", readOnlyHint},
+	ReadOnly:          {"database: read-only", ReadOnlyHint},
 	DiskFull:          {"database: no space left", NoSpaceHint},
 }

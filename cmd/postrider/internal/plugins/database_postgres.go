@@ -198,7 +198,8 @@ var sqlHints = map[sqlcode.Kind]string{
 	sqlcode.NoDatabase:       "create the database, or correct its name in the URL",
 	sqlcode.NoTable:          `run "postrider migrate up", or name the tables with --schema, --table and --prefix`,
 	sqlcode.NoSchema:         "create the schema, or name another with --schema",
-	sqlcode.ReadOnly:         "this server is read-only: connect to the primary",
+	sqlcode.ReadOnly:         sqlcode.ReadOnlyHint,
+	sqlcode.DiskFull:         "leave the relays running, because they may still deliver over their open connections; " + sqlcode.NoSpaceHint,
 	sqlcode.NoConnectionLeft: "the server has no connection left",
 }
 
