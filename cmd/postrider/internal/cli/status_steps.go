@@ -71,7 +71,10 @@ func (a adviser) printConcern(ctx context.Context, indent string, c inspect.Conc
 		}
 		example := a.example(ctx, t.database, c)
 		if waitnote.Runs(example.Cause) { // a marker before it is a precaution, and tells of no crash
-			example.Cause = "for one of them, " + waitnote.StillRunning
+			example.Cause = waitnote.StillRunning
+			if c.State == "held" { // the concern counts several events
+				example.Cause = "for one of them, " + example.Cause
+			}
 			c.Hint = strings.TrimSuffix(c.Hint, " "+advice.Retrying)
 		}
 		cause = cmp.Or(cause, example.Cause)
