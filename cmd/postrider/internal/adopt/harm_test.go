@@ -164,8 +164,15 @@ func TestPropose_AsksIfTwoColumnsCouldBeTheKey(t *testing.T) {
 	checkShapes(t, map[string]shape{
 		"a routing key and an aggregate": {with("routing_key text!", "aggregate_id text!"), "--key aggregate_id | --key routing_key", has("key: routing_key")},
 		"a routing key and a reference":  {with("exchange text!", "routing_key text!", "order_id bigint!"), "--key order_id", has("key: order_id")},
-		"two keys":                       {with("entity_id text!", "shard_key text!"), "--key entity_id | --key shard_key", nil},
-		"a key and a reference":          {table: with("aggregate_id text!", "user_id bigint!"), has: has("key: aggregate_id")},
-		"a routing key alone":            {table: with("routing_key text!"), has: has("key: routing_key")},
+		"the same without an exchange":   {with("routing_key text!", "order_id bigint!"), "--key order_id", has("key: order_id")},
+		"a reference that is no id":      {with("routing_key text!", "order_ref text!"), "--key order_ref", has("key: order_ref")},
+		"a rare key and a reference":     {with("aggregate_identifier text!", "user_id bigint!"), "--key aggregate_identifier", has("key: aggregate_identifier")},
+		"references in place of a payload": {
+			table: withSequence(table("outbox", "id bigint", "feature_id bigint!", "event_type text!", "routing_key text!", "sent_at timestamp"), "id"),
+			has:   has("key: routing_key"),
+		},
+		"two keys":              {with("entity_id text!", "shard_key text!"), "--key entity_id | --key shard_key", nil},
+		"a key and a reference": {table: with("aggregate_id text!", "user_id bigint!"), has: has("key: aggregate_id")},
+		"a routing key alone":   {table: with("routing_key text!"), has: has("key: routing_key")},
 	})
 }

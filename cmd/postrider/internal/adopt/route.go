@@ -74,17 +74,21 @@ func isCalledKey(c *Column) bool {
 }
 
 // askForKey asks if several columns could be the key, because the wrong one lets events overtake each
-// other. A routing key often names the kind of event, so it comes last. Any reference is its rival if
-// the table is for an exchange, or has no other column for that kind.
+// other. A routing key often names the kind of event, so it comes last. Any reference is its rival,
+// unless the table has no exchange and its references and type stand in for a payload.
 func (f *routeFinder) askForKey() string {
 	isRoutingKey := func(c *Column) bool { return isWord(c) && plain(c.Name) == plain("routing_key") }
 	routingKeys := f.pool.free(isRoutingKey)
 	hasType := f.draft.Type != "" || len(f.pool.free(func(c *Column) bool { return slices.Contains(types, plain(c.Name)) })) > 0
 	hasExchange := slices.ContainsFunc(f.table.Columns, func(c Column) bool { return split(c.Name).has(names("exchange")) })
-	mayNameKind := len(routingKeys) > 0 && (hasExchange || !hasType)
+	mayNameKind := len(routingKeys) > 0 && (hasExchange || !hasType || f.table.hasPayloadColumn())
+	// onlyReference would otherwise come before a rare key that is no reference itself.
+	hasRareKey := len(f.pool.free(func(c *Column) bool {
+		return isWord(c) && slices.Contains(rareKeys, plain(c.Name)) && !f.isReference(c)
+	})) > 0
 	candidates := f.pool.free(func(c *Column) bool {
 		listed := isWord(c) && slices.Contains(slices.Concat(keys, rareKeys), plain(c.Name)) && !isRoutingKey(c)
-		rival := mayNameKind && f.isReference(c)
+		rival := (mayNameKind || hasRareKey) && f.isReference(c) || mayNameKind && f.isOtherReference(c)
 		return listed || rival || isCalledKey(c)
 	})
 	candidates = append(candidates, routingKeys...)
@@ -113,6 +117,13 @@ func (f *routeFinder) isReference(c *Column) bool {
 	name := plain(c.Name)
 	isID := strings.HasSuffix(name, "id") && !slices.Contains(headerTexts, name) && isWord(c)
 	return isID && f.table.role(c) == roleNone && !f.table.couldBeEventID(c)
+}
+
+// isOtherReference reports whether a column may name something else than the event, although it is no id.
+func (f *routeFinder) isOtherReference(c *Column) bool {
+	w := split(c.Name)
+	named := w.only(subjectWords) || w.has(names("ref reference"))
+	return named && isWord(c) && f.table.role(c) == roleNone && !f.table.couldBeEventID(c)
 }
 
 // onlyReference is the one column left that names something else.
