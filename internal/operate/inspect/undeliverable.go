@@ -34,23 +34,25 @@ func (s *Status) lackedBranches(r Relay) (stuck, notes []Concern) {
 	for _, topic := range slices.Sorted(maps.Keys(missing)) {
 		cause, hint := selfreport.ExplainLack(topic, !r.carries(topic), missing[topic]...)
 		c := Concern{Kind: "note", Text: capital(cause), Hint: capital(hint) + "."}
-		waits := func(t relay.TopicReport) bool {
+		var waiting []string
+		for _, t := range s.Topics {
 			held := t.Branch == "" && !r.carries(topic) || slices.Contains(missing[topic], t.Branch)
-			return t.Topic == topic && held && t.PendingEvents > 0
+			if t.Topic == topic && held && t.PendingEvents > 0 {
+				waiting = append(waiting, t.Branch)
+			}
 		}
-		at := slices.IndexFunc(s.Topics, waits)
-		if at < 0 && !s.Estimated {
+		if waiting == nil && s.Estimated {
+			waiting = missing[topic]
+		}
+		if waiting == nil {
 			notes = append(notes, c)
 			continue
 		}
 		c.Kind, c.State, c.Topic = "stuck", "pending", topic
-		switch {
-		case !r.carries(topic):
+		if r.carries(topic) && len(waiting) == 1 {
+			c.Branch = waiting[0]
+		} else {
 			c.Shared = true
-		case at >= 0:
-			c.Branch = s.Topics[at].Branch
-		default:
-			c.Branch = missing[topic][0]
 		}
 		stuck = append(stuck, c)
 	}

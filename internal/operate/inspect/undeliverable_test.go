@@ -80,6 +80,19 @@ func TestStatus_SelectsOnlyTheCopiesOfALackedBranch(t *testing.T) {
 	}
 }
 
+func TestStatus_PicksNoneOfSeveralLackedBranches(t *testing.T) {
+	fleet := &selfreport.Announcement{Lacks: []string{relay.CopyTopic("orders", "b"), relay.CopyTopic("orders", "c")}, Carries: []string{"orders"}}
+	counted := branchedStatus("a b c", Relay{report: selfreport.Report{Fleet: fleet}},
+		relay.TopicReport{Topic: "orders", Branch: "b", PendingEvents: 1}, relay.TopicReport{Topic: "orders", Branch: "c", PendingEvents: 1})
+	estimated := branchedStatus("a b c", Relay{report: selfreport.Report{Fleet: fleet}})
+	estimated.Estimated = true
+	for _, got := range [][]Concern{counted.Unassigned(), estimated.Unassigned()} {
+		if len(got) != 1 || got[0].Branch != "" || !got[0].Shared {
+			t.Errorf("status would offer to cancel what this selects: %+v", got)
+		}
+	}
+}
+
 func TestStatus_BlamesNoTopicForALockOrALackedBranch(t *testing.T) {
 	report := selfreport.Report{
 		Fleet: &selfreport.Announcement{Lacks: []string{relay.CopyTopic("orders", "b")}},
