@@ -60,17 +60,22 @@ func (c *Cursor) CheckNumbering(ctx context.Context) error {
 	if number, found := restartedNumber(rows, within != nil); found {
 		return mapping.Refuse(hint, "order_by: column %q starts again, because unrelated rows have the number %d: "+harm, column.Name, number)
 	}
-	showsOneOrder := slices.ContainsFunc(rows, func(r numberedRow) bool { return r.group != rows[0].group || r.number >= lowestClock })
-	if slices.ContainsFunc(within, c.variesWithKey) && !showsOneOrder {
-		return mapping.Refuse(hint, "order_by: column %q is unique only together with the key, so it may start again: "+harm, column.Name)
+	if number, found := fallenNumber(rows); found && within != nil {
+		return mapping.Refuse(hint, "order_by: column %q starts again, because a later row has the lower number %d: "+harm, column.Name, number)
+	}
+	showsOneOrder := severalGroups(rows) || slices.ContainsFunc(rows, func(r numberedRow) bool { return r.number >= lowestClock })
+	if at := slices.IndexFunc(within, c.mayStartACount); at >= 0 && !showsOneOrder {
+		return mapping.Refuse(hint+"; if the other column has a single value, select that in where",
+			"order_by: column %q is unique only together with %q, so it may start again: "+harm, column.Name, within[at])
 	}
 	return nil
 }
 
-// variesWithKey reports whether a new key may bring a new value of a column.
-func (c *Cursor) variesWithKey(column string) bool {
-	key := c.Table.Mapping.Key
-	return (key == "" || mentions(key, column)) && !mentions(c.Table.Where, column)
+// mayStartACount reports whether a column may get a new value, such as a key or a tenant, that has its
+// own numbers. The time of a row is in a unique index because the table is partitioned by it.
+func (c *Cursor) mayStartACount(column string) bool {
+	oneValue := regexp.MustCompile(`(?i)(^|\W)` + regexp.QuoteMeta(column) + "[\"`]?" + `\s*(=|IS\s+NULL|IN\s*\([^,]*\))`)
+	return column != c.Table.Mapping.CreatedAt && !oneValue.MatchString(c.Table.Where)
 }
 
 func mentions(text, column string) bool {
@@ -99,7 +104,7 @@ func (c *Cursor) sampleNumbers(ctx context.Context, within []string) (rows []num
 	group := []string{t.Topic(), t.Key()}
 	if within != nil {
 		group = xslices.Map(within, t.Text)
-	} else if m.Key == "" {
+	} else if mapping.IsConstant(m.Key) {
 		group = []string{t.ID.Raw()}
 	}
 	query := fmt.Sprintf("SELECT %s, %s, %s FROM %s t WHERE %s%s LIMIT %d", t.Text(m.OrderBy), t.TimeText(m.CreatedAt), strings.Join(group, ", "),
@@ -123,6 +128,7 @@ func (c *Cursor) sampleNumbers(ctx context.Context, within []string) (rows []num
 
 // restartedNumber returns a number that several groups have counted to. indexed says that a unique
 // index declares the groups. Otherwise it must be a counter's first value, or be used far apart in time.
+// If a group has it several times, as the version of a commit, groups must share the next number too.
 func restartedNumber(rows []numberedRow, indexed bool) (_ int64, found bool) {
 	byNumber := map[int64][]numberedRow{}
 	for _, r := range rows {
@@ -139,6 +145,31 @@ func restartedNumber(rows []numberedRow, indexed bool) (_ int64, found bool) {
 		isCounter := declared || number <= 1 || apart
 		if onceInEach && isCounter {
 			return number, true
+		}
+		if number == 1 && severalGroups(sharing) && severalGroups(byNumber[2]) {
+			return number, true
+		}
+	}
+	return 0, false
+}
+
+func severalGroups(rows []numberedRow) bool {
+	return slices.ContainsFunc(rows, func(r numberedRow) bool { return r.group != rows[0].group })
+}
+
+// fallenNumber returns a number that was written long after a higher one. That shows a restart also if
+// the groups share no number, as after old rows were deleted.
+func fallenNumber(rows []numberedRow) (_ int64, found bool) {
+	var highest numberedRow
+	for _, r := range rows {
+		if r.number > highest.number {
+			highest = r
+		}
+	}
+	for _, r := range rows {
+		isLater := !highest.created.IsZero() && r.created.Sub(highest.created) > farApart
+		if isLater && r.group != highest.group && r.number < min(highest.number, lowestClock) {
+			return r.number, true
 		}
 	}
 	return 0, false
