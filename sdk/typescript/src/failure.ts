@@ -61,13 +61,14 @@ function isOutage(error: Fields): boolean {
 
 const sqlTimeouts = new Set(["57014", "25P03", "25P04", "1969", "3024"]);
 const mongoTimeout = 50;
+const driverTimeouts = /(^| - )(Query (read|inactivity) timeout|Defined query timeout of )/; // pg, mysql2 and Knex
 
 /** The database or the event may be too slow. The relay decides that by what other events do. */
 export class StatementTimeoutError extends RetryLaterError {}
 
 function isTimeout(error: Fields): boolean {
   if ("errmsg" in error) return error.code === mongoTimeout;
-  return [error.code, error.originalCode, error.errno].some((code) => sqlTimeouts.has(String(code))) || error.message === "Query read timeout";
+  return [error.code, error.originalCode, error.errno].some((code) => sqlTimeouts.has(String(code))) || driverTimeouts.test(String(error.message));
 }
 
 /** Returns what an error or its causes say about a retry, or undefined for an ordinary failure. */

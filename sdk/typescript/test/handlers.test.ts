@@ -11,6 +11,18 @@ test.each(vectors("errors"))("what a database's error means: $name", ({ state, n
   expect(verdict instanceof StatementTimeoutError).toBe(means === "timeout");
 });
 
+test.each([
+  [{ message: "Query read timeout" }, true],
+  [{ message: "select pg_sleep(9) - Query read timeout" }, true],
+  [{ code: "PROTOCOL_SEQUENCE_TIMEOUT", message: "Query inactivity timeout" }, true],
+  [{ name: "KnexTimeoutError", message: "Defined query timeout of 50ms exceeded when running query." }, true],
+  [{ name: "KnexTimeoutError", message: "Knex: Timeout acquiring a connection. The pool is probably full." }, false],
+  [{ code: "PROTOCOL_SEQUENCE_TIMEOUT", message: "Handshake inactivity timeout" }, false],
+])("a driver's own limit %j is a statement's timeout: %s", (error, timeout) => {
+  expect(verdictOf(error)).toBeDefined();
+  expect(verdictOf(error) instanceof StatementTimeoutError).toBe(timeout);
+});
+
 test("a table refuses mistakes", () => {
   expect(() => byType({})).toThrow("no event type");
   expect(() => byType({ placed: undefined as never })).toThrow("not a function");
