@@ -155,17 +155,19 @@ func (c *Consumer) transact(ctx context.Context, e *Event, w witness, do func(co
 	return applied && err == nil, err
 }
 
+var errBegin = errors.New("begin a transaction")
+
 // inTransaction commits what do did, or rolls it back after an error.
 func (c *Consumer) inTransaction(ctx context.Context, do func(context.Context, transaction) error) error {
 	if err := c.cfg.Limit.acquire(ctx); err != nil {
-		return fmt.Errorf("begin a transaction: %w", err)
+		return fmt.Errorf("%w: %w", errBegin, err)
 	}
 	defer c.cfg.Limit.release()
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	tx, err := c.db.Begin(ctx)
 	if err != nil {
-		return fmt.Errorf("begin a transaction: %w", err)
+		return fmt.Errorf("%w: %w", errBegin, err)
 	}
 	returned := false
 	defer func() {
@@ -210,7 +212,9 @@ func (c *Consumer) rollBack(ctx context.Context, tx transaction, err error) erro
 
 // late marks what failed after the end of its time, which took the transaction with it:
 // that says nothing about the event.
-func late(err error) error { return relay.Unavailable(fmt.Errorf("out of time: %w", err)) }
+func late(err error) error {
+	return relay.Unavailable(guessedOutage{fmt.Errorf("out of time: %w", err)})
+}
 
 // judge says whose fault a handler's error is.
 func (c *Consumer) judge(err error) error {

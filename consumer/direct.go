@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
@@ -39,11 +40,11 @@ func (d direct) Decode(delivery Delivery) (Event, error) {
 }
 
 // Try repeats a transaction that another was in the way of, because the relay would take that
-// for an outage of the whole topic.
+// for an outage of the whole topic. It stops well before the timeout, which could use an attempt.
 func (d direct) Try(ctx context.Context, e Event) error {
-	j := &job{event: e}
+	j, repeatUntil := &job{event: e}, time.Now().Add(relay.RequestTimeout(ctx)/3)
 	err := d.c.apply(ctx, j, e)
-	for d.isConflict(err) && wait(ctx, nil, d.c.hindered(j, time.Now(), err)) {
+	for d.isConflict(err) && time.Now().Before(repeatUntil) && wait(ctx, nil, d.c.hindered(j, time.Now(), err)) {
 		err = d.c.apply(ctx, j, e)
 	}
 	mayHaveCommitted := err != nil && j.torn
@@ -85,7 +86,11 @@ func (d direct) outcome(ctx context.Context, e *Event, err error) error {
 		if timedOut(err) {
 			return calls.TimedOut(causeOf(err, e))
 		}
-		return relay.RetryAfter(causeOf(err, e), relay.RetryDelay(err))
+		outage := relay.RetryAfter(causeOf(err, e), relay.RetryDelay(err))
+		if markedAsOutage(err) || neverConnected(err) {
+			return calls.Excused{Err: outage}
+		}
+		return outage
 	}
 	d.c.counts.rejected.Add(1)
 	attrs := []any{"topic", e.Topic, "type", e.Type, "key", d.c.safeKey(e), "event", e.ID, "attempt", e.Attempt, "error", conceal(r, e)}
@@ -107,9 +112,20 @@ type guessedOutage struct{ error }
 
 func (g guessedOutage) Unwrap() error { return g.error }
 
+func markedAsOutage(err error) bool {
+	_, guessed := errors.AsType[guessedOutage](err)
+	return relay.IsUnavailable(err) && !guessed
+}
+
+// neverConnected reports whether a call has got no transaction, or no connection to another server.
+func neverConnected(err error) bool {
+	network, ok := errors.AsType[*net.OpError](err)
+	return ok && network.Op == "dial" || errors.Is(err, errBegin)
+}
+
 // timedOut reports whether the server has ended a statement or a transaction that took too long.
 func timedOut(err error) bool {
-	if _, guessed := errors.AsType[guessedOutage](err); relay.IsUnavailable(err) && !guessed {
+	if markedAsOutage(err) {
 		return false
 	}
 	var mongo interface{ HasErrorCode(code int) bool }

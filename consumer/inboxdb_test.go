@@ -116,11 +116,18 @@ type memoryDB struct {
 	apply func(*memoryTx, consumer.Event) error
 	// commit, if set, decides each commit.
 	commit func(*memoryTx) (takesEffect bool, err error)
+	// begin and wait, if set, can delay or fail a transaction at its start and before apply.
+	begin, wait func(context.Context) error
 }
 
 func (db *memoryDB) open(inboxdb.Config) (inboxdb.DB[consumer.Event], error) { return db, nil }
 
-func (db *memoryDB) Begin(context.Context) (inboxdb.Tx[consumer.Event], error) {
+func (db *memoryDB) Begin(ctx context.Context) (inboxdb.Tx[consumer.Event], error) {
+	if db.begin != nil {
+		if err := db.begin(ctx); err != nil {
+			return nil, err
+		}
+	}
 	db.mu.Lock()
 	return &memoryTx{db.clone(), db}, nil
 }
@@ -156,7 +163,14 @@ func (*memoryTx) Version(context.Context, string, string) (int64, error) { retur
 
 func (*memoryTx) Guard(ctx context.Context, fn func(context.Context) error) error { return fn(ctx) }
 
-func (tx *memoryTx) Apply(_ context.Context, e consumer.Event) error { return tx.db.apply(tx, e) }
+func (tx *memoryTx) Apply(ctx context.Context, e consumer.Event) error {
+	if tx.db.wait != nil {
+		if err := tx.db.wait(ctx); err != nil {
+			return err
+		}
+	}
+	return tx.db.apply(tx, e)
+}
 
 func (tx *memoryTx) Commit(context.Context) (err error) {
 	defer tx.db.mu.Unlock()

@@ -21,6 +21,13 @@ func (p *Pool) Obeyed() error {
 	return &timeout{relay.Hint(errors.New("the handler ran out of time while other events passed"), p.cfg.TimeoutHint), relay.ErrNotSent}
 }
 
+// Excused is the outcome of a call that has met an outage. It uses no attempt, even if the call has
+// waited until the pool's timeout.
+type Excused struct{ Err error }
+
+func (e Excused) Error() string { return e.Err.Error() }
+func (e Excused) Unwrap() error { return e.Err }
+
 type timeout struct {
 	error
 	uncounted error // the result if it uses no attempt

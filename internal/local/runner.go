@@ -57,13 +57,15 @@ func (r *runner) run(ctx context.Context, request calls.Request, handle func(con
 }
 
 func (r *runner) outcomeOf(ctx context.Context, err error) error {
-	switch {
+	switch _, excused := errors.AsType[calls.Excused](err); {
 	case !cutShort(ctx, err):
 		return err
-	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return r.pool.Obeyed()
+	case errors.Is(ctx.Err(), context.Canceled):
+		return relay.ErrNotSent
+	case excused:
+		return err
 	}
-	return relay.ErrNotSent
+	return r.pool.Obeyed()
 }
 
 // cutShort reports whether the end of a call's context explains its failure. A stop or a lost lease
