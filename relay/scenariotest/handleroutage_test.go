@@ -19,7 +19,7 @@ type dependency struct {
 }
 
 // failing returns a dependency of a running instance, which goes down after both types have passed.
-func (w *world) failing(types string) *dependency {
+func (w *world) failing(types string, batch int) *dependency {
 	d, v := new(dependency), w.version("*", "-viewed")
 	v.work = func(_ context.Context, e relay.Event) error {
 		time.Sleep(time.Millisecond)
@@ -29,7 +29,7 @@ func (w *world) failing(types string) *dependency {
 		}
 		return nil
 	}
-	w.instance(v, func(c *relay.Config) { c.Databases[0].Batch = 100 })
+	w.instance(v, func(c *relay.Config) { c.Databases[0].Batch = batch })
 	w.writeType("mail", []string{"warm"}, 0)
 	w.writeType("placed", []string{"warm"}, 1)
 	w.drained(time.Minute)
@@ -42,7 +42,7 @@ func TestHandlerOutage_OfOneTypeStopsNoOther(t *testing.T) {
 	for _, quiet := range []time.Duration{0, 5 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, memory.ServerConfig{})
-			server := w.failing("mail")
+			server := w.failing("mail", 100)
 			w.writeType("mail", keys(400), 0)
 			for n := range 3 {
 				time.Sleep(quiet)
@@ -57,11 +57,26 @@ func TestHandlerOutage_OfOneTypeStopsNoOther(t *testing.T) {
 	}
 }
 
+func TestHandlerOutage_ALargeBacklogOfOneTypeHidesNoOther(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.failing("mail", 25)
+		w.writeType("mail", keys(500), 0)
+		time.Sleep(2 * time.Minute)
+		w.writeType("placed", []string{"healthy"}, 0)
+		time.Sleep(5 * time.Second)
+		if !w.has("healthy 0") {
+			t.Error("the healthy type waits behind the backlog")
+		}
+	})
+}
+
 func TestHandlerOutage_OfAllTypesCostsOnlyProbes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
-		server := w.failing("*")
+		server := w.failing("*", 100)
 		w.writeType("viewed", []string{"ignored"}, 0) // its success is no sign of health
 		for range 500 {
 			w.writeType("mail", []string{""}, 0)

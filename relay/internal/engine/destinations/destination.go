@@ -164,6 +164,11 @@ func (d *Destination) WorthSearching() bool {
 	return doubtful && !d.Hangs() && !d.IsClosed()
 }
 
+// MayTakeOtherTypes reports whether a handler seems to be down, although some type has not failed yet.
+func (d *Destination) MayTakeOtherTypes() bool {
+	return !d.IsClosed() && !d.Judge.Asked() && !d.Hangs() && d.Judge.Types.Mixed()
+}
+
 // NextRequest returns from when a [driver.Queuer] may get another request. It reports false if one must
 // return first. single says that requests should go one at a time, unless they are slow.
 func (d *Destination) NextRequest(single bool) (at time.Time, ok bool) {

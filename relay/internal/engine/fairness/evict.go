@@ -143,7 +143,7 @@ func (e *Evictor) Search(d *destinations.Destination) {
 // claim, and held rows drain slowly, so a plain outage of a broker that takes batches holds none.
 func worthHolding(d *destinations.Destination) bool {
 	mayBeTheEvents := d.Outlet.PerEvent() || errclass.IsAmbiguous(d.Judge.Cause())
-	return d.FailedAgain() && d.WorthSearching() && mayBeTheEvents
+	return d.FailedAgain() && (d.WorthSearching() || d.MayTakeOtherTypes()) && mayBeTheEvents
 }
 
 // fillsFetches reports whether a destination has about a whole fetch waiting, or half of a cut one.
