@@ -72,6 +72,35 @@ func TestHandlerOutage_ALargeBacklogOfOneTypeHidesNoOther(t *testing.T) {
 	})
 }
 
+func TestHandlerOutage_OfOneTypeLeavesTheFreePlacesBesideALongCall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		v := new(longJobs).in(w)
+		work := v.work
+		v.work = func(ctx context.Context, e relay.Event) error {
+			switch e.Type {
+			case "video":
+				time.Sleep(2 * time.Minute)
+			case "mail":
+				return relay.Unavailable(errDown)
+			}
+			return work(ctx, e)
+		}
+		w.instance(v, forAnHour)
+		w.writeType("video", keys(30), 0)
+		w.drained(time.Hour)
+		w.writeType("report", []string{"long"}, 0)
+		w.writeType("mail", make([]string, 6), 0)
+		time.Sleep(5 * time.Second)
+		w.writeType("placed", []string{"healthy"}, 0)
+		time.Sleep(5 * time.Second)
+		if !w.has("healthy 0") {
+			t.Error("the healthy type waits for the long call")
+		}
+	})
+}
+
 func TestHandlerOutage_OfAllTypesCostsOnlyProbes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -197,6 +197,9 @@ func (d *Destination) LearnRequest(err error, retry bool, took time.Duration) {
 	if errclass.Postponed(err) || !d.IsClosed() {
 		return
 	}
+	if d.Outlet.Handler != nil { // its long calls must not lengthen the wait for a free place
+		took = min(took, time.Second)
+	}
 	if err == nil || errclass.Refused(err) || d.Judge.FailuresLast() {
 		d.Window.Answered(took, d.Outlet.mostInFlight(d.Window.Quick()))
 	} else if !retry || !d.Load.Contended(time.Now()) {
