@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
@@ -123,15 +124,18 @@ func neverConnected(err error) bool {
 	return ok && network.Op == "dial" || errors.Is(err, errBegin)
 }
 
-// timedOut reports whether the server has ended a statement or a transaction that took too long.
+// timedOut reports whether a statement, a transaction or a request has taken too long.
 func timedOut(err error) bool {
-	if markedAsOutage(err) {
+	if markedAsOutage(err) || neverConnected(err) {
 		return false
 	}
 	var mongo interface{ HasErrorCode(code int) bool }
 	if errors.As(err, &mongo) {
 		const maxTimeExpired = 50
 		return mongo.HasErrorCode(maxTimeExpired)
+	}
+	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
+		return true
 	}
 	return sqlcode.Of(err) == sqlcode.Timeout || sqlcode.Postgres(err).In(sqlcode.IdleTimeout, sqlcode.TransactionTimeout)
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/url"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,6 +26,9 @@ func TestLocal_OnlyASlowEventUsesAttemptsAtItsTimeout(t *testing.T) {
 			return err
 		}
 	}
+	atOnce := func(err error) func(context.Context) error { // the real databases take any deadline for an outage
+		return func(context.Context) error { return errors.Join(err, errDisconnected) }
+	}
 	lockTimeout := func(context.Context) error {
 		time.Sleep(2 * time.Second)
 		return errConflict
@@ -34,6 +39,9 @@ func TestLocal_OnlyASlowEventUsesAttemptsAtItsTimeout(t *testing.T) {
 	}{
 		"a slow handler":         {handle: atTimeout(context.DeadlineExceeded), counts: true},
 		"a slow read":            {handle: atTimeout(&net.OpError{Op: "read", Err: errDisconnected}), counts: true},
+		"its own deadline":       {handle: atOnce(&url.Error{Op: "Post", Err: context.DeadlineExceeded}), counts: true},
+		"a socket's deadline":    {handle: atOnce(&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}), counts: true},
+		"a dialer's deadline":    {handle: atOnce(&net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded})},
 		"a lasting conflict":     {handle: lockTimeout},
 		"a failed connection":    {handle: atTimeout(&net.OpError{Op: "dial", Err: errDisconnected})},
 		"the handler's own mark": {handle: atTimeout(relay.Unavailable(errors.New("the mail server is down")))},

@@ -1,9 +1,13 @@
 """The table of handlers by type, and what a database's error means in a handler."""
 
 import asyncio
+import errno
+import smtplib
+import socket
 from functools import wraps
 
 import celery
+import httpx
 import psycopg
 import pymysql
 import pytest
@@ -28,6 +32,53 @@ def test_what_a_databases_error_means(case):
     outcome = outcome_of(handle, Received(id="1"))
     assert outcome["kind"] == ("failed" if case["means"] == "failure" else "retry_later")
     assert outcome.get("timeout", False) == (case["means"] == "timeout")
+
+
+@pytest.fixture
+def silent_server():
+    """Accepts connections and answers none."""
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        yield server.getsockname()
+
+
+def counts_as_timeout(handle):
+    outcome = outcome_of(handle, Received(id="1"))
+    assert outcome["kind"] == "retry_later"
+    return outcome.get("timeout", False)
+
+
+def test_a_request_that_gets_no_answer_in_time_is_a_timeout(silent_server):
+    url = "http://{}:{}/".format(*silent_server)
+
+    async def read():
+        reader, writer = await asyncio.open_connection(*silent_server)
+        try:
+            await asyncio.wait_for(reader.read(1), 0.01)
+        finally:
+            writer.close()
+
+    def receive(_):
+        with socket.create_connection(silent_server) as connection:
+            connection.settimeout(0.01)
+            connection.recv(1)
+
+    timeout = httpx.Timeout(None, read=0.01)
+    assert counts_as_timeout(receive)
+    assert counts_as_timeout(lambda _: httpx.get(url, timeout=timeout, trust_env=False))
+    assert counts_as_timeout(lambda _: asyncio.run(read()))
+
+
+def test_a_connection_that_is_not_made_in_time_is_an_outage(silent_server):
+    async def connect():
+        await asyncio.Event().wait()
+
+    def fail_with(error):
+        raise error
+
+    assert not counts_as_timeout(lambda _: smtplib.SMTP(*silent_server, "shop", timeout=0.01))
+    assert not counts_as_timeout(lambda _: asyncio.run(asyncio.wait_for(connect(), 0.01)))
+    assert not counts_as_timeout(lambda _: fail_with(httpx.ConnectTimeout("planned")))
+    assert not counts_as_timeout(lambda _: fail_with(OSError(errno.ETIMEDOUT, "planned")))
 
 
 def test_a_savepoint_that_is_gone_does_not_hide_the_handlers_error(sqlite):

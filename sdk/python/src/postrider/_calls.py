@@ -144,7 +144,7 @@ def _failure(error: BaseException, event: Received) -> Head:
     if cause := forwarders_cause(found):  # the forwarder logs its outages
         return {"kind": "retry_later", "cause": cause}
     if isinstance(found, StatementTimeoutError):
-        _log.warning("a statement timed out for event %s", event.id, exc_info=error)
+        _log.warning("a statement or a request timed out for event %s", event.id, exc_info=error)
         return {"kind": "retry_later", "timeout": True}
     _log.warning("an event cannot be applied now and will be retried", exc_info=error)
     delay = min(found.delay or 0, _LONGEST_DELAY)

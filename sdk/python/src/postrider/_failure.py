@@ -8,6 +8,7 @@ The tests compare the codes with sdk/vectors/errors.json, as those of the other 
 import errno
 import re
 import socket
+import traceback
 from collections.abc import Iterator
 from typing import Any
 
@@ -28,6 +29,8 @@ _MYSQL_CODES = {
 }
 _SQL_TIMEOUTS = "57014", "25P03", "25P04", 1969, 3024
 _MONGODB_TIMEOUT = 50
+_HTTP_TIMEOUTS = {"httpx.ReadTimeout", "httpx.WriteTimeout", "httpx2.ReadTimeout", "httpx2.WriteTimeout"}
+_CONNECTING = re.compile("(^|_)(connect|create_connection|acquire)(_|$)")
 _SQLITE_MESSAGES = re.compile("is locked|readonly database|disk I/O|disk is full|unable to open database")
 _CLASSES = {
     "asyncio.TimeoutError",
@@ -60,7 +63,7 @@ _UNREACHABLE = errno.EHOSTUNREACH, errno.EHOSTDOWN, errno.ENETUNREACH, errno.ENE
 
 
 class StatementTimeoutError(RetryLaterError):
-    """The database or the event may be too slow. The relay decides that by what other events do."""
+    """A server or the event may be too slow. The relay decides that by what other events do."""
 
 
 def verdict(error: BaseException) -> RetryLaterError | NeverRetryError | None:
@@ -69,7 +72,8 @@ def verdict(error: BaseException) -> RetryLaterError | NeverRetryError | None:
         if isinstance(cause, RetryLaterError | NeverRetryError):
             return cause
         if _is_outage(cause):
-            return StatementTimeoutError() if _is_timeout(cause) else RetryLaterError()
+            too_slow = _is_timeout(cause) and not _was_connecting(error)
+            return StatementTimeoutError() if too_slow else RetryLaterError()
     return None
 
 
@@ -82,8 +86,12 @@ def causes(error: BaseException | None) -> Iterator[BaseException]:
         error = error.__cause__ if error.__suppress_context__ else error.__context__
 
 
+def _kinds(error: BaseException) -> set[str]:
+    return {f"{kind.__module__.partition('.')[0]}.{kind.__name__}" for kind in type(error).__mro__}
+
+
 def _is_outage(error: BaseException) -> bool:
-    kinds = {f"{kind.__module__.partition('.')[0]}.{kind.__name__}" for kind in type(error).__mro__}
+    kinds = _kinds(error)
     if kinds & _CLASSES or isinstance(error, ConnectionError | TimeoutError | socket.gaierror):
         return True
     if isinstance(error, OSError):  # asyncio joins the errors of a host's addresses into one text
@@ -104,12 +112,23 @@ def _is_outage(error: BaseException) -> bool:
 
 
 def _is_timeout(outage: BaseException) -> bool:
-    """Report whether the server has ended a statement or a transaction that took too long."""
+    """Report whether a statement, a transaction or a request has taken too long."""
+    kinds = _kinds(outage)
+    if kinds & _HTTP_TIMEOUTS:
+        return True
+    if kinds & {"builtins.TimeoutError", "asyncio.TimeoutError"}:
+        return getattr(outage, "errno", None) != errno.ETIMEDOUT  # with that, the connection has failed
     error: Any = getattr(outage, "orig", None) or outage  # SQLAlchemy wraps the driver's error
     if hasattr(error, "has_error_label"):
         return _mongodb_code(error) == _MONGODB_TIMEOUT
     state = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
     return any(code in _SQL_TIMEOUTS for code in (state, *error.args[:1]))
+
+
+def _was_connecting(error: BaseException) -> bool:
+    """A failed connection and a slow answer are both a TimeoutError. Only the traceback tells them apart."""
+    frames = (frame for cause in causes(error) for frame, _ in traceback.walk_tb(cause.__traceback__))
+    return any(_CONNECTING.search(frame.f_code.co_name) for frame in frames)
 
 
 def _mongodb_code(error: BaseException) -> object:
