@@ -187,7 +187,14 @@ func (db Database) write(ctx context.Context, f func(context.Context, *sql.Tx) e
 			return err
 		}
 	}
-	if err := operate.UnlessBlocked(ctx, db, true, func(ctx context.Context) error { return f(ctx, tx) }); err != nil {
+	err = operate.UnlessBlocked(ctx, db, true, func(ctx context.Context) error {
+		err := f(ctx, tx)
+		if err != nil {
+			_ = tx.Rollback() // or the search for the lock's holder could find this transaction
+		}
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	return tx.Commit()
