@@ -42,6 +42,9 @@ func UnlessBlocked(ctx context.Context, backend any, writes bool, work func(cont
 	})
 	defer watch.Stop()
 	err := work(ctx)
+	if errors.Is(err, ErrBlocked) { // a part of the work has named the session
+		return err
+	}
 	if err != nil && errors.Is(context.Cause(ctx), ErrBlocked) {
 		return context.Cause(ctx)
 	}

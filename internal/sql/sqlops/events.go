@@ -33,6 +33,15 @@ func (r eventReader) Now(ctx context.Context) (now time.Time, err error) {
 	return now, nil
 }
 
+// Page gives up on a lock for an adopted table too, which has statements of its own.
+func (r eventReader) Page(ctx context.Context, s operate.Search) (events []operate.Event, err error) {
+	err = operate.UnlessBlocked(ctx, r.Database, false, func(ctx context.Context) (err error) {
+		events, err = r.Table.Page(ctx, s)
+		return err
+	})
+	return events, err
+}
+
 func (r eventReader) Content(ctx context.Context, ref operate.Ref) (operate.Content, error) {
 	contents, err := r.Contents(ctx, []operate.Ref{ref})
 	if err == nil && len(contents) == 0 {

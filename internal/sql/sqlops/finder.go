@@ -121,7 +121,7 @@ func (f finder) Waiting(ctx context.Context, topic, key string) (pending, dead i
 
 func (f finder) events(ctx context.Context, q sqldialect.Conn, query string, args ...any) ([]operate.EventStatus, error) {
 	var events []operate.EventStatus
-	err := sqldialect.Each(ctx, f.on(q), query, args, func(scan sqldialect.Scan) error {
+	err := f.query(ctx, q, query, args, func(scan sqldialect.Scan) error {
 		var e operate.EventStatus
 		err := scan(&e.Place, &e.EventID, &e.Generation, &e.Topic, &e.Key, &e.Type, &e.State, &e.Held,
 			&e.QueuedSeconds, &e.DueInSeconds, &e.Attempts, &e.Cause, &e.CauseClass, &e.EndedSeconds)

@@ -141,14 +141,26 @@ func (db Database) exec(ctx context.Context, q sqldialect.Conn, text string, arg
 
 // collect reads all rows of a query; fields says where the columns go.
 func collect[T any](ctx context.Context, db Database, q sqldialect.Conn, fields func(*T) []any, text string, args ...any) ([]T, error) {
-	all, err := sqldialect.Collect(ctx, db.on(q), text, args, func(scan sqldialect.Scan) (one T, err error) {
-		err = scan(fields(&one)...)
-		return one, err
+	all := []T{} // an empty list in JSON
+	err := db.query(ctx, q, text, args, func(scan sqldialect.Scan) error {
+		var one T
+		err := scan(fields(&one)...)
+		all = append(all, one)
+		return err
 	})
-	if all == nil && err == nil {
-		all = []T{} // an empty list in JSON
+	if err != nil {
+		return nil, err
 	}
-	return all, err
+	return all, nil
+}
+
+// query calls read for each row, and gives up if another session keeps a table locked.
+func (db Database) query(ctx context.Context, q sqldialect.Conn, text string, args []any, read func(sqldialect.Scan) error) error {
+	run := func(ctx context.Context) error { return sqldialect.Each(ctx, db.on(q), text, args, read) }
+	if _, writes := q.(*sql.Tx); writes { // [Database.write] gives up, and ends the transaction first
+		return run(ctx)
+	}
+	return operate.UnlessBlocked(ctx, db, false, run)
 }
 
 // whole is for a query of one column.
@@ -234,8 +246,11 @@ func (db Database) reading(ctx context.Context, setup string) (q sqldialect.Conn
 		done()
 		return nil, nil, err
 	}
-	return tx, done, nil
+	return readingTx{tx}, done, nil
 }
+
+// readingTx is a transaction that locks no rows.
+type readingTx struct{ *sql.Tx }
 
 // until is the number of seconds from now until the time in a column. Every time is read in
 // this form, so that only the database's clock and time zone are used. A time outside the years
@@ -249,7 +264,7 @@ func (db Database) until(column string) string {
 
 // each runs a query and calls read for each row.
 func (db Database) each(ctx context.Context, what, query string, args []any, read func(sqldialect.Scan) error) error {
-	if err := sqldialect.Each(ctx, db.on(db.DB), query, args, read); err != nil {
+	if err := db.query(ctx, db.DB, query, args, read); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil

@@ -249,7 +249,9 @@ func (c *statusCommand) read(ctx context.Context, d config.Database, db *connect
 	tables.Lease = lease
 	// A role for monitoring may read the view alone: then there is nothing to say
 	// of relays, and that is no error.
-	if err := tables.Complete(ctx, &s.Status); err == nil && d.IsPattern() {
+	if err := tables.Complete(ctx, &s.Status); errors.Is(err, operate.ErrBlocked) {
+		return err
+	} else if err == nil && d.IsPattern() {
 		c.addTenants(ctx, d, db, s)
 	}
 	s.Capture = db.captureStatus(ctx)
