@@ -377,6 +377,7 @@ func newOperationRunner(term *terminal, cmd *cobra.Command) *operationRunner {
 // run runs what begin returns, and prints its account. The first signal aborts
 // it, the second one ends the process.
 func (r *operationRunner) run(ctx context.Context, session operatorSession, report map[string]any, begin func(context.Context) (operate.Operation, error)) error {
+	r.term.queueLog()
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	context.AfterFunc(ctx, stop)

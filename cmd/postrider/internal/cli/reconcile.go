@@ -70,6 +70,7 @@ func (c *reconcileCommand) run(cmd *cobra.Command, _ []string) error {
 	if err := c.checkFlags(cmd); err != nil {
 		return err
 	}
+	c.term.queueLog()
 	d, cfg, err := c.loader.oneDatabase()
 	if err != nil {
 		return err

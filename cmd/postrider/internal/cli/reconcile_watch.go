@@ -48,6 +48,7 @@ func (c *reconcileCommand) runWatch(ctx context.Context, d config.Database, cfg 
 	c.yes = true   // nobody attends a service
 	catchHangUps() // there is nothing to reload
 	w := &reconcileWatch{command: c, database: d, cfg: cfg, log: c.term.logger(cfg.Log)}
+	c.term.queueOutput(w.log) // it gets the account of each repair
 	stop, err := w.listen()
 	if err != nil {
 		return err

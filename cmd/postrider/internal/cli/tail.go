@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -44,6 +45,7 @@ func newTailCommand(a *app) *cobra.Command {
 }
 
 func (c *tailCommand) run(cmd *cobra.Command, _ []string) error {
+	c.term.queueLog()
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, os.Interrupt)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends a process that is blocked on its output
@@ -92,6 +94,9 @@ func (c *tailCommand) follow(ctx context.Context, session operatorSession, filte
 		}
 		fmt.Fprintf(c.term.stderr, "warning: cannot read the history, retrying: %s\n", c.term.secrets.Scrub(oneLine(err.Error())))
 	})
+	if errors.Is(outputErr, syscall.EPIPE) { // a reader such as head has had enough
+		return nil
+	}
 	if outputErr != nil {
 		return outputErr
 	}

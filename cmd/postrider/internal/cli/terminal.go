@@ -113,7 +113,10 @@ func (t *terminal) logger(l config.Log) *slog.Logger {
 		level = slog.LevelInfo // the configuration allows only names that it knows
 	}
 	options := &slog.HandlerOptions{Level: level}
-	t.queueLog(l.Format)
+	t.queueLog()
+	if queue, ok := t.stderr.(*logqueue.Queue); ok {
+		queue.SetNotice(droppedNotice(l.Format))
+	}
 	return advice.Logger(newLogger(scrubbing{escaping{t.stderr}, t.secrets}, l.Format, options), t.scoped)
 }
 

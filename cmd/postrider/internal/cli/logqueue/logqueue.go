@@ -16,10 +16,10 @@ const maxBytes = 1 << 20
 
 // Queue is a writer that never blocks and never fails. It is safe for concurrent use.
 type Queue struct {
-	out    io.Writer
-	notice func(dropped int) []byte
+	out io.Writer
 
 	mu      sync.Mutex
+	notice  func(dropped int) []byte
 	lines   [][]byte
 	bytes   int
 	dropped int
@@ -29,6 +29,13 @@ type Queue struct {
 // New returns a queue for out. notice returns the line that stands in place of some dropped ones.
 func New(out io.Writer, notice func(dropped int) []byte) *Queue {
 	return &Queue{out: out, notice: notice}
+}
+
+// SetNotice replaces the function that New was given.
+func (q *Queue) SetNotice(notice func(dropped int) []byte) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.notice = notice
 }
 
 // Output returns the writer that New was given.
@@ -63,10 +70,10 @@ func (q *Queue) writeAll() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for len(q.lines) > 0 {
-		line, dropped := q.takeOldest(), q.dropped
+		line, dropped, notice := q.takeOldest(), q.dropped, q.notice
 		q.mu.Unlock()
 		if dropped > 0 {
-			line = append(q.notice(dropped), line...)
+			line = append(notice(dropped), line...)
 		}
 		_, err := q.out.Write(line)
 		q.mu.Lock()

@@ -1,6 +1,7 @@
 package relaytest
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -156,13 +157,11 @@ func TestFullDisk_SQLiteDrainsWithinItsLog(t *testing.T) {
 	}
 }
 
-func TestLog_AStalledOrClosedPipeStopsNothing(t *testing.T) {
-	t.Parallel()
+// eachUnreadPipe runs a test with a pipe that is full, and with one whose reader has gone.
+func eachUnreadPipe(t *testing.T, test func(t *testing.T, log *os.File)) {
 	for _, state := range []string{"stalled", "closed"} {
 		t.Run(state, func(t *testing.T) {
 			t.Parallel()
-			d := clitest.NewFileDB(t).Migrated(t)
-			clitest.InsertEvent(t, d, "outbox", "4711")
 			reader, log, err := os.Pipe()
 			testutil.Must(t, err)
 			defer reader.Close()
@@ -174,15 +173,81 @@ func TestLog_AStalledOrClosedPipeStopsNothing(t *testing.T) {
 			if state == "closed" {
 				_ = reader.Close()
 			}
-			var events strings.Builder
-			relay := exec.CommandContext(t.Context(), os.Args[0], "relay", "--broker", "stdout:")
-			relay.Env, relay.Stdout, relay.Stderr = append(d.Env(), "POSTRIDER_TEST_AS_PROGRAM=1"), &events, log
-			testutil.Must(t, relay.Start())
-			db := d.Connect(t)
-			testutil.Within(t, time.Minute, "the delivery", func() bool { return clitest.ValueOf(t, db, "SELECT count(*) FROM outbox") == "0" })
-			testutil.Must(t, relay.Process.Signal(syscall.SIGTERM))
-			testutil.Must(t, relay.Wait())
-			clitest.Contains(t, events.String(), "4711")
+			test(t, log)
 		})
 	}
+}
+
+// processOn returns a command that is killed after a minute.
+func processOn(t *testing.T, d clitest.Database, stdout, stderr io.Writer, args ...string) *exec.Cmd {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, os.Args[0], args...)
+	cmd.Env = append(d.Env(), "POSTRIDER_TEST_AS_PROGRAM=1", "POSTRIDER_ADMIN__LISTEN=127.0.0.1:0")
+	cmd.Stdout, cmd.Stderr = stdout, stderr
+	return cmd
+}
+
+// withHistory returns a database that has delivered three events.
+func withHistory(t *testing.T) clitest.Database {
+	d := clitest.NewFileDB(t).Migrated(t)
+	for range 3 {
+		clitest.InsertEvent(t, d, "outbox", "4711")
+	}
+	clitest.Must(t, d.Env(), "relay", "--once", "--broker", "stdout:")
+	return d
+}
+
+func TestLog_AStalledOrClosedPipeStopsNothing(t *testing.T) {
+	t.Parallel()
+	eachUnreadPipe(t, func(t *testing.T, log *os.File) {
+		d := clitest.NewFileDB(t).Migrated(t)
+		clitest.InsertEvent(t, d, "outbox", "4711")
+		var events strings.Builder
+		relay := processOn(t, d, &events, log, "relay", "--broker", "stdout:")
+		testutil.Must(t, relay.Start())
+		db := d.Connect(t)
+		testutil.Within(t, time.Minute, "the delivery", func() bool { return clitest.ValueOf(t, db, "SELECT count(*) FROM outbox") == "0" })
+		testutil.Must(t, relay.Process.Signal(syscall.SIGTERM))
+		testutil.Must(t, relay.Wait())
+		clitest.Contains(t, events.String(), "4711")
+	})
+}
+
+func TestLog_AnOperationOutlastsTheReaderOfItsProgress(t *testing.T) {
+	t.Parallel()
+	eachUnreadPipe(t, func(t *testing.T, log *os.File) {
+		var out strings.Builder
+		testutil.Must(t, processOn(t, withHistory(t), &out, log, "replay", "--all", "--yes", "--rate", "2").Run())
+		clitest.Contains(t, out.String(), "done=3")
+	})
+}
+
+func TestLog_TailEndsOnlyWithTheReaderOfItsEvents(t *testing.T) {
+	t.Parallel()
+	eachUnreadPipe(t, func(t *testing.T, log *os.File) {
+		var out strings.Builder
+		testutil.Must(t, processOn(t, withHistory(t), &out, log, "tail", "--since", "1h", "--limit", "1").Run())
+		clitest.Contains(t, out.String(), "orders")
+	})
+	reader, events, err := os.Pipe()
+	testutil.Must(t, err)
+	defer events.Close()
+	_ = reader.Close()
+	testutil.Must(t, processOn(t, withHistory(t), events, io.Discard, "tail", "--since", "1h").Run())
+}
+
+// A service manager gives both streams to the same reader.
+func TestLog_AWatchOutlastsTheReaderOfItsRepairs(t *testing.T) {
+	t.Parallel()
+	eachUnreadPipe(t, func(t *testing.T, log *os.File) {
+		shop, billing := withHistory(t), clitest.NewFileDB(t).Migrated(t)
+		watch := processOn(t, shop, log, log,
+			"reconcile", "--watch", "--repair", "--assume-missing", "--grace", "0s", "--consumer", "billing", "--consumer-database", billing.URL)
+		testutil.Must(t, watch.Start())
+		db := shop.Connect(t)
+		testutil.Within(t, time.Minute, "the repair", func() bool { return clitest.ValueOf(t, db, "SELECT count(*) FROM outbox") == "3" })
+		testutil.Must(t, watch.Process.Signal(syscall.SIGTERM))
+		testutil.Must(t, watch.Wait())
+	})
 }
