@@ -38,7 +38,9 @@ install() {
 	mkdir -p "$new"
 	cp "$sdk/package.json" "$sdk/package-lock.json" "$new"
 	cd "$new"
-	npm ci --ignore-scripts --include=dev --prefer-offline --loglevel=error --no-fund --no-audit
+	# npm's cache may list a package's versions without the locked one, if that is newer.
+	locked() { npm ci --ignore-scripts --include=dev --no-fund --no-audit "$@"; }
+	locked --prefer-offline --loglevel=silent || locked --loglevel=error
 
 	# With the local headers, node-gyp downloads nothing. Without optimization, it needs seconds.
 	headers=$(node -p 'path.resolve(process.execPath, "../..")')
