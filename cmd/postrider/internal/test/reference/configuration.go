@@ -24,6 +24,9 @@ func Configuration(repository fs.FS) (string, error) {
 		"[the fields of `columns`](../guides/mapping.md) and [the brokers' pages](brokers/README.md).")
 	var imported [][]string
 	for section := range reflect.TypeFor[config.Config]().Fields() {
+		if !section.IsExported() {
+			continue
+		}
 		p.block("## " + section.Tag.Get("yaml"))
 		p.block(prose(section.Tag.Get("doc")))
 		if section.Type.Kind() == reflect.Slice {
