@@ -77,13 +77,14 @@ func TestLease_OneOwnerAtATime(t *testing.T) {
 
 func TestLease_AnotherClaimModeStandsBy(t *testing.T) {
 	t.Parallel()
-	s, _ := newStore(t, func(c *Config) { c.GoneAfter = 50 * time.Millisecond })
+	s, _ := newStore(t)
 	f := join(t, s, "a")
 	m := relay.Member{Fence: relay.Fence{Instance: "b"}, Claim: "competing"}
 	if _, err := s.Join(t.Context(), m); !errors.Is(err, relay.ErrClaimMode) {
 		t.Fatal(err)
 	}
 	// It joins once the other has stood still for long enough.
+	s.db.cfg.GoneAfter = 50 * time.Millisecond
 	deadline := time.Now().Add(patience)
 	for {
 		_, err := s.Join(t.Context(), m)
