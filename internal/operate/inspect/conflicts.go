@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
@@ -60,7 +61,7 @@ func (s *Status) standbys() (all []Concern) {
 		if r.expired || r.report.Fleet == nil || r.report.Fleet.Standby.Reason == "" {
 			continue
 		}
-		cause, hint := r.report.Fleet.Standby.Explain(relay.CutBranch, r.report.Fleet.Lacks...)
+		cause, hint := r.currentStandby().Explain(relay.CutBranch, r.report.Fleet.Lacks...)
 		c := Concern{Kind: "note", Text: "The relay on " + r.Host + " stands by", Cause: cause, Hint: capital(hint) + "."}
 		if r.report.Fleet.Standby.Unfit() {
 			c.Text += ", and is not ready"
@@ -68,6 +69,21 @@ func (s *Status) standbys() (all []Concern) {
 		all = append(all, c)
 	}
 	return all
+}
+
+// currentStandby prefers a branch that the relay itself says it lacks. It learns the other subjects
+// from its peers, and keeps them for a lease after an operator has permitted their absence.
+func (r Relay) currentStandby() selfreport.Standby {
+	standby := r.report.Fleet.Standby
+	topic, branch := relay.CutBranch(standby.Subject)
+	missing := r.missingBranches()
+	if standby.Reason != selfreport.NoRoute || branch == "" || len(missing[topic]) > 0 {
+		return standby
+	}
+	if topics := slices.Sorted(maps.Keys(missing)); len(topics) > 0 {
+		standby.Subject = relay.CopyTopic(topics[0], missing[topics[0]][0])
+	}
+	return standby
 }
 
 // unready returns a note for each live relay that is not ready, unless standbys says so.

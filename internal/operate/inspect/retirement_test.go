@@ -53,3 +53,16 @@ func TestStatus_FailsForSkippedBranchesThatAreNotListed(t *testing.T) {
 		}
 	}
 }
+
+func TestStatus_MovesOnToTheNextTopicThatAStandbyLacks(t *testing.T) {
+	permitted := selfreport.Standby{Reason: selfreport.NoRoute, Subject: relay.CopyTopic("bills", "search")}
+	for want, lacks := range map[string][]string{
+		"--topic bills --branch search":  nil,
+		"--topic orders --branch search": {relay.CopyTopic("orders", "search")},
+	} {
+		r := Relay{report: selfreport.Report{Fleet: &selfreport.Announcement{Standby: permitted, Lacks: lacks}}}
+		if got := (&Status{Relays: []Relay{r}}).standbys(); len(got) != 1 || !strings.Contains(got[0].Hint, want) {
+			t.Errorf("got %+v, want %s", got, want)
+		}
+	}
+}
