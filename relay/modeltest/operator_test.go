@@ -23,12 +23,16 @@ import (
 //   - A printed "cancel", for the copies of its topic and branch, if no route sends to their place.
 //   - A retirement that nobody has advised, for its branch, until the printed undo. "status" must fail
 //     meanwhile. If it leaves no branch, the topic waits and nothing is given up.
+//
+// "status" repeats the relays' reports, so for a few seconds it still prints an undo that has been run.
+// That one ends no retirement of another branch, and the operator retires all branches only after it is gone.
 type operator struct {
 	world *world
 
 	cancelled   map[arrival]bool
 	retirements []*retirement
-	clipboard   []string // the last printed retirement
+	clipboard   []string  // the last printed retirement
+	undone      time.Time // when a printed undo last changed a record
 	ran         []string
 	breaches    []string
 }
@@ -74,6 +78,9 @@ func (o *operator) retireUnadvised(ctx context.Context, s step) {
 	if i := int(s.seed % 5); i < len(places) {
 		place = places[i]
 		command.Branches = []string{branchName(i, o.world.routes.latest().branches[i].renames)}
+	}
+	if place == "" && time.Since(o.undone) < lease {
+		return
 	}
 	if slices.ContainsFunc(o.retire(ctx, command), func(r operate.Retired) bool { return r.Effect == operate.BranchOverruled }) {
 		o.retirements = append(o.retirements, &retirement{topic: s.topic, place: place, from: time.Now()})
@@ -126,9 +133,11 @@ func (o *operator) pasteRetire(ctx context.Context, words []string, statusFails 
 			r.Branches = append(r.Branches, words[i+1])
 		}
 	}
-	if len(o.retire(ctx, r)) == 0 || !r.Undo {
+	changed := slices.ContainsFunc(o.retire(ctx, r), func(r operate.Retired) bool { return r.Changed })
+	if !changed || !r.Undo {
 		return
 	}
+	o.undone = time.Now()
 	for _, open := range o.open() {
 		if open.topic == r.Topic && statusFails {
 			open.until = time.Now()
