@@ -120,7 +120,8 @@ func (o *rerouting) check() (breaches []string) {
 		if first[at] == 0 {
 			first[at] = i + 1
 		} else if !w.model.faulty {
-			breach("duplicate without a fault: %v", at)
+			earlier := log[first[at]-1]
+			breach("duplicate without a fault: %v, by %q on %s and by %q on %s", at, earlier.Branch, earlier.At.Format(time.StampMilli), a.Branch, a.At.Format(time.StampMilli))
 		}
 		switch {
 		case e == nil || e.committed.IsZero():
