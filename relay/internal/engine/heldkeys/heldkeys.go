@@ -62,7 +62,7 @@ type HeldKeys struct {
 	toRead   []*heldKey
 	later    []laterRead
 	reading  bool
-	lost     driver.Lanes // given up or lost since the read in flight was sent
+	lost     driver.Lanes // not ours at some time since the read in flight was sent
 	unlocked int          // [buffer.Locked.Ended] at that time
 	cursor   driver.Key   // of the key scan
 }

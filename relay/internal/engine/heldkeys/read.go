@@ -57,6 +57,9 @@ func (h *HeldKeys) read(n, rows int) {
 		k.queued, k.reading, keys[i] = false, true, k.Key
 	}
 	h.reading, h.lost, h.unlocked = true, driver.Lanes{}, h.buffer.Locked.Ended()
+	if ours := h.lease.LanesToFetch(); ours != nil { // the others may be ours by the time of the reply
+		h.lost = driver.AllLanes.Minus(*ours)
+	}
 	h.Loop.Query(eventloop.FetchTimeout, func(ctx context.Context) func() {
 		reads, err := h.store.ReadKeys(ctx, keys, rows/n)
 		return func() {
