@@ -3,6 +3,7 @@ package scenariotest
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -18,9 +19,9 @@ type dependency struct {
 	refused atomic.Int64
 }
 
-// failing returns a dependency of a running instance, which goes down after both types have passed.
-func (w *world) failing(types string, batch int) *dependency {
-	d, v := new(dependency), w.version("*", "-viewed")
+// neededBy returns a version of the application in which the types that match need the server.
+func (d *dependency) neededBy(w *world, types string) *version {
+	v := w.version("*", "-viewed")
 	v.work = func(_ context.Context, e relay.Event) error {
 		time.Sleep(time.Millisecond)
 		if d.down.Load() && relay.MatchTopic(types, e.Type) {
@@ -29,7 +30,17 @@ func (w *world) failing(types string, batch int) *dependency {
 		}
 		return nil
 	}
-	w.instance(v, func(c *relay.Config) { c.Databases[0].Batch = batch })
+	return v
+}
+
+func fetching(batch int) func(*relay.Config) {
+	return func(c *relay.Config) { c.Databases[0].Batch = batch }
+}
+
+// failing returns a dependency of a running instance, which goes down after both types have passed.
+func (w *world) failing(types string, batch int, change ...func(*relay.Config)) *dependency {
+	d := new(dependency)
+	w.instance(d.neededBy(w, types), append(change, fetching(batch))...)
 	w.writeType("mail", []string{"warm"}, 0)
 	w.writeType("placed", []string{"warm"}, 1)
 	w.drained(time.Minute)
@@ -72,6 +83,46 @@ func TestHandlerOutage_ALargeBacklogOfOneTypeHidesNoOther(t *testing.T) {
 	})
 }
 
+func TestHandlerOutage_ARelayThatStartsDuringItFindsTheHealthyType(t *testing.T) {
+	t.Parallel()
+	const batch, fetches = 10, 30
+	for name, c := range map[string]struct {
+		keys   []string
+		claim  string
+		search time.Duration // for each fetch
+	}{
+		"many keys": {keys: keys(batch * fetches), search: time.Second},
+		"few keys":  {keys: slices.Repeat(keys(4), batch*fetches/4), search: time.Second},
+		"no keys":   {keys: make([]string, batch*fetches), search: time.Second},
+		"competing": {keys: keys(batch * fetches / 2), claim: relay.ClaimCompeting, search: 17 * time.Second},
+	} {
+		for _, later := range []time.Duration{0, 3 * time.Minute} {
+			t.Run(fmt.Sprint(name, " after ", later), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					w, server := newWorld(t, memory.ServerConfig{}), new(dependency)
+					server.down.Store(true)
+					for i, key := range c.keys {
+						w.writeType([]string{"mail.receipt", "mail.welcome"}[i%2], []string{key}, i)
+					}
+					w.instance(server.neededBy(w, "mail.*"), fetching(batch), func(cfg *relay.Config) {
+						cfg.Databases[0].Claim, cfg.Lease = c.claim, 2*cfg.PublishTimeout
+					})
+					time.Sleep(later)
+					limit := max(time.Duration(len(c.keys)/batch)*c.search-later, 17*time.Second) // the search, or one pause
+					for n := range 3 {
+						w.writeType("placed", []string{"healthy"}, n)
+						w.until(limit, fmt.Sprint("event ", n), func() bool { return w.has(fmt.Sprint("healthy ", n)) })
+						limit = 5 * time.Second
+					}
+					server.down.Store(false)
+					w.drained(2 * time.Minute)
+					w.empty()
+				})
+			})
+		}
+	}
+}
+
 func TestHandlerOutage_OfOneTypeLeavesTheFreePlacesBesideALongCall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -105,7 +156,8 @@ func TestHandlerOutage_OfAllTypesCostsOnlyProbes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
-		server := w.failing("*", 100)
+		var written atomic.Int64
+		server := w.failing("*", 100, func(c *relay.Config) { c.Databases[0].Store = markCounter{w.db.Connect(), &written, new(atomic.Int64)} })
 		w.writeType("viewed", []string{"ignored"}, 0) // its success is no sign of health
 		for range 500 {
 			w.writeType("mail", []string{""}, 0)
@@ -114,6 +166,9 @@ func TestHandlerOutage_OfAllTypesCostsOnlyProbes(t *testing.T) {
 		time.Sleep(10 * time.Minute)
 		if calls := server.refused.Load(); calls > 250 {
 			t.Errorf("%d calls in ten minutes", calls)
+		}
+		if marks := written.Load(); marks > 1100 {
+			t.Errorf("%d writes for 1,000 events", marks)
 		}
 		server.down.Store(false)
 		w.drained(2 * time.Minute)

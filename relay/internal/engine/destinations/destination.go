@@ -160,13 +160,10 @@ func (d *Destination) WorthSearching() bool {
 	if d.CustomerFails() { // an event that has reached the customer is held anyway
 		return false
 	}
-	doubtful := errclass.IsAmbiguous(d.Judge.Cause()) || !d.Judge.Asked() && d.Judge.Pauses() <= SearchRounds
+	// Any row that was not read may have a type that needs another server, however long the outage lasts.
+	mayBePartial := d.Outlet.Handler != nil || d.Judge.Pauses() <= SearchRounds
+	doubtful := errclass.IsAmbiguous(d.Judge.Cause()) || mayBePartial && !d.Judge.Asked()
 	return doubtful && !d.Hangs() && !d.IsClosed()
-}
-
-// MayTakeOtherTypes reports whether a handler seems to be down, although some type has not failed yet.
-func (d *Destination) MayTakeOtherTypes() bool {
-	return !d.IsClosed() && !d.Judge.Asked() && !d.Hangs() && d.Judge.Types.Mixed()
 }
 
 // NextRequest returns from when a [driver.Queuer] may get another request. It reports false if one must

@@ -3,6 +3,7 @@ package fairness
 import (
 	"time"
 
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/admit"
@@ -127,11 +128,18 @@ func (e *Evictor) nextTurn(ev *eviction, rows int, now time.Time) time.Duration 
 	return ev.dest.Flow.Book(rows, ev.allowance, now, backoff.LongestRetry)
 }
 
+// searchPause is a handler's longest pause while its outbox has rows that were not read. Each round
+// holds one fetch of them, so this is also the pace of those writes.
+const searchPause = time.Second
+
 // Search looks for events that a failing destination accepts. If its rows fill the fetches, it holds
 // the keys up to the youngest failed probe, and the next fetch brings the rows behind them.
 func (e *Evictor) Search(d *destinations.Destination) {
 	if !worthHolding(d) || !e.fillsFetches(d) {
 		return
+	}
+	if d.Outlet.Handler != nil && e.poller.Schedule().Backlog() {
+		d.Judge.Reschedule(instant.Earlier(d.Judge.Until(), time.Now().Add(searchPause)))
 	}
 	probed := func(q *buffer.Queue) bool {
 		return q.Len() > 0 && !q.Held() && adapter.CompareIDs(q.First().Row.ID, d.Probed()) <= 0
@@ -143,7 +151,7 @@ func (e *Evictor) Search(d *destinations.Destination) {
 // claim, and held rows drain slowly, so a plain outage of a broker that takes batches holds none.
 func worthHolding(d *destinations.Destination) bool {
 	mayBeTheEvents := d.Outlet.PerEvent() || errclass.IsAmbiguous(d.Judge.Cause())
-	return d.FailedAgain() && (d.WorthSearching() || d.MayTakeOtherTypes()) && mayBeTheEvents
+	return d.FailedAgain() && d.WorthSearching() && mayBeTheEvents
 }
 
 // fillsFetches reports whether a destination has about a whole fetch waiting, or half of a cut one.
