@@ -76,22 +76,108 @@ func TestHandlerTypes_ANewTypeWaitsForTheVersionThatHandlesIt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, memory.ServerConfig{})
-				old := w.instance(w.version(c.old...))
+				w.instance(w.version(c.old...))
 				time.Sleep(10100 * time.Millisecond)
 				w.instance(w.version(c.next...))
 				time.Sleep(10 * time.Millisecond) // the old relay has not heard of it yet
 				w.writeType("paid", keys(40), 0)
 				w.writeType("placed", keys(40), 1)
-				time.Sleep(2 * time.Minute)
+				time.Sleep(300 * time.Millisecond)
 				if held := fmt.Sprint(w.db.Held()); !strings.Contains(held, `the type "paid" has a handler in the instance on`) {
 					t.Errorf("the held rows do not tell the cause: %s", held)
 				}
-				old.stop()
 				w.drained(5 * time.Second)
 				w.check(keys(40), 2)
 			})
 		})
 	}
+}
+
+func TestHandlerTypes_ARollingUpdateThatAddsATypeDelaysNoKey(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, jobs := newWorld(t, memory.ServerConfig{}), longJobs{results: make(chan error)}
+		start := func(types ...string) *node {
+			v := w.version(types...)
+			v.work = jobs.in(w).work
+			return w.instance(v, forAnHour)
+		}
+		old := []*node{start("report", "placed"), start("report", "placed"), start("report", "placed")}
+		time.Sleep(10 * time.Second)
+		w.writeType("report", []string{"long"}, 0)
+		rounds := 0
+		traffic := func() {
+			for range 6 {
+				w.writeType([]string{"paid", "placed"}[rounds%2], keys(20), rounds)
+				rounds++
+				w.until(5*time.Second, fmt.Sprint("round ", rounds), func() bool { return len(w.db.Pending()) == 1 })
+				time.Sleep(3 * time.Second)
+			}
+		}
+		for _, n := range old {
+			start("report", "placed", "paid")
+			traffic()
+			n.cancel()
+			traffic()
+		}
+		close(jobs.results)
+		w.drained(5 * time.Second)
+		if w.firsts(keys(20), rounds) > 0 || jobs.begun.Load() != 1 {
+			t.Errorf("a duplicate, or %d calls of the long job", jobs.begun.Load())
+		}
+	})
+}
+
+func TestHandlerTypes_InstancesThatLackEachOthersTypeLoseNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		web := w.instance(w.version("placed", "-*"))
+		w.instance(w.version("paid", "-*"))
+		time.Sleep(10 * time.Second)
+		for n := range 4 {
+			w.writeType([]string{"placed", "paid"}[n%2], keys(20), n)
+		}
+		time.Sleep(time.Minute)
+		before := web.status().Lanes
+		for range 20 {
+			time.Sleep(time.Second)
+			if lanes := web.status().Lanes; lanes != before || lanes == 0 {
+				t.Fatalf("the lanes do not rest: %d, and then %d", before, lanes)
+			}
+		}
+		_, report := selfreport.Detach(w.db.Members()[0].Unreachable)
+		if said := fmt.Sprint(selfreport.Decode(report).Remarks); !strings.Contains(said, "instances have different handlers") {
+			t.Errorf("status would not name the cause: %s", said)
+		}
+		w.instance(w.version("placed", "paid"))
+		w.drained(5 * time.Second)
+		w.check(keys(20), 4)
+	})
+}
+
+func TestHandlerTypes_ACanaryThatFallsBehindIsHelpedAgain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		start := func(types ...string) {
+			v := w.version(types...)
+			v.work = func(context.Context, relay.Event) error { time.Sleep(time.Second / 2); return nil } // 16 a second
+			w.instance(v)
+		}
+		start("placed")
+		start("placed")
+		start("placed", "paid")
+		time.Sleep(10 * time.Second)
+		w.writeType("paid", keys(10), 0)
+		for second := range 50 {
+			w.writeType("placed", make([]string, 30), second)
+			time.Sleep(time.Second)
+		}
+		if left := len(w.db.Pending()); left > 60 {
+			t.Errorf("%d events wait, although three instances can handle the load", left)
+		}
+	})
 }
 
 func TestHandlerTypes_ATypeThatNoInstanceHandlesIsIgnoredSoon(t *testing.T) {

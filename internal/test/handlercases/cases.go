@@ -99,6 +99,7 @@ type world struct {
 	events       map[string]*event // by id
 	later        []string          // the ids of those that are written during a rollout
 	hangs        atomic.Bool       // some call does
+	rollsOut     atomic.Bool
 	app          *application
 	embedded     bool // the relay runs in the application's process
 }
@@ -223,7 +224,8 @@ func (w *world) handle(answer http.ResponseWriter, r *http.Request) {
 
 // holdsBack reports whether a call must wait for timeouts or for the delivery of other events.
 func (w *world) holdsBack(id string, e *event) bool {
-	return w.state(id).failures() < e.Timeouts || e.After > 0 && w.count("outbox_delivered") < e.After
+	awaitsOthers := e.After > 0 && (w.count("outbox_delivered") < e.After || w.rollsOut.Load())
+	return w.state(id).failures() < e.Timeouts || awaitsOthers
 }
 
 type state struct {
@@ -279,7 +281,7 @@ func (w *world) awaitRelay(c testCase) {
 			t.Errorf("started: %t, want %t", started(), !c.Refused)
 		}
 	}
-	if c.Status != "" && c.Beside == nil {
+	if c.Status != "" {
 		w.awaitOutput(c.Status, "status")
 	}
 	for id, e := range w.events {

@@ -57,7 +57,7 @@ type components struct {
 func (p *pump) wire() {
 	p.wireDatabase()
 	p.screen = buffer.NewScreen(p.connection, &p.share)
-	p.screen.Consult(p.membership.Balancer())
+	p.screen.Consult(p.membership.Lease)
 	p.wireRows(p.screen)
 	p.wireReading()
 	p.wireSending(p.screen)

@@ -16,13 +16,15 @@ import (
 // # Types that another instance handles
 //
 // An event goes to the owner of its lane, whose application may ignore or lack its type. If another
-// relay of the same application announces a handler for that type, the screen holds the event. It
-// is handled when the lane has moved, as at the end of a rolling update.
+// relay of the same application announces a handler for that type, the screen holds the event.
+// This relay then announces the type, upon which the lanes move to the relays that handle it.
 
 // Peers knows the other relays of this relay's application.
 type Peers interface {
 	// HandlerOf returns the host of one that handles an event type.
 	HandlerOf(eventType string) (host string, found bool)
+	// Hurry tells them soon what this relay announces.
+	Hurry()
 }
 
 // Consult tells the screen of the other relays.
@@ -50,7 +52,10 @@ func (s *Screen) handledElsewhere(it *Item) (host string, found bool) {
 // A wait that lasts for hours then costs few writes.
 func (s *Screen) awaitHandler(it *Item, host string) driver.Mark {
 	cause := handledOn(host, it.Type())
-	s.awaitedType = it.Type()
+	if s.Awaited() == "" {
+		s.awaitedType = it.Type()
+		s.peers.Hurry()
+	}
 	if time.Since(s.warnedOfType) >= time.Minute {
 		s.warnedOfType = time.Now()
 		s.Log.Warn("events wait for another instance", "cause", errclass.SafeError(cause), errclass.HintAttr(errclass.HintOf(cause)))
@@ -64,16 +69,23 @@ func handledOn(host, eventType string) error {
 		"finish the rollout, or give all instances the same handlers; for a second kind of worker, see docs/guides/workers.md")
 }
 
-// Remarks tells "status" of the last type that was held, for as long as another instance handles it.
-// That command shows the cause of only the oldest held event.
-func (s *Screen) Remarks() []selfreport.Remark {
+// Awaited returns the first type that was held, for as long as another instance handles it.
+func (s *Screen) Awaited() string {
 	if s.awaitedType == "" {
+		return ""
+	}
+	if _, found := s.peers.HandlerOf(s.awaitedType); !found {
+		return ""
+	}
+	return s.awaitedType
+}
+
+// Remarks tells "status" of that type, because it shows the cause of only the oldest held event.
+func (s *Screen) Remarks() []selfreport.Remark {
+	if s.Awaited() == "" {
 		return nil
 	}
-	host, found := s.peers.HandlerOf(s.awaitedType)
-	if !found {
-		return nil
-	}
+	host, _ := s.peers.HandlerOf(s.awaitedType)
 	cause := handledOn(host, s.awaitedType)
 	return []selfreport.Remark{{Problem: "instances have different handlers: " + errclass.SafeError(cause), Hint: errclass.HintOf(cause)}}
 }

@@ -30,6 +30,7 @@ type Balancer struct {
 	arbiter    lanes.Arbiter
 	planner    lanes.Planner
 	demand     lanes.Demand
+	overload   lanes.Demand // of a handler, which always shares the lanes
 
 	// These have this relay first.
 	all     []lanes.Member
@@ -222,7 +223,7 @@ func (b *Balancer) plan(s laneState, now time.Time) (claim, giveUp driver.Lanes,
 	}
 	plan := b.planner.Plan(lanes.View{
 		Members: b.sharing, Free: s.free.Len(), Releasing: s.releasing.Len(),
-		Indivisible: !b.connection.Server().Lanes, Inherits: b.detector.TakeInheritance(),
+		Indivisible: !b.connection.Server().Lanes, Inherits: b.detector.TakeInheritance(), Match: naming.MatchTopic,
 	}, now)
 	from := s.owned.Minus(s.releasing).Minus(s.pinned)
 	if plan.Trial {
@@ -254,14 +255,24 @@ func (b *Balancer) OneIsEnough(limited bool, now time.Time) bool {
 	if limited || b.cfg.Active > 0 || b.Loop.IsDrain() {
 		return false
 	}
-	ages := b.Metrics.CommitToAck.Snapshot()
-	prompt := ages.Cumulative[lanes.Late]
-	enough := b.demand.OneIsEnough(prompt, ages.Count-prompt, now)
+	enough := b.isPrompt(&b.demand, lanes.Late, now)
 	if enough != b.enough && len(b.live) > 1 {
 		b.Log.Info("load changed", "needs_other_relays", !enough)
 	}
 	b.enough = enough
 	return enough
+}
+
+// overdue is above the age of events that have only waited for their lanes to move.
+const overdue = 5 * time.Second
+
+// KeepsUp reports whether this relay has had no lasting backlog for a while.
+func (b *Balancer) KeepsUp(now time.Time) bool { return b.isPrompt(&b.overload, overdue, now) }
+
+func (b *Balancer) isPrompt(d *lanes.Demand, late time.Duration, now time.Time) bool {
+	ages := b.Metrics.CommitToAck.Snapshot()
+	prompt := ages.Cumulative[late]
+	return d.OneIsEnough(prompt, ages.Count-prompt, now)
 }
 
 func firstLanes(l driver.Lanes, n int) (first driver.Lanes) {

@@ -10,12 +10,13 @@ import (
 
 // HandlerOf returns the host of another relay of the same application whose table has a handler for
 // an event type. A relay counts for as long as it has a lease.
-func (b *Balancer) HandlerOf(eventType string) (host string, found bool) {
-	for _, other := range b.all {
+func (l *Lease) HandlerOf(eventType string) (host string, found bool) {
+	relays := l.balancer.All()
+	for _, other := range relays {
 		if other.Says == nil {
 			continue
 		}
-		ours, theirs := b.all[0].Says.Types, other.Says.Types
+		ours, theirs := relays[0].Says.Types, other.Says.Types
 		otherVersion := theirs.Handler == ours.Handler && theirs.Digest != ours.Digest
 		if otherVersion && theirs.MayHandle(eventType, naming.MatchTopic) {
 			return other.Host, true
@@ -49,8 +50,13 @@ func (l *Lease) KnowsRelaysOf(row *driver.Row, read time.Time) bool {
 		return true
 	}
 	if !l.roll.wanted && !l.busy { // the statement in flight may be that renewal
-		l.roll.wanted = true
-		l.Loop.WakeBy(time.Now())
+		l.Hurry()
 	}
 	return false
+}
+
+// Hurry has the lease renewed within a quarter of a second.
+func (l *Lease) Hurry() {
+	l.roll.wanted = true
+	l.Loop.WakeBy(time.Now())
 }
