@@ -241,7 +241,7 @@ func TestHandlerCrash_SuspectsRunOneAtATimeBesideOtherEvents(t *testing.T) {
 		testutil.Must(t, err)
 		for run, attempts := range []int{0, 10, 10, 10} {
 			var jobs longJobs
-			n := w.instance(jobs.in(w), handlerRoute(attempts), forAnHour)
+			n := w.instance(jobs.in(w), handlerRoute(attempts), func(c *relay.Config) { c.PublishTimeout = time.Hour })
 			w.until(time.Minute, "a trial", func() bool { return jobs.begun.Load() > 0 })
 			w.writeType("placed", keys(20), run)
 			w.until(5*time.Second, "the other events", func() bool { return len(w.db.Pending()) == 80 })

@@ -50,7 +50,7 @@ func (w *world) failing(types string, batch int, change ...func(*relay.Config)) 
 
 func TestHandlerOutage_OfOneTypeStopsNoOther(t *testing.T) {
 	t.Parallel()
-	for _, quiet := range []time.Duration{0, 5 * time.Minute} {
+	for _, quiet := range []time.Duration{0, 2 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, memory.ServerConfig{})
 			server := w.failing("mail", 100)
