@@ -2,6 +2,7 @@ package scenariotest
 
 import (
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -346,6 +347,39 @@ func TestRebalance_ALongLeaseDoesNotDelayTheSuccessorOfAStoppedRelay(t *testing.
 		a.stop()
 		if vacant := longestVacancy(30*time.Second, b); vacant > 2*time.Second {
 			t.Errorf("lanes had no owner for %v", vacant)
+		}
+	})
+}
+
+// hangingAt makes a relay's batches with some key hang, until they time out after 15 seconds.
+func (w *world) hangingAt(key string) func(*relay.Config) {
+	return func(c *relay.Config) {
+		c.Brokers["default"] = hanging{w.broker.Connect(), func(e relay.Event) bool { return e.Key == key }}
+		c.PublishTimeout = 15 * time.Second
+	}
+}
+
+func TestRebalance_AStopThatWaitsForABatchKeepsOnlyItsLanes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		old := w.node(nil, w.hangingAt("slow"))
+		w.put("orders", "slow", "slow 0")
+		time.Sleep(time.Second)
+		w.node(nil, func(c *relay.Config) { c.Active = 1 }) // it stands by
+		time.Sleep(time.Second)
+		old.cancel()
+		lane := relay.LaneOf("slow", [16]byte{})
+		others := slices.DeleteFunc(keys(40), func(key string) bool { return relay.LaneOf(key, [16]byte{}) == lane })
+		w.write("audit", others, 1)
+		w.until(5*time.Second, "the other keys", func() bool { return len(w.accepted()) >= len(others) })
+		time.Sleep(5 * time.Second)
+		if w.has("slow 0") {
+			t.Error("the successor has sent an event that was still in flight")
+		}
+		w.drained(15 * time.Second)
+		if again := w.firsts(append(others, "slow"), 1); again > 0 {
+			t.Errorf("%d duplicates", again)
 		}
 	})
 }
