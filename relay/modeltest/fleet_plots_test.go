@@ -205,3 +205,19 @@ func TestFleet_ALateTimeoutLeavesTheNewOwnersWait(t *testing.T) {
 		Import: burst{Events: 600, Keys: 20, Takes: 200 * time.Millisecond, Tenant: true},
 	}.run)
 }
+
+// The relay that is cut off is stopped while a probe hangs, and only relays that stand by can take over.
+func TestFleet_AStopDoesNotWaitWithItsLanesForASilentDestination(t *testing.T) {
+	t.Parallel()
+	tails, unrouted := setup{Read: relay.ReadTail}, setup{Read: relay.ReadTail, Unrouted: true}
+	synctest.Test(t, fleet{
+		Relays: []setup{tails, tails},
+		Changes: []change{
+			{After: 4486 * time.Millisecond, Op: cutOff, Slot: 1},
+			{12642 * time.Millisecond, surge, 0, unrouted},
+			{14279 * time.Millisecond, surge, 1, unrouted},
+		},
+		Concurrency: 4, Silent: true, Checks: true, RetryAfter: 10 * time.Second,
+		Import: burst{Events: 120, Keys: 20, Takes: time.Second, Tenant: true},
+	}.run)
+}

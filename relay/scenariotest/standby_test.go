@@ -206,6 +206,39 @@ func TestStandby_ARolloutStaysHaltedWhenTheOnlyOldRelayRestarts(t *testing.T) {
 	})
 }
 
+func TestStandby_AnUnfitRelayTakesTheLanesOfASlowStopAndStaysUnready(t *testing.T) {
+	t.Parallel()
+	unopened := func(c *relay.Config) {
+		c.Databases[1].Store = fault.NewStore(c.Databases[1].Store, fault.New(failsWhile(switchedOn(), "Open", errDown)))
+	}
+	for name, c := range map[string]struct {
+		plan   fault.Plan
+		change func(*relay.Config)
+	}{
+		"a route":     {nil, routed(relay.Route{Topic: "audit"})},
+		"a database":  {nil, unopened},
+		"a privilege": {failsWhile(switchedOn(), "Resolve", errDenied), routed(relay.Route{Topic: "orders", Resolve: "query"}, relay.Route{})},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w, stock := newWorld(t, memory.ServerConfig{}), memory.New(memory.Config{Name: "stock"})
+				withStock := func(c *relay.Config) {
+					c.Databases = append(c.Databases, relay.Database{Name: "stock", Store: stock.Connect()})
+				}
+				old := w.node(nil, withStock, w.hangingAt("slow"))
+				w.put("orders", "slow", "slow 0")
+				time.Sleep(3 * time.Second) // until the old relay has announced the topic
+				added := w.node(c.plan, withStock, c.change)
+				added.neverReady(5 * time.Second)
+				old.cancel()
+				w.put("audit", "other", "other 0")
+				w.until(5*time.Second, "the other key", func() bool { return w.has("other 0") })
+				added.neverReady(3 * defaultLease)
+			})
+		})
+	}
+}
+
 func TestStandby_AMissingRouteIsFoundAmongManyTopics(t *testing.T) {
 	tier.Full(t)
 	inBubble(t, func(t *testing.T) {

@@ -38,14 +38,15 @@ func (a *Arbiter) Judge(members []Member, now time.Time) (partners []Member) {
 	} else if barred {
 		a.until = now
 	}
-	lack, witness := a.lack(members[0], members[1:], now)
-	a.remember(lack, witness, members)
-	switch lack = cmp.Or(lack, a.outdone(members[0], members[1:])); {
+	self, staying := members[0], slices.DeleteFunc(slices.Clone(members[1:]), Member.retires)
+	lack, witness := a.lack(self, staying, now)
+	a.remember(lack, witness, self.Says, staying)
+	switch lack = cmp.Or(lack, a.outdone(self, staying)); {
 	case lack.Unfit():
 		lack.InForce = lack.Reason == selfreport.NoRoute && hasRoutesInForce(members)
 		a.Standby, a.lacked = lack, lack.Subject
 	case barred:
-		a.Standby = a.conflict(members[0], rival)
+		a.Standby = a.conflict(self, rival)
 	case !now.Before(a.until):
 		a.Standby = selfreport.Standby{}
 	}
@@ -170,8 +171,7 @@ func (a *Arbiter) lack(self Member, others []Member, now time.Time) (found selfr
 // remember updates Unfit. A missing route is there until a reload. A database or a privilege can
 // appear, and its witness can find that it has lost it too. The copies of a former branch come to
 // an end, and whether a branch may be left out is for the topic's record to say.
-func (a *Arbiter) remember(found selfreport.Standby, witness string, members []Member) {
-	self, others := members[0].Says, members[1:]
+func (a *Arbiter) remember(found selfreport.Standby, witness string, self *selfreport.Announcement, others []Member) {
 	withdrawn := !found.Unfit() && slices.ContainsFunc(others, func(m Member) bool { return m.Instance == a.witness })
 	var holds bool
 	switch a.Unfit.Reason {

@@ -11,7 +11,8 @@
 // over. A new relay that cannot do what another does stands by too, and is not ready. If the two have
 // the same routes, the other is finishing a branch that a reload has removed, and both keep those
 // routes in force. A relay that is known to lack a route or a recorded branch stands by for any relay
-// that is not, and delivers its other topics if there is none.
+// that is not, and delivers its other topics if there is none. A relay that is stopping and hands
+// over its lanes counts as gone in those comparisons.
 //
 // # Shares
 //

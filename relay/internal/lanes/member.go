@@ -47,6 +47,12 @@ func (m Member) StandsBy() bool {
 // yields reports whether the relay stands by and does not keep its routes in force.
 func (m Member) yields() bool { return m.StandsBy() && (m.Says == nil || !m.Says.Standby.InForce) }
 
+// retires reports whether the relay is stopping, and only waits for its last batches. It then lists
+// itself as standing by, but gives no reason.
+func (m Member) retires() bool {
+	return m.StandsBy() && m.Says.IsCurrent() && m.Says.Standby.Reason == ""
+}
+
 // isFit reports whether the relay announces nothing that it lacks.
 func (m Member) isFit() bool {
 	return m.Says != nil && len(m.Says.Lacks) == 0 && !m.Says.Standby.Unfit()
