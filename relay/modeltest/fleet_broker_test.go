@@ -122,6 +122,11 @@ func (c podClient) Concurrency() int                 { return c.to.Concurrency }
 func (podClient) Close(context.Context) error        { return nil }
 
 func (c podClient) Publish(ctx context.Context, events []relay.Event) []error {
+	if timeout := relay.RequestTimeout(ctx); timeout > 0 { // a Queuer's context also has time for a wait, which this one never needs
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
 	if err := c.call(ctx, c.to.reachedBy(c.pod, events[0].Destination), c.to.takes(events)); err != nil {
 		return slices.Repeat([]error{err}, len(events))
 	}
