@@ -158,6 +158,7 @@ func TestFleet_Typical(t *testing.T) {
 		"an upgrade and its rollback":      {Relays: []setup{released, released}, Changes: slices.Concat(rollout(2, setup{}), rollout(2, released))},
 		"a rollout that lacks a route":     {Relays: []setup{{}, {}}, Changes: rollout(2, setup{Unrouted: true})},
 		"the first relay loses the broker": {Relays: []setup{{}, {}}, WholeBroker: true, Checks: true, Changes: []change{{After: time.Second, Op: cutOff}}},
+		"the only standby lacks a route":   {Relays: []setup{{}, {Unrouted: true}}, Changes: []change{{After: 15 * time.Second, Op: cutOff}}},
 		"a slow destination's import":      {Relays: []setup{{}, {}}, Import: burst{Events: 1200, Keys: 1000, Takes: 100 * time.Millisecond}},
 	} {
 		t.Run(name, func(t *testing.T) {

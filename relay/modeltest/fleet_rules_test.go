@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -57,6 +58,7 @@ type watch struct {
 	inquiry *inquiry        // nil unless one is under way
 	broken  map[string]bool // the rules that were reported
 	cutAt   map[*pod]time.Time
+	unfit   map[*pod]bool // the relay lacks a route, and its lease says that it stands by
 	// downForAll has the relays whose outage was, for some time, that of all relays.
 	downForAll map[*pod]bool
 	// heldUntil is how long a relay may have held a key in such an outage.
@@ -88,8 +90,10 @@ func (w *watch) look() {
 	}
 	var owners [256]*pod
 	for _, m := range w.db.Members() {
+		p := w.pods[m.Host]
+		w.unfit[p] = p.Unrouted && slices.Contains(m.Unreachable, selfreport.Yields)
 		for _, lane := range m.Lanes.List() {
-			owners[lane] = w.pods[m.Host]
+			owners[lane] = p
 		}
 	}
 	w.waiting = slices.DeleteFunc(w.waiting, func(e *healthyWait) bool { return w.broker.has(e.shipment) })
@@ -142,7 +146,7 @@ func (w *watch) noteHold(e *healthyWait, owner *pod) {
 	if e.key.Topic != "tenants" || since.IsZero() || !owner.live() {
 		return
 	}
-	if !w.anyLive(func(p *pod) bool { return w.broker.reachedBy(p, e.destination) }) {
+	if !w.canTakeOver(e) {
 		w.downForAll[owner] = true
 	}
 	if until := time.Now().Add(min(time.Since(since), time.Minute)); w.downForAll[owner] && until.After(w.heldUntil[e.key]) {
@@ -210,9 +214,15 @@ func (w *watch) undeliverable(e *healthyWait, owner *pod) bool {
 	case owner.Unrouted && e.key.Topic == "audit":
 		return true
 	case !w.broker.reachedBy(owner, e.destination):
-		return owner.Released || !w.anyLive(func(p *pod) bool { return w.broker.reachedBy(p, e.destination) })
+		return owner.Released || !w.canTakeOver(e)
 	}
 	return false
+}
+
+// canTakeOver reports whether some relay reaches an event's destination and may get its lane. A relay
+// that stands by for lack of a route may not, because the lane's events of that topic would then wait.
+func (w *watch) canTakeOver(e *healthyWait) bool {
+	return w.anyLive(func(p *pod) bool { return w.broker.reachedBy(p, e.destination) && !w.unfit[p] })
 }
 
 // keepsQuiet reports whether a relay is a released one that polls beside one that tails. It then
