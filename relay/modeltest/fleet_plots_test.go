@@ -184,6 +184,11 @@ func TestFleet_BesideReleasedRelays(t *testing.T) {
 				{4100 * time.Millisecond, surge, 2, setup{}},
 			},
 		},
+		"an outage holds events although a standby reaches the broker": {
+			Relays:      []setup{{Released: true, CutOff: true}, {Released: true, Active: 1, CutOff: true}, {}},
+			Changes:     []change{{5608 * time.Millisecond, recreate, 0, setup{Released: true, Active: 1, Lease: 30 * time.Second}}},
+			WholeBroker: true, Import: burst{Events: 600, Keys: 1000, Takes: 200 * time.Millisecond, Tenant: true},
+		},
 		"a relay that polls reports a missing route": {Relays: []setup{{Unrouted: true}, {Released: true, Read: relay.ReadTail}}},
 	} {
 		t.Run(name, func(t *testing.T) {

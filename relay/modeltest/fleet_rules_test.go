@@ -58,7 +58,7 @@ type watch struct {
 	inquiry *inquiry        // nil unless one is under way
 	broken  map[string]bool // the rules that were reported
 	cutAt   map[*pod]time.Time
-	unfit   map[*pod]bool // the relay lacks a route, and its lease says that it stands by
+	yields  map[*pod]bool // its lease says that it stands by
 	// downForAll has the relays whose outage was, for some time, that of all relays.
 	downForAll map[*pod]bool
 	// heldUntil is how long a relay may have held a key in such an outage.
@@ -91,7 +91,7 @@ func (w *watch) look() {
 	var owners [256]*pod
 	for _, m := range w.db.Members() {
 		p := w.pods[m.Host]
-		w.unfit[p] = p.Unrouted && slices.Contains(m.Unreachable, selfreport.Yields)
+		w.yields[p] = slices.Contains(m.Unreachable, selfreport.Yields)
 		for _, lane := range m.Lanes.List() {
 			owners[lane] = p
 		}
@@ -219,10 +219,15 @@ func (w *watch) undeliverable(e *healthyWait, owner *pod) bool {
 	return false
 }
 
-// canTakeOver reports whether some relay reaches an event's destination and may get its lane. A relay
-// that stands by for lack of a route may not, because the lane's events of that topic would then wait.
+// canTakeOver reports whether some relay reaches an event's destination and may get its lane.
 func (w *watch) canTakeOver(e *healthyWait) bool {
-	return w.anyLive(func(p *pod) bool { return w.broker.reachedBy(p, e.destination) && !w.unfit[p] })
+	return w.anyLive(func(p *pod) bool { return w.broker.reachedBy(p, e.destination) && !w.mustStandBy(p) })
+}
+
+// mustStandBy reports whether a relay stands by with a good reason. Either it lacks a route, so that the
+// events of that topic would wait in its lanes, or it cannot share the outbox with a released relay.
+func (w *watch) mustStandBy(p *pod) bool {
+	return w.yields[p] && (p.Unrouted || !p.Released && w.anyLive(func(o *pod) bool { return o.Released }))
 }
 
 // keepsQuiet reports whether a relay is a released one that polls beside one that tails. It then

@@ -60,7 +60,7 @@ func (f fleet) run(t *testing.T) {
 	s := &site{fleet: f, t: t, db: memory.New(memory.Config{Name: "db", Sessions: f.Sessions}), pods: map[string]*pod{}}
 	s.broker = &destinations{fleet: f, last: map[relay.Key]*shipment{}, told: map[*pod][]time.Time{}}
 	s.watch = &watch{
-		site: s, broken: map[string]bool{}, unfit: map[*pod]bool{},
+		site: s, broken: map[string]bool{}, yields: map[*pod]bool{},
 		cutAt: map[*pod]time.Time{}, downForAll: map[*pod]bool{}, heldUntil: map[relay.Key]time.Time{},
 	}
 	defer s.stopAll()
