@@ -1,6 +1,7 @@
 package scenariotest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,6 +18,7 @@ import (
 type dependency struct {
 	down    atomic.Bool
 	refused atomic.Int64
+	err     error // nil for a refused connection
 }
 
 // neededBy returns a version of the application in which the types that match need the server.
@@ -26,7 +28,7 @@ func (d *dependency) neededBy(w *world, types string) *version {
 		time.Sleep(time.Millisecond)
 		if d.down.Load() && relay.MatchTopic(types, e.Type) {
 			d.refused.Add(1)
-			return relay.Unavailable(errDown)
+			return cmp.Or(d.err, relay.Unavailable(errDown))
 		}
 		return nil
 	}
@@ -89,17 +91,20 @@ func TestHandlerOutage_ARelayThatStartsDuringItFindsTheHealthyType(t *testing.T)
 	for name, c := range map[string]struct {
 		keys   []string
 		claim  string
+		err    error
 		search time.Duration // for each fetch
 	}{
-		"many keys": {keys: keys(batch * fetches), search: time.Second},
-		"few keys":  {keys: slices.Repeat(keys(4), batch*fetches/4), search: time.Second},
-		"no keys":   {keys: make([]string, batch*fetches), search: time.Second},
-		"competing": {keys: keys(batch * fetches / 2), claim: relay.ClaimCompeting, search: 17 * time.Second},
+		"many keys":    {keys: keys(batch * fetches), search: time.Second},
+		"few keys":     {keys: slices.Repeat(keys(4), batch*fetches/4), search: time.Second},
+		"no keys":      {keys: make([]string, batch*fetches), search: time.Second},
+		"timeouts":     {keys: keys(batch * fetches), err: relay.Unavailable(context.DeadlineExceeded), search: time.Second},
+		"asks to wait": {keys: keys(batch * fetches), err: relay.RetryAfter(errDown, 2*time.Second), search: 17 * time.Second},
+		"competing":    {keys: keys(batch * fetches / 2), claim: relay.ClaimCompeting, search: 17 * time.Second},
 	} {
 		for _, later := range []time.Duration{0, 3 * time.Minute} {
 			t.Run(fmt.Sprint(name, " after ", later), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					w, server := newWorld(t, memory.ServerConfig{}), new(dependency)
+					w, server := newWorld(t, memory.ServerConfig{}), &dependency{err: c.err}
 					server.down.Store(true)
 					for i, key := range c.keys {
 						w.writeType([]string{"mail.receipt", "mail.welcome"}[i%2], []string{key}, i)

@@ -160,9 +160,10 @@ func (d *Destination) WorthSearching() bool {
 	if d.CustomerFails() { // an event that has reached the customer is held anyway
 		return false
 	}
-	// Any row that was not read may have a type that needs another server, however long the outage lasts.
-	mayBePartial := d.Outlet.Handler != nil || d.Judge.Pauses() <= SearchRounds
-	doubtful := errclass.IsAmbiguous(d.Judge.Cause()) || mayBePartial && !d.Judge.Asked()
+	if d.Outlet.Handler != nil { // any row that was not read may have a type that needs another server
+		return !d.IsClosed()
+	}
+	doubtful := errclass.IsAmbiguous(d.Judge.Cause()) || !d.Judge.Asked() && d.Judge.Pauses() <= SearchRounds
 	return doubtful && !d.Hangs() && !d.IsClosed()
 }
 

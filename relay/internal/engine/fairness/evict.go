@@ -138,7 +138,7 @@ func (e *Evictor) Search(d *destinations.Destination) {
 	if !worthHolding(d) || !e.fillsFetches(d) {
 		return
 	}
-	if d.Outlet.Handler != nil && e.poller.Schedule().Backlog() {
+	if mayHurry := d.Outlet.Handler != nil && !d.Judge.Asked(); mayHurry && e.poller.Schedule().Backlog() {
 		d.Judge.Reschedule(instant.Earlier(d.Judge.Until(), time.Now().Add(searchPause)))
 	}
 	probed := func(q *buffer.Queue) bool {
