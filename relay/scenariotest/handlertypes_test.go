@@ -156,28 +156,47 @@ func TestHandlerTypes_InstancesThatLackEachOthersTypeLoseNothing(t *testing.T) {
 	})
 }
 
-func TestHandlerTypes_ACanaryThatFallsBehindIsHelpedAgain(t *testing.T) {
+func TestHandlerTypes_EachLaneKeepsAnOwnerIfTheTablesAreTooLargeToAnnounce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, memory.ServerConfig{})
-		start := func(types ...string) {
-			v := w.version(types...)
-			v.work = func(context.Context, relay.Event) error { time.Sleep(time.Second / 2); return nil } // 16 a second
-			w.instance(v)
-		}
-		start("placed")
-		start("placed")
-		start("placed", "paid")
+		w, large := newWorld(t, memory.ServerConfig{}), strings.Repeat("x", 25<<10)
+		old, next := w.instance(w.version("placed", large)), w.instance(w.version("placed", "paid", large))
 		time.Sleep(10 * time.Second)
-		w.writeType("paid", keys(10), 0)
-		for second := range 50 {
-			w.writeType("placed", make([]string, 30), second)
+		w.writeType("paid", keys(20), 0)
+		w.drained(5 * time.Second)
+		for range 20 {
 			time.Sleep(time.Second)
-		}
-		if left := len(w.db.Pending()); left > 60 {
-			t.Errorf("%d events wait, although three instances can handle the load", left)
+			if a, b := old.status().Lanes, next.status().Lanes; a != 0 || b != relay.AllLanes.Len() {
+				t.Fatalf("the instances own %d and %d lanes", a, b)
+			}
 		}
 	})
+}
+
+func TestHandlerTypes_ACanaryThatFallsBehindIsHelpedAgain(t *testing.T) {
+	t.Parallel()
+	for _, call := range []time.Duration{time.Second / 2, 4 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memory.ServerConfig{})
+			start := func(types ...string) {
+				v := w.version(types...)
+				v.work = func(context.Context, relay.Event) error { time.Sleep(call); return nil }
+				w.instance(v)
+			}
+			start("placed")
+			start("placed")
+			start("placed", "paid")
+			time.Sleep(10 * time.Second)
+			w.writeType("paid", keys(10), 0)
+			for n := range int(time.Minute / call) {
+				w.writeType("placed", make([]string, 14), n) // each instance has 8 places
+				time.Sleep(call)
+			}
+			if left := len(w.db.Pending()); left > 50 {
+				t.Errorf("with calls of %v, %d events wait, although three instances can carry the load", call, left)
+			}
+		})
+	}
 }
 
 func TestHandlerTypes_ATypeThatNoInstanceHandlesIsIgnoredSoon(t *testing.T) {

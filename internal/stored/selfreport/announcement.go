@@ -74,8 +74,8 @@ type Announcement struct {
 	Policies []Policy `json:"policies,omitempty"`
 	// Types is zero unless the relay calls an application that has a table of handlers by type.
 	Types Types `json:"types,omitzero"`
-	// Awaits is a type whose events this relay has held for another one's handler. KeepsUp says that
-	// this relay has a table, and that its events are not late, so it could take the other's lanes.
+	// Awaits is a type that this relay does not handle, and whose events have waited for one that does.
+	// KeepsUp says that this relay has a table and no backlog, so that it could take such a relay's lanes.
 	Awaits  string `json:"awaits,omitempty"`
 	KeepsUp bool   `json:"keeps_up,omitempty"`
 	// Obeys is for an operator who has paused something. It is nil while nothing is paused.

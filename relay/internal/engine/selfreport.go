@@ -83,7 +83,8 @@ func (s selfReporter) announcement(now time.Time) *selfreport.Announcement {
 	}
 	events(s).Describe(a)
 	if a.Types.Digest != "" {
-		a.Awaits, a.KeepsUp = s.screen.Awaited(), s.membership.Balancer().KeepsUp(now)
+		a.Awaits = cmp.Or(s.screen.Awaited(), s.membership.AwaitedByOthers())
+		a.KeepsUp = s.membership.Balancer().KeepsUp(now)
 	}
 	if s.membership.Retiring() && hasHandler(s.cfg.Targets) && a.Standby.Reason == "" {
 		a.Standby.InForce = true // a successor with another handler waits for the last call

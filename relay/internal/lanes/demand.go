@@ -6,6 +6,9 @@ import "time"
 // delivering, and most of what it delivers is late. A destination that is down delivers nothing,
 // so its backlog does not count: more relays would not shrink it. The zero value is ready.
 type Demand struct {
+	// AnyRate counts late events however few are delivered, because each may take seconds.
+	AnyRate bool
+
 	looked       time.Time
 	prompt, late uint64 // the totals at that time
 	behindSince  time.Time
@@ -30,8 +33,10 @@ const (
 func (d *Demand) OneIsEnough(prompt, late uint64, now time.Time) bool {
 	if elapsed := now.Sub(d.looked); elapsed >= Late { // a shorter time may lie between two batches
 		newPrompt, newLate := prompt-d.prompt, late-d.late
-		switch behind := newLate > newPrompt && float64(newLate) >= leastLateRate*elapsed.Seconds(); {
-		case !behind:
+		many := d.AnyRate || float64(newLate) >= leastLateRate*elapsed.Seconds()
+		switch {
+		case d.AnyRate && newLate+newPrompt == 0: // the calls still run
+		case newLate <= newPrompt || !many:
 			d.behindSince = time.Time{}
 		case d.behindSince.IsZero():
 			d.behindSince = d.looked

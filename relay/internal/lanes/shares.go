@@ -21,15 +21,13 @@ type View struct {
 	Indivisible bool
 	// Inherits says that this relay has just freed the lanes of a dead one.
 	Inherits bool
-	// Match is relay.MatchTopic.
-	Match func(pattern, name string) bool
 }
 
 // shares returns how many lanes each relay should own, without those that get none. fit says
 // that this relay is among the best that the outbox has, whether or not the limit admits it.
 func (v View) shares() (shares map[string]int, fit bool) {
 	sharing, probing := candidates(v.Members)
-	sharing = v.withAwaitedHandlers(sharing)
+	sharing = withAwaitedHandlers(sharing)
 	fit = slices.ContainsFunc(sharing, func(m Member) bool { return m.Instance == v.Members[0].Instance })
 	limit, order := v.limit()
 	slices.SortFunc(sharing, order)
@@ -81,13 +79,9 @@ func candidates(members []Member) (sharing, probing []Member) {
 }
 
 // withAwaitedHandlers returns those of some relays that handle each type for which events wait. It
-// returns all if there is none, or if those cannot carry the load.
-func (v View) withAwaitedHandlers(relays []Member) []Member {
-	able := slices.DeleteFunc(slices.Clone(relays), func(m Member) bool {
-		return slices.ContainsFunc(v.Members, func(other Member) bool {
-			return other.Says.Awaits != "" && !m.Says.Types.MayHandle(other.Says.Awaits, v.Match)
-		})
-	})
+// returns all if there is none, or if one of those has fallen behind.
+func withAwaitedHandlers(relays []Member) []Member {
+	able := slices.DeleteFunc(slices.Clone(relays), func(m Member) bool { return m.Says.Awaits != "" })
 	if len(able) == 0 || !all(able, func(m Member) bool { return m.Says.KeepsUp }) {
 		return relays
 	}

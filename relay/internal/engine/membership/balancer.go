@@ -48,7 +48,7 @@ func newBalancer(cfg Settings, c *storeconn.Connection, detector *liveness.Detec
 	return &Balancer{
 		Env: c.Env, cfg: cfg, connection: c, detector: detector, events: events, enough: true,
 		arbiter: lanes.Arbiter{Lease: cfg.Lease, Match: naming.MatchTopic, Routes: events.Routes},
-		planner: lanes.Planner{Lease: cfg.Lease},
+		planner: lanes.Planner{Lease: cfg.Lease}, overload: lanes.Demand{AnyRate: true},
 	}
 }
 
@@ -223,7 +223,7 @@ func (b *Balancer) plan(s laneState, now time.Time) (claim, giveUp driver.Lanes,
 	}
 	plan := b.planner.Plan(lanes.View{
 		Members: b.sharing, Free: s.free.Len(), Releasing: s.releasing.Len(),
-		Indivisible: !b.connection.Server().Lanes, Inherits: b.detector.TakeInheritance(), Match: naming.MatchTopic,
+		Indivisible: !b.connection.Server().Lanes, Inherits: b.detector.TakeInheritance(),
 	}, now)
 	from := s.owned.Minus(s.releasing).Minus(s.pinned)
 	if plan.Trial {

@@ -25,6 +25,20 @@ func (l *Lease) HandlerOf(eventType string) (host string, found bool) {
 	return "", false
 }
 
+// AwaitedByOthers returns a type that another relay awaits, if this one must leave it to a third too.
+func (l *Lease) AwaitedByOthers() string {
+	for _, other := range l.balancer.Others() {
+		if other.Says == nil || other.Says.Awaits == "" {
+			continue
+		}
+		awaited, ours := other.Says.Awaits, l.balancer.All()[0].Says.Types
+		if _, found := l.HandlerOf(awaited); found && !ours.MayHandle(awaited, naming.MatchTopic) {
+			return awaited
+		}
+	}
+	return ""
+}
+
 // roll records how recent the list of the other relays is.
 type roll struct {
 	asked    time.Time // when the last renewal began
