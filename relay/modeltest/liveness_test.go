@@ -104,6 +104,19 @@ func TestLiveness_LongBacklogsOfSingleKeysDelayNoOtherDestination(t *testing.T) 
 	}
 }
 
+// One relay's first events of the healthy destination are poison, and the hanging destinations keep
+// it from handing them to a relay that has delivered there.
+func TestLiveness_PoisonAtARelayOnTrial(t *testing.T) {
+	t.Parallel()
+	for _, lockedKeys := range []int{1, 5} {
+		s := siege{claim: relay.ClaimLanes, relays: 3, sessions: true, hanging: 12, poison: true, lockedKeys: lockedKeys}
+		t.Run(fmt.Sprint(lockedKeys, " locked"), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, s.run)
+		})
+	}
+}
+
 // besieged is the state of one siege.
 type besieged struct {
 	siege

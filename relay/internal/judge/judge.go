@@ -48,6 +48,9 @@ type Result[ID comparable] struct {
 	// Shared says that another event of the call may have caused the failure, as with a timeout.
 	// Panicked says that one of them certainly has.
 	Shared, Panicked bool
+	// Doubted says that the destination has refused the event, and that the relay takes the blame
+	// because its own settings are in doubt. The destination may well accept the next event.
+	Doubted bool
 
 	// Attempted says that the event's row shows an attempt, and Failures how many
 	// uncounted failures it shows. The row thus stands in for a record that the judge lacks.
@@ -162,7 +165,8 @@ func (j *Judge[ID]) Decide(r *Result[ID], c Call, moreProbes bool) (v Verdict) {
 	} else {
 		paused, asked = j.weigh(f, c, moreProbes)
 	}
-	if paused && !j.Asked() && j.Types.Mixed() {
+	othersMayPass := r.Doubted || j.Types.Mixed()
+	if paused && !j.Asked() && othersMayPass {
 		j.Reschedule(instant.Earlier(j.Until(), c.Now.Add(mixedPause)))
 	}
 	if v.Paused = paused; paused {

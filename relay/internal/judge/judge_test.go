@@ -308,3 +308,19 @@ func TestAdmit_ASlowSuspectWaitsLongOnlyWhileOthersPass(t *testing.T) {
 		t.Errorf("admitted after %v: %v", deadline.Sub(b.now), ok)
 	}
 }
+
+func TestDecide_ADoubtedRefusalKeepsPausesShort(t *testing.T) {
+	b := newBench()
+	for range 10 * ProbesPerRound {
+		if b.State() == Open {
+			b.now = b.Until()
+			b.BeginProbes()
+		}
+		r, c := Result[int]{ID: 1, Kind: Failed, Err: errors.New("refused"), Doubted: true}, b.call()
+		b.Observe(&r, c)
+		b.Decide(&r, c, true)
+	}
+	if pause := b.Until().Sub(b.now); b.Pauses() < 8 || pause > mixedPause {
+		t.Errorf("pause %d lasts %v, want at most %v", b.Pauses(), pause, mixedPause)
+	}
+}

@@ -19,7 +19,7 @@ const (
 	keptTypes = 256
 	// evidenceLife is how long a success speaks for the destination.
 	evidenceLife = time.Minute
-	// mixedPause is the longest pause while some type may be healthy.
+	// mixedPause is the longest pause while some type may be healthy, or after a doubted refusal.
 	mixedPause = 3 * time.Second
 )
 

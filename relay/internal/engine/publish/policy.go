@@ -154,6 +154,7 @@ func resultOf(it *buffer.Item, err error) judge.Result[destinations.EventRef] {
 	}
 	r.RetryAfter, r.Halts = errclass.RetryDelay(err), errclass.WantsPause(err)
 	r.Shared, r.Panicked = errclass.ClassOf(err) == errclass.ClassUnknown, errclass.Panicked(err)
+	r.Doubted = readiness.IsDoubted(err)
 	return r
 }
 

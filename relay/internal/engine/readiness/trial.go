@@ -24,6 +24,7 @@ import (
 //
 // While another relay has delivered by a route and this one never has, a refusal is therefore taken
 // for an outage. It uses no attempt, the relay is not ready, and the lanes go to the other relay.
+// They cannot always move, so the pauses of such an outage stay short enough for a healthy event.
 //
 //	                  an event of the route is accepted here,
 //	a refusal         or another relay has the same events refused
@@ -112,11 +113,22 @@ func (t *Trial) Refused(route *routing.Route, d *destinations.Destination, row *
 		s.events[event] = d
 		s.firm = s.firm || len(s.events) == firmEvents && !s.ofCustomers
 	}
-	outage := errclass.Unavailable(errclass.Hint(errors.New(errclass.CauseOf(refusal)), trialHint))
+	outage := errclass.Unavailable(errclass.Hint(doubtedError(errclass.CauseOf(refusal)), trialHint))
 	if s.ofCustomers && witness != "" { // only without a witness are the customers unserved
 		return &destination.CustomerError{Err: outage}
 	}
 	return outage
+}
+
+// doubtedError is the text of a refusal that counts against this relay.
+type doubtedError string
+
+func (e doubtedError) Error() string { return string(e) }
+
+// IsDoubted reports whether [Trial.Refused] has put an error in place of a refusal.
+func IsDoubted(err error) bool {
+	_, ok := errors.AsType[doubtedError](err)
+	return ok
 }
 
 // suspectsBroker reports whether a broker has accepted nothing here, and a route of it is firmly suspected.
