@@ -167,8 +167,11 @@ func (s *stage) waited(e *ticket, until time.Time) (wait time.Duration) {
 		return 0
 	}
 	from := e.written
-	if e.before != nil {
-		from = later(from, later(e.before.accepted, e.before.dead))
+	for earlier := e.before; earlier != nil; earlier = earlier.before {
+		// With competing claims, an event that has failed may still wait when the next has passed.
+		if earlier == e.before || earlier.tries > 1 {
+			from = later(from, later(earlier.accepted, earlier.dead))
+		}
 	}
 	for from = from.Add(waitStep); from.Before(until); from = from.Add(waitStep) {
 		if !s.seemsDown(from) {
