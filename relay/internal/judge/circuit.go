@@ -62,6 +62,7 @@ const (
 	outageRun     = 16
 	outageSilence = time.Second
 	falseAlarm    = 2 // pauses
+	unluckyRounds = 2
 	longestRun    = 4096
 	longRunLife   = time.Minute
 
@@ -104,6 +105,12 @@ func (b *Circuit) BeginProbes() { b.state, b.probes = HalfOpen, 0 }
 // ProbesPerRound that pass, but grows by at most one for each second of the pause before it.
 func (b *Circuit) roundSize() int {
 	return ProbesPerRound + int(min(ProbesPerRound*b.usualRun, b.pause().Seconds()))
+}
+
+// BeyondChance reports whether more rounds of probes have failed than bad luck explains. That takes
+// one round if first tries usually pass, and up to unluckyRounds more if many of them fail.
+func (b *Circuit) BeyondChance() bool {
+	return b.pauses > 1+min(int((1+unluckyRounds)*b.usualRun), unluckyRounds)
 }
 
 // firstTryPassed is told how many first tries have failed since the last that passed.

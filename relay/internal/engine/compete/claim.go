@@ -259,7 +259,10 @@ func (cl *claim) begin(b *publish.Batch) time.Time {
 // other keys are left to probe its destination.
 func (cl *claim) record(r callResult, more bool) bool {
 	c, b := cl.c, r.batch
-	accepted := c.policy.Accept(b, r.errs, r.took, cl.Deliver)
+	accepted := c.policy.Accept(b, r.errs, r.took, func(it *buffer.Item) {
+		cl.Deliver(it)
+		c.search.tried(&it.Row)
+	})
 	for i, err := range r.errs {
 		it := b.Items[i]
 		t, slow := it.Queue.Topic, r.took >= admit.Silence && it.Row.Attempts == 0
@@ -297,6 +300,9 @@ func (cl *claim) record(r callResult, more bool) bool {
 // only have met the start of an outage stays in its place.
 func (cl *claim) fail(b *publish.Batch, it *buffer.Item, err error, moreProbes bool) {
 	v, fault := cl.c.policy.Fail(b, it, err, moreProbes)
+	if fault != judge.Outage {
+		cl.c.search.tried(&it.Row)
+	}
 	cl.retrySoon = cl.retrySoon || fault == judge.Unclear || fault == judge.Own
 	switch {
 	case fault == judge.Proven:

@@ -18,7 +18,8 @@ import (
 //
 // If no probe of a full claim passes, its rows are deferred until after the next probe, which thus
 // comes from the rows behind them. The destination may simply be down, and an outage should reorder
-// no key. So a claim that may lack the deferred rows sends no later row of their keys.
+// no key. So a claim that may lack the deferred rows sends no later row of their keys,
+// until they have had their try.
 //
 // Another relay may reach the destination long before that probe. The database therefore holds the
 // rows for at most longestHold, and the claim that meets them too early defers them again.
@@ -27,10 +28,15 @@ import (
 // It restarts from the oldest rows when that time runs out: at the end of the outbox, or when
 // deferring them all takes longer than the first retry. That bounds its writes and its memory.
 type claimSearch struct {
-	keys map[driver.Key]driver.RowID // the first deferred row of each key, which may be probed again
-	due  time.Time                   // of the deferred rows
+	keys map[driver.Key]*deferredKey
+	due  time.Time // of the deferred rows
 	// early has the rows that the database releases before their time.
 	early map[driver.RowID]earlyRow
+}
+
+type deferredKey struct {
+	first driver.RowID // it may be probed again
+	rows  map[driver.RowID]bool
 }
 
 type earlyRow struct {
@@ -113,7 +119,11 @@ func (s *claimSearch) skip(cl *claim, items []*buffer.Item) bool {
 		return false
 	}
 	for _, it := range hopeless {
-		cl.Add(buffer.Verdict{Mark: it.Deferred(max(backoff.FirstRetry, deferFactor*cl.c.passing, cl.c.pace.leastWait()), nil)})
+		wait := max(backoff.FirstRetry, deferFactor*cl.c.passing)
+		if buffer.UncountedFailures(&it.Row) > 0 { // an untried event is healthy as soon as its key recovers
+			wait = max(wait, cl.c.pace.leastWait())
+		}
+		cl.Add(buffer.Verdict{Mark: it.Deferred(wait, nil)})
 	}
 	return true
 }
@@ -153,7 +163,7 @@ func (s *claimSearch) split(cl *claim, items []*buffer.Item) (free, behind []*bu
 	}
 	waiting := map[driver.Key]bool{} // an earlier row may have been locked or held when its key was passed over
 	for _, it := range items {
-		if first, ok := s.keys[it.Row.Key]; ok && (first != it.Row.ID || waiting[it.Row.Key]) {
+		if k := s.keys[it.Row.Key]; k != nil && (k.first != it.Row.ID || waiting[it.Row.Key]) {
 			behind, waiting[it.Row.Key] = append(behind, it), true
 		} else {
 			free = append(free, it)
@@ -162,19 +172,39 @@ func (s *claimSearch) split(cl *claim, items []*buffer.Item) (free, behind []*bu
 	return free, behind
 }
 
+// tried is told of a row that has passed, or has failed outside an outage. Its key need not wait for it.
+func (s *claimSearch) tried(row *driver.Row) {
+	if k := s.keys[row.Key]; k != nil {
+		if delete(k.rows, row.ID); len(k.rows) == 0 {
+			delete(s.keys, row.Key)
+		}
+	}
+}
+
+// await makes the later rows of a key wait for a deferred row.
+func (s *claimSearch) await(row *driver.Row) *deferredKey {
+	k := s.keys[row.Key]
+	if k == nil {
+		k = &deferredKey{first: row.ID, rows: map[driver.RowID]bool{}}
+		s.keys[row.Key] = k
+	}
+	k.rows[row.ID] = true
+	return k
+}
+
 // passOver returns the marks that take the rows of a claim out of the next one's way.
 func (s *claimSearch) passOver(cl *claim, sent, behind []*buffer.Item) (marks []driver.Mark) {
 	if !cl.full {
 		return nil
 	}
 	hopeful := func(it *buffer.Item) bool {
-		down := it.Dest.FailedAgain() && it.Dest.IsOpen()
+		down := it.Dest.Judge.BeyondChance() && it.Dest.IsOpen()
 		eventsMayBeAtFault := it.Dest.WorthSearching() || cl.doubtful && it.Standing().Rank != 0
 		return !down || !eventsMayBeAtFault
 	}
 	if cl.Len() == cl.uncounted && !slices.ContainsFunc(heads(sent), hopeful) {
 		if s.keys == nil {
-			s.keys, s.early = map[driver.Key]driver.RowID{}, map[driver.RowID]earlyRow{}
+			s.keys, s.early = map[driver.Key]*deferredKey{}, map[driver.RowID]earlyRow{}
 		}
 		s.extend(sent)
 		seen := map[driver.Key]bool{}
@@ -186,13 +216,17 @@ func (s *claimSearch) passOver(cl *claim, sent, behind []*buffer.Item) (marks []
 				continue
 			}
 			marks, s.due = append(marks, s.hold(it, m.After)), instant.Later(s.due, time.Now().Add(m.After))
-			if k := it.Row.Key; k.Key != "" && !seen[k] {
-				s.keys[k], seen[k] = it.Row.ID, true
+			if it.Row.Key.Key == "" {
+				continue
+			}
+			if k := s.await(&it.Row); !seen[it.Row.Key] {
+				k.first, seen[it.Row.Key] = it.Row.ID, true
 			}
 		}
 	}
 	for _, it := range behind {
 		marks = append(marks, s.hold(it, max(time.Until(s.due), 0)))
+		s.await(&it.Row)
 	}
 	return marks
 }
