@@ -171,3 +171,24 @@ func TestReceiver_SlowRequestsOneAtATime(t *testing.T) {
 		})
 	}
 }
+
+// With on_error: stop, nearly every other claim ends at its first event. The first tries then need
+// three quarters of the relay's time, so they fall behind if the retries get more than their share.
+func TestReceiver_FirstTriesThatFailKeepTheirPriority(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, plot{
+		Seed: 98227547568624, Competing: relay.OnErrorStop, Concurrency: 32, Keys: 500,
+		KeyShare: 0.05, KeyAnswer: status500, Poison: 28, PoisonAnswer: status500, RandomShare: 0.44, RandomAnswer: status500,
+	}.run)
+}
+
+// The slow requests leave a fifth of the relay's time, and an outage leaves a backlog. That grows
+// further if each slow request gives the retries of the poison events another turn.
+func TestReceiver_FirstTriesThatAreSlowKeepTheirPriority(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	synctest.Test(t, plot{
+		Seed: 60220612379665, Competing: relay.OnErrorStop, Concurrency: 8, Keyless: true,
+		Poison: 112, PoisonAnswer: status500, SlowShare: 0.005, Slow: 2 * time.Second, Outage: 40 * time.Second, DownAnswer: status500,
+	}.run)
+}

@@ -43,10 +43,11 @@ type claim struct {
 	claimed   int
 	bytes     int64    // of the claimed payloads
 	full      bool     // the limit on rows or on bytes was reached
-	decided   int      // rows that were rejected for the first time, or that the screen stopped
+	decided   int      // rows that were rejected or failed for the first time outside an outage, or that the screen stopped
 	deferred  bool     // rows of a paused destination were deferred without a try
 	skipped   bool     // nothing was sent, so that the next claim gets the probes
 	troubled  bool     // a retry or a destination failed, a call was slow, or rows were deferred
+	futile    bool     // a retry has failed outside an outage
 	late      bool     // rows were left for lack of time
 	expired   bool     // it got its rows after the lease had expired
 	ended     bool     // rows were left behind a failure
@@ -299,9 +300,14 @@ func (cl *claim) record(r callResult, more bool) bool {
 // fail decides about a failed row. Later events of its key pass a row that is held, so one that may
 // only have met the start of an outage stays in its place.
 func (cl *claim) fail(b *publish.Batch, it *buffer.Item, err error, moreProbes bool) {
+	retry := it.IsRetry()
 	v, fault := cl.c.policy.Fail(b, it, err, moreProbes)
 	if fault != judge.Outage {
 		cl.c.search.tried(&it.Row)
+		cl.futile = cl.futile || retry
+		if !retry && !errclass.Refused(err) {
+			cl.decided++
+		}
 	}
 	cl.retrySoon = cl.retrySoon || fault == judge.Unclear || fault == judge.Own
 	switch {

@@ -14,7 +14,8 @@ import (
 // Retries and the rows of failing or slow destinations are the oldest, so they could fill every
 // claim. After a claim that had such trouble, the next claims are sparing: they take only first
 // attempts for healthy destinations. That lasts while such rows fill the claims, but at most
-// sparingFactor times as long as the trouble took.
+// sparingFactor times as long as the trouble took. If retries have failed, the rest of that time
+// goes to the first attempts for slow destinations.
 type claimPace struct {
 	*env.Env
 	cfg     Settings
@@ -22,7 +23,7 @@ type claimPace struct {
 	until   time.Time
 	slow    []string // the topics that sparing claims leave out because they were slow
 	// troubled is the claim before the sparing ones.
-	troubled struct{ unfinished, advanced bool }
+	troubled struct{ unfinished, advanced, futile bool }
 	ended    bool // the last claim ended at a failure
 	// freshProbes is how many more probes leave out the retries, which have filled a claim.
 	freshProbes int
@@ -63,7 +64,7 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 		p.sparing, p.until, p.slow = true, time.Now().Add(sparingFactor*took), cl.slow
 		leftRows := cl.late || cl.ended
 		p.troubled.unfinished = leftRows || fullAgain || cl.uncovered()
-		p.troubled.advanced = advanced
+		p.troubled.advanced, p.troubled.futile = advanced, cl.futile
 		return true, false
 	}
 	switch {
@@ -79,7 +80,13 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 		return atOnce, !atOnce && !advanced
 	}
 	p.slow = append(p.slow, cl.slow...)
-	p.sparing = atOnce && time.Now().Before(p.until)
+	hasTime := time.Now().Before(p.until)
+	onlySlowAreLeft := !atOnce && !cl.full && !cl.ended && len(p.slow) > 0
+	if hasTime && onlySlowAreLeft && p.troubled.futile {
+		p.slow = nil
+		return true, false
+	}
+	p.sparing = atOnce && hasTime
 	stalled := !advanced && !p.troubled.advanced
 	if p.Loop.IsDrain() && !atOnce && stalled {
 		return false, true
