@@ -94,10 +94,10 @@ func TestHandlerOutage_ARelayThatStartsDuringItFindsTheHealthyType(t *testing.T)
 		err    error
 		search time.Duration // for each fetch
 	}{
-		"many keys":    {keys: keys(batch * fetches), search: time.Second},
-		"few keys":     {keys: slices.Repeat(keys(4), batch*fetches/4), search: time.Second},
-		"no keys":      {keys: make([]string, batch*fetches), search: time.Second},
-		"timeouts":     {keys: keys(batch * fetches), err: relay.Unavailable(context.DeadlineExceeded), search: time.Second},
+		"many keys":    {keys: keys(batch * fetches), search: 1200 * time.Millisecond},
+		"few keys":     {keys: slices.Repeat(keys(4), batch*fetches/4), search: 1200 * time.Millisecond},
+		"no keys":      {keys: make([]string, batch*fetches), search: 1200 * time.Millisecond},
+		"timeouts":     {keys: keys(batch * fetches), err: relay.Unavailable(context.DeadlineExceeded), search: 1200 * time.Millisecond},
 		"asks to wait": {keys: keys(batch * fetches), err: relay.RetryAfter(errDown, 2*time.Second), search: 17 * time.Second},
 		"competing":    {keys: keys(batch * fetches / 2), claim: relay.ClaimCompeting, search: 17 * time.Second},
 	} {
@@ -111,6 +111,7 @@ func TestHandlerOutage_ARelayThatStartsDuringItFindsTheHealthyType(t *testing.T)
 					}
 					w.instance(server.neededBy(w, "mail.*"), fetching(batch), func(cfg *relay.Config) {
 						cfg.Databases[0].Claim, cfg.Lease = c.claim, 2*cfg.PublishTimeout
+						cfg.Databases[0].Store = slowFetches{w.db.Connect(), 100 * time.Millisecond, new(bool)}
 					})
 					time.Sleep(later)
 					limit := max(time.Duration(len(c.keys)/batch)*c.search-later, 17*time.Second) // the search, or one pause

@@ -44,6 +44,7 @@ type fetchState struct {
 	nextFetch time.Time
 	dueAt     time.Time // when the next retry or scheduled row is due; zero if none waits
 	lastFull  time.Time // when the last fetch that was not a peek was sent
+	answered  time.Time // when the last fetch that has succeeded was sent
 	nextPing  time.Time
 	failures  backoff.Backoff
 	// answeredBy is when the other relays should have answered the last notification.
@@ -100,6 +101,9 @@ func (s *Schedule) Urgent() bool { return s.requested == atOnce }
 
 // Backlog reports whether the last fetch has brought rows and left others in the table.
 func (s *Schedule) Backlog() bool { return s.backlog }
+
+// FetchedSince reports whether a fetch that was sent at some time or later has succeeded.
+func (s *Schedule) FetchedSince(t time.Time) bool { return !s.answered.Before(t) }
 
 // saw records a sign of life in the outbox.
 func (s *Schedule) saw(rows int, now time.Time) {
@@ -201,6 +205,7 @@ type Result struct {
 // Fetched sets the time of the next fetch. It reports whether the network should be measured again.
 func (s *Schedule) Fetched(r Result, now time.Time) (ping bool) {
 	s.failures.Reset()
+	s.answered = r.Sent
 	s.cut, s.backlog = r.Reply.More, r.Reply.More && r.Taken > 0
 	if s.backlog {
 		s.requested = atOnce

@@ -67,6 +67,7 @@ func (p events) CircuitOpened(d *destinations.Destination) {
 func (p events) CircuitHalfOpened(d *destinations.Destination) {
 	d.Sizer.Restart()
 	p.dispatcher.Resumes(d)
+	p.evictor.ResumeSearch(d)
 	if d.Dynamic() && d.IsCustomer() { // no read has left it out, and dead customers would keep all held keys being scanned
 		p.poller.ReadAgain(cadence.ScopeChanged)
 		p.poller.ReadAgain(cadence.KeyReopened)

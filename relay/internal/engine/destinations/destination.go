@@ -167,6 +167,10 @@ func (d *Destination) WorthSearching() bool {
 	return doubtful && !d.Hangs() && !d.IsClosed()
 }
 
+// SearchesTypes reports whether a handler has failed its probes, so that its backlog is being held
+// to reach any events of other types.
+func (d *Destination) SearchesTypes() bool { return d.Outlet.Handler != nil && d.FailedAgain() }
+
 // NextRequest returns from when a [driver.Queuer] may get another request. It reports false if one must
 // return first. single says that requests should go one at a time, unless they are slow.
 func (d *Destination) NextRequest(single bool) (at time.Time, ok bool) {

@@ -149,6 +149,8 @@ func (r *resultHandler) keyFailed(b *batch, failed []*buffer.Item, err error) {
 		r.heldKeys.Hold(failed, v.Mark)
 	case b.marked: // remove the crash marker
 		r.heldKeys.SettleFirst(failed, buffer.Verdict{Mark: head.WithError(errclass.CauseOf(err))})
+	case head.Dest.SearchesTypes() && !head.Queue.Held() && r.poller.Schedule().Backlog():
+		r.heldKeys.Hold(failed, head.PassedOver()) // the backlog of a few keys would fill each fetch
 	default:
 		r.buffer.Drop(head.Queue, failed)
 	}

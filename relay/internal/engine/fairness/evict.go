@@ -138,13 +138,21 @@ func (e *Evictor) Search(d *destinations.Destination) {
 	if !worthHolding(d) || !e.fillsFetches(d) {
 		return
 	}
-	if mayHurry := d.Outlet.Handler != nil && !d.Judge.Asked(); mayHurry && e.poller.Schedule().Backlog() {
+	if d.SearchesTypes() && !d.Judge.Asked() && e.poller.Schedule().Backlog() {
 		d.Judge.Reschedule(instant.Earlier(d.Judge.Until(), time.Now().Add(searchPause)))
 	}
 	probed := func(q *buffer.Queue) bool {
 		return q.Len() > 0 && !q.Held() && adapter.CompareIDs(q.First().Row.ID, d.Probed()) <= 0
 	}
 	e.holdReady(d, probed, func(rows []*buffer.Item) driver.Mark { return rows[0].PassedOver() })
+}
+
+// ResumeSearch is told that a destination may be probed again. The keys that a search has held are due
+// by then, and are read sooner than a fetch returns. They would use up the probes, round after round.
+func (e *Evictor) ResumeSearch(d *destinations.Destination) {
+	if d.SearchesTypes() {
+		e.heldKeys.YieldToFetch()
+	}
 }
 
 // worthHolding reports whether a search is worth its writes. A fetch shows far more than a competing

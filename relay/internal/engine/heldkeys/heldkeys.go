@@ -65,6 +65,7 @@ type HeldKeys struct {
 	lost     driver.Lanes // not ours at some time since the read in flight was sent
 	unlocked int          // [buffer.Locked.Ended] at that time
 	cursor   driver.Key   // of the key scan
+	yielded  time.Time    // see YieldToFetch
 }
 
 // heldKey exists while this relay works on a key, and not while the key only waits in the
@@ -131,7 +132,7 @@ func (h *HeldKeys) LoseLanes(lanes driver.Lanes) { h.lost = h.lost.Union(lanes) 
 func (h *HeldKeys) Step(now time.Time) {
 	h.holdOverflow(now)
 	h.endLaterReads(now)
-	if !h.Loop.Stopping() && h.lease.Serves() {
+	if !h.Loop.Stopping() && h.lease.Serves() && !h.yields(now) {
 		h.stepRead()
 		h.stepScan(now)
 	}

@@ -14,6 +14,8 @@ import (
 const (
 	keysPerRead = 200
 	keysPerPage = 500
+	// longestYield bounds what a slow fetch adds to the wait of held keys.
+	longestYield = time.Second
 )
 
 type laterRead struct {
@@ -36,6 +38,14 @@ func (h *HeldKeys) mayRead(key driver.Key) bool {
 	}
 	ours := key.Key == "" || h.lease.OwnsRow(&driver.Row{Key: key})
 	return ours && !h.Loop.Stopping() && !h.router.Unread(h.router.Topic(key.Topic))
+}
+
+// YieldToFetch lets the next fetch return before held keys are read or scanned. A key that the scan
+// finds meanwhile would lose the rows that the fetch brings for it.
+func (h *HeldKeys) YieldToFetch() { h.yielded = time.Now() }
+
+func (h *HeldKeys) yields(now time.Time) bool {
+	return !h.poller.Schedule().FetchedSince(h.yielded) && !h.Loop.Reached(h.yielded.Add(longestYield), now)
 }
 
 // stepRead reads the next keys, as far as the buffer has room for their rows.
