@@ -16,6 +16,12 @@ import (
 // TimedOut returns the outcome of a call in which a statement has run out of time.
 func TimedOut(cause error) error { return &timeout{cause, relay.Unavailable(cause)} }
 
+// IsTimeout reports whether an outcome is one of [TimedOut] or [Pool.Obeyed].
+func IsTimeout(outcome error) bool {
+	_, is := errors.AsType[*timeout](outcome)
+	return is
+}
+
 // Obeyed returns the outcome of a call that has given up at the pool's timeout.
 func (p *Pool) Obeyed() error {
 	return &timeout{relay.Hint(errors.New("the handler ran out of time while other events passed"), p.cfg.TimeoutHint), relay.ErrNotSent}

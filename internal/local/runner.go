@@ -74,7 +74,7 @@ func cutShort(ctx context.Context, err error) bool {
 	if err == nil || ctx.Err() == nil || relay.IsPermanent(err) {
 		return false
 	}
-	return relay.IsUnavailable(err) || errors.Is(ctx.Err(), context.Canceled)
+	return relay.IsUnavailable(err) || calls.IsTimeout(err) || errors.Is(ctx.Err(), context.Canceled)
 }
 
 func (r *runner) spawn(j job) {
