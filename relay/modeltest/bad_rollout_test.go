@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -35,6 +36,12 @@ import (
 func TestFleet_BadRollouts(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, tier.Scale(40, 2000), func(t *testing.T, seed uint64) { newBadRollout(t, seed).run() })
+}
+
+// In this history, three relays share the lanes during a trial, so the bad one gets few keys.
+func TestFleet_ATrialWithFewKeysFindsAWrongDestination(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) { newBadRollout(t, 224368570334699).run() })
 }
 
 // mistake is what is wrong with a relay's configuration.
@@ -235,12 +242,13 @@ func (b *badRollout) start(m mistake) *replica {
 	return &replica{Relay: r, stop: func() { cancel(); <-done; in.Crash() }, kill: func() { in.Crash(); _ = session.Close(); cancel() }}
 }
 
-// pass lets some time pass, with or without traffic.
+// pass lets some time pass, with or without traffic. The events of a round have one key, and so one lane.
+// A single delivery ends a trial, so a relay that got only an event of "audit" would never try y.
 func (b *badRollout) pass(lasts time.Duration, traffic bool) {
 	for range lasts / rolloutTick {
 		if traffic {
 			for _, topic := range []string{"orders", "audit"} {
-				key := relay.Key{Topic: topic, Key: fmt.Sprint(topic, b.rounds%rolloutKeys)}
+				key := relay.Key{Topic: topic, Key: fmt.Sprint("orders", b.rounds%rolloutKeys)}
 				b.db.Insert(relay.Row{Key: key, Type: typeOfRound(b.rounds), Payload: []byte(strconv.Itoa(b.rounds))})
 			}
 			b.rounds++
