@@ -192,3 +192,13 @@ func TestReceiver_FirstTriesThatAreSlowKeepTheirPriority(t *testing.T) {
 		Poison: 112, PoisonAnswer: status500, SlowShare: 0.005, Slow: 2 * time.Second, Outage: 40 * time.Second, DownAnswer: status500,
 	}.run)
 }
+
+// A first 503 leaves no mark in its row, so a claim of first tries would be filled with its retries.
+func TestReceiver_UnmarkedFailuresDoNotCrowdOutFirstTries(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	synctest.Test(t, plot{
+		Seed: 98227547568624, Competing: relay.OnErrorStop, Concurrency: 32, Keys: 500,
+		KeyShare: 0.05, KeyAnswer: status503, Poison: 28, PoisonAnswer: status503, RandomShare: 0.44, RandomAnswer: status503,
+	}.run)
+}

@@ -39,6 +39,7 @@ type claim struct {
 	fresh     bool
 	retries   int // the claimed rows that have failed or were deferred
 	failed    int // those of them that have failed
+	unmarked  int // in a sparing claim, the rows that stayed in their place after a failure although others passed
 	excluded  int // the number of topics that were excluded before it, sparing apart
 	claimed   int
 	bytes     int64    // of the claimed payloads
@@ -141,6 +142,9 @@ func (cl *claim) publish(ctx context.Context, rows []driver.Row) {
 		it := buffer.Unbuffered(&rows[i], t, c.router.Destination(t, &rows[i]))
 		if !c.screen.Stops(it) {
 			items = append(items, it)
+			if cl.sparing && it.Dest.Judge.Outlasted(it.EventRef(), 0) {
+				cl.unmarked++
+			}
 			continue
 		}
 		if c.screen.Expired(it) {
@@ -298,7 +302,8 @@ func (cl *claim) record(r callResult, more bool) bool {
 }
 
 // fail decides about a failed row. Later events of its key pass a row that is held, so one that may
-// only have met the start of an outage stays in its place.
+// only have met the start of an outage stays in its place. Sparing claims cannot leave such rows out,
+// so no more may stay once they fill half of one: their retries would take the time of first tries.
 func (cl *claim) fail(b *publish.Batch, it *buffer.Item, err error, moreProbes bool) {
 	retry := it.IsRetry()
 	v, fault := cl.c.policy.Fail(b, it, err, moreProbes)
@@ -309,6 +314,8 @@ func (cl *claim) fail(b *publish.Batch, it *buffer.Item, err error, moreProbes b
 			cl.decided++
 		}
 	}
+	mayStay := !errclass.IsAmbiguous(err) && 2*cl.unmarked <= cl.c.rows &&
+		it.Standing().Rank > 0 // without a record, only its row can remember
 	cl.retrySoon = cl.retrySoon || fault == judge.Unclear || fault == judge.Own
 	switch {
 	case fault == judge.Proven:
@@ -320,7 +327,7 @@ func (cl *claim) fail(b *publish.Batch, it *buffer.Item, err error, moreProbes b
 		if it.Dest.Judge.FailuresLast() {
 			v = v.HeldFor(cl.c.policy.BeforeExpiry(it, max(v.Mark.After, cl.c.pace.leastWait())))
 		}
-	case fault == judge.Unclear && (errclass.IsAmbiguous(err) || it.Standing().Rank == 0): // without a record, only its row can remember
+	case fault == judge.Unclear && !mayStay:
 	case errors.Is(err, errclass.ErrLeftOut) && cl.c.cfg.OnError == spec.OnErrorStop: // it is the oldest, so it would end every claim
 		v = v.HeldFor(backoff.FirstRetry)
 	case fault == judge.Unclear, cl.deferRow(it), !publish.WorthNoting(it, err):
