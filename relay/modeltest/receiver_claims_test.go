@@ -202,3 +202,24 @@ func TestReceiver_UnmarkedFailuresDoNotCrowdOutFirstTries(t *testing.T) {
 		KeyShare: 0.05, KeyAnswer: status503, Poison: 28, PoisonAnswer: status503, RandomShare: 0.44, RandomAnswer: status503,
 	}.run)
 }
+
+// A search defers rows without a try. New events must not pass them whenever a poison event fails.
+func TestReceiver_APoisonEventPutsNoNewEventsBeforeDeferredOnes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := plot{Competing: relay.OnErrorStop, Outage: 10 * time.Second, DownAnswer: status500}.start(t)
+		s.breakReceiver()
+		time.Sleep(time.Until(s.downtimes[0].from))
+		old, young := tickets("old-", 400, ""), tickets("young-", 1000, "")
+		s.write(append(tickets("poison-", 1, status500), old...))
+		for len(s.db.Delivered()) == 0 && time.Since(old[0].written) < recoveryBound {
+			time.Sleep(waitStep)
+		}
+		s.write(young)
+		time.Sleep(20 * time.Second)
+		s.finish()
+		s.none("wait", "were passed by more than two claims of new events", func(e *ticket) bool {
+			return e.healthy() && e.index < young[0].index && e.tried.After(young[200].tried)
+		})
+	})
+}

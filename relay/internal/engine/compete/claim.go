@@ -60,6 +60,7 @@ type claim struct {
 	limited []driver.RowID
 
 	publishing time.Duration // the time that was not spent in the database
+	hindered   time.Duration // the sum of the calls that were slow, or had a retry or a failure
 }
 
 // Rows are deferred for deferFactor times as long as passing over them has taken.
@@ -264,6 +265,7 @@ func (cl *claim) begin(b *publish.Batch) time.Time {
 // other keys are left to probe its destination.
 func (cl *claim) record(r callResult, more bool) bool {
 	c, b := cl.c, r.batch
+	hadRetry := slices.ContainsFunc(b.Items, hasFailed) // the judge forgets an event that passes
 	accepted := c.policy.Accept(b, r.errs, r.took, func(it *buffer.Item) {
 		cl.Deliver(it)
 		c.search.tried(&it.Row)
@@ -289,6 +291,9 @@ func (cl *claim) record(r callResult, more bool) bool {
 		}
 		cl.fail(b, it, err, more)
 	}
+	if hadRetry || accepted < len(b.Items) || r.took >= admit.Silence {
+		cl.hindered += r.took
+	}
 	switch d := b.Items[0].Dest; {
 	case b.Outlet.PerEvent():
 		d.Load.End(false, time.Now())
@@ -299,6 +304,11 @@ func (cl *claim) record(r callResult, more bool) bool {
 		d.Splitter.Crashed(len(b.Items))
 	}
 	return accepted == len(b.Items)
+}
+
+// hasFailed reports whether an event has had a try. A row that was only deferred has not.
+func hasFailed(it *buffer.Item) bool {
+	return it.Row.Attempts > 0 || buffer.UncountedFailures(&it.Row) > 0 || it.Standing().Rank > 0
 }
 
 // fail decides about a failed row. Later events of its key pass a row that is held, so one that may

@@ -16,6 +16,10 @@ import (
 // attempts for healthy destinations. That lasts while such rows fill the claims, but at most
 // sparingFactor times as long as the trouble took. If retries have failed, the rest of that time
 // goes to the first attempts for slow destinations.
+//
+// The first attempts that passed in the troubled claim count towards that time, and may leave none.
+// Sparing claims also leave out the untried rows that a search has deferred, so a single failing
+// event would otherwise keep putting new events ahead of that backlog.
 type claimPace struct {
 	*env.Env
 	cfg     Settings
@@ -61,7 +65,9 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 	advanced := cl.Delivered() > 0 || cl.Dead() > 0 || cl.decided > 0
 	fullAgain := cl.full && (again || cl.claimed < p.cfg.Batch) // the memory bound may have made it smaller than a batch
 	if cl.troubled && !cl.sparing {
-		p.sparing, p.until, p.slow = true, time.Now().Add(sparingFactor*took), cl.slow
+		firstTries := max(cl.publishing-cl.hindered, 0)
+		owed := sparingFactor*(took-firstTries) - firstTries
+		p.sparing, p.until, p.slow = owed >= 0, time.Now().Add(owed), cl.slow
 		leftRows := cl.late || cl.ended
 		p.troubled.unfinished = leftRows || fullAgain || cl.uncovered()
 		p.troubled.advanced, p.troubled.futile = advanced, cl.futile
