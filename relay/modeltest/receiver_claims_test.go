@@ -223,3 +223,20 @@ func TestReceiver_APoisonEventPutsNoNewEventsBeforeDeferredOnes(t *testing.T) {
 		})
 	})
 }
+
+// The last first tries of a backlog fill no claim, and nearly every other one ends its claim. The
+// retries that have piled up must not come between them.
+func TestReceiver_AFewFirstTriesKeepTheirPriority(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := plot{Seed: 1, Competing: relay.OnErrorStop, RandomShare: 0.44, RandomAnswer: status500}.start(t)
+		s.breakReceiver()
+		events := tickets("key-", 2000, "")
+		s.write(events)
+		time.Sleep(time.Minute)
+		s.finish()
+		lastClaim := events[len(events)-100].tried
+		s.none("wait", "were not sent within 5 s of their turn", func(e *ticket) bool { return e.tried.Sub(lastClaim) > healthyBound })
+	})
+}

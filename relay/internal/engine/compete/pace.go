@@ -13,7 +13,7 @@ import (
 //
 // Retries and the rows of failing or slow destinations are the oldest, so they could fill every
 // claim. After a claim that had such trouble, the next claims are sparing: they take only first
-// attempts for healthy destinations. That lasts while such rows fill the claims, but at most
+// attempts for healthy destinations. That lasts while such rows are left, but at most
 // sparingFactor times as long as the trouble took. If retries have failed, the rest of that time
 // goes to the first attempts for slow destinations.
 //
@@ -92,7 +92,8 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 		p.slow = nil
 		return true, false
 	}
-	p.sparing = atOnce && hasTime
+	leftFirstTries := atOnce || cl.ended && advanced
+	p.sparing = leftFirstTries && hasTime
 	stalled := !advanced && !p.troubled.advanced
 	if p.Loop.IsDrain() && !atOnce && stalled {
 		return false, true
