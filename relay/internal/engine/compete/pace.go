@@ -35,7 +35,11 @@ type claimPace struct {
 	failed      time.Time // when a claim last left an event for an early retry
 }
 
-const sparingFactor = 4
+const (
+	// sparingFactor leaves an eighth of the time to retries, as with lanes.
+	sparingFactor   = 7
+	mostFreshProbes = 4
+)
 
 // after is told of a claim that succeeded. It reports whether the next claim follows at once,
 // and whether a Drain is complete.
@@ -52,7 +56,7 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 	case cl.fresh:
 		p.freshProbes--
 	case cl.full && 2*cl.retries > cl.claimed:
-		p.freshProbes = sparingFactor
+		p.freshProbes = mostFreshProbes
 		// Retries that pass, and rows that an outage has only deferred, are a backlog, which drains.
 		if 2*cl.Delivered() > cl.claimed {
 			p.crowded = time.Time{}
