@@ -240,3 +240,16 @@ func TestReceiver_AFewFirstTriesKeepTheirPriority(t *testing.T) {
 		s.none("wait", "were not sent within 5 s of their turn", func(e *ticket) bool { return e.tried.Sub(lastClaim) > healthyBound })
 	})
 }
+
+// The test of a suspected event comes before the other retries of its claim, which would all fail in its crash.
+func TestReceiver_RetriesDoNotFailInEveryCrash(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := plot{Competing: relay.OnErrorStop, Crashers: 1, Restart: 3 * time.Second}.start(t)
+		s.breakReceiver()
+		s.traffic(time.Minute)
+		s.finish()
+		s.none("retry", "failed more than twice in the crashes of another", func(e *ticket) bool { return e.healthy() && e.unlucky > 2 })
+	})
+}

@@ -85,11 +85,12 @@ func (c *claimCalls) returned(r callResult) (ended bool) {
 		return b.Outlet == r.batch.Outlet && (b.Items[0].Row.Key != first.Row.Key || first.Row.Key.Key == "")
 	})
 	// Retries that use no attempt can be many, and would never all get a turn if each ended its claim.
-	failedBefore := first.IsRetry() && !errclass.Refused(r.errs[0])
+	// An event that may have crashed its destination does end it, or the same retries would fail in every crash.
+	passable := first.IsRetry() && !errclass.Refused(r.errs[0]) && !first.Standing().Suspected
 	if c.claim.record(r, more) || len(c.pending) == 0 {
 		return false
 	}
-	if c.cfg.OnError != spec.OnErrorStop || failedBefore && first.Dest.IsClosed() {
+	if c.cfg.OnError != spec.OnErrorStop || passable && first.Dest.IsClosed() {
 		for i, it := range r.batch.Items {
 			if r.errs[i] != nil {
 				c.holdBack(it)
