@@ -253,3 +253,15 @@ func TestReceiver_RetriesDoNotFailInEveryCrash(t *testing.T) {
 		s.none("retry", "failed more than twice in the crashes of another", func(e *ticket) bool { return e.healthy() && e.unlucky > 2 })
 	})
 }
+
+// The receiver is up for too short a time to take the events of each crash, so a backlog grows.
+func TestReceiver_OneCrashAfterAnother(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	for _, poison := range []int{0, 1, 5} {
+		t.Run(fmt.Sprint(poison, " poison events"), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, plot{Seed: 1, Competing: relay.OnErrorStop, Poison: poison, PoisonAnswer: status500, Crashers: 1, Restart: 3 * time.Second}.run)
+		})
+	}
+}

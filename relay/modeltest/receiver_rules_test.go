@@ -131,8 +131,9 @@ func (s *stage) checkWaits() {
 	}
 	var longest time.Duration
 	s.none("wait", fmt.Sprintf("were healthy and not sent within %v", s.waitBound()), func(e *ticket) bool {
-		longest = max(longest, s.waited(e, e.tried))
-		return s.waited(e, e.tried) > max(s.waitBound(), healthyBound+s.behindFirstTries(e))
+		wait := s.waited(e, e.tried)
+		longest = max(longest, wait)
+		return wait > s.waitBound() && wait > healthyBound+s.behindFirstTries(e)
 	})
 	s.t.Logf("the longest wait is %v", longest)
 	if s.Poison > 0 || s.KeyShare > 0 || s.RandomShare > 0.1 { // among many retries, some run late
@@ -145,14 +146,17 @@ func (s *stage) checkWaits() {
 }
 
 // behindFirstTries returns how long each relay spent on the first tries of earlier events while an
-// event waited. With on_error: stop, a relay makes one request at a time. Slow ones then add up, and
-// a run of them can exceed the estimate in waitBound, so this measures what the guarantee leaves out.
+// event waited. With on_error: stop, a relay makes one request at a time. A run of slow requests, or
+// the backlog of one crash after another, can then exceed the estimate in waitBound, so this measures
+// what the guarantee leaves out. It omits the time that waited does not count either.
 func (s *stage) behindFirstTries(e *ticket) (spent time.Duration) {
-	if s.Competing != relay.OnErrorStop || s.Slow == 0 {
+	if s.Competing != relay.OnErrorStop || s.Slow == 0 && s.Crashers == 0 {
 		return 0
 	}
 	for _, earlier := range s.tickets[:e.index] {
-		if end := earlier.tried.Add(earlier.firstTook); end.After(e.written) && !end.After(e.tried) {
+		end := earlier.tried.Add(earlier.firstTook)
+		meanwhile := end.After(e.written) && !end.After(e.tried)
+		if meanwhile && !s.seemsDown(earlier.tried) {
 			spent += end.Sub(later(earlier.tried, e.written))
 		}
 	}
