@@ -117,6 +117,15 @@ func TestLiveness_PoisonAtARelayOnTrial(t *testing.T) {
 	}
 }
 
+// Every second relay takes over just before its own crash, and has time to send only one event.
+func TestLiveness_CrashesInStepWithTakeovers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, siege{
+		claim: relay.ClaimLanes, relays: 1, life: 4983 * time.Millisecond,
+		hanging: 1, refusing: 3, rejectedKeys: 150, poison: true, shared: true, lockedKeys: 5,
+	}.run)
+}
+
 // besieged is the state of one siege.
 type besieged struct {
 	siege
@@ -125,6 +134,8 @@ type besieged struct {
 	running sync.WaitGroup
 	orphans orphans
 	locks   lockstore.Locks
+
+	coincidences coincidences
 }
 
 // healthyEvent is when an event was written, and to which lane.
@@ -194,7 +205,8 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 		t.Error("healthy events were not settled")
 	}
 	for _, h := range b.db.Held() {
-		if h.State == relay.HeldBlocked && !strings.HasPrefix(string(h.Payload), "poison") {
+		looksPoisonous := strings.HasPrefix(string(h.Payload), "poison") || b.coincidences.incriminate(h.Key.Key)
+		if h.State == relay.HeldBlocked && !looksPoisonous {
 			t.Errorf("%s is blocked: %s", h.Payload, h.LastError)
 		}
 	}
@@ -253,10 +265,14 @@ func (b *besieged) supervise(ctx context.Context, t *testing.T, extra time.Durat
 		if b.shared {
 			route.Destination = "{type}"
 		}
+		broker := doomed{paced: paced{b.server.Connect()}, coincidences: &b.coincidences}
+		if b.life > 0 {
+			broker.crash = time.Now().Add(b.life + extra)
+		}
 		r, err := relay.New(relay.Config{
 			Active:    relay.AllLanes.Len(),
 			Databases: []relay.Database{{Name: "db", Store: fault.NewStore(b.locks.On(store), in), Claim: b.claim, OnError: b.onError, Batch: b.batch}},
-			Brokers:   map[string]relay.Broker{"default": fault.NewBroker(paced{b.server.Connect()}, in)},
+			Brokers:   map[string]relay.Broker{"default": fault.NewBroker(broker, in)},
 			Routes:    []relay.Route{route}, Memory: 1 << 20, Host: host,
 		})
 		if err != nil {
