@@ -265,3 +265,13 @@ func TestReceiver_OneCrashAfterAnother(t *testing.T) {
 		})
 	}
 }
+
+// An outage and the crashes of two events leave a large backlog, although delivery has not stalled.
+func TestReceiver_CrashesAfterAnOutage(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	synctest.Test(t, plot{
+		Seed: 7000000572, Competing: relay.OnErrorStop, Keys: 50, Poison: 5, PoisonAnswer: status503,
+		Crashers: 2, Restart: 3 * time.Second, Outage: 40 * time.Second, DownAnswer: status500,
+	}.run)
+}

@@ -45,7 +45,7 @@ func (p plot) run(t *testing.T) {
 	condemned := s.condemned()
 	s.traffic(s.lasts() - time.Since(began))
 	for s.alive(condemned) > 0 && time.Since(began) < s.verdictBound(len(condemned)) {
-		if n := len(s.db.Pending()); n > backlog { // more traffic would only make the failure slow
+		if n := s.stalled(); n > backlog { // more traffic would only make the failure slow
 			t.Errorf("wait: delivery has stalled with %d pending events", n)
 			break
 		}
@@ -63,6 +63,19 @@ func (p plot) run(t *testing.T) {
 	s.checkWaits()
 	s.checkRequests()
 	s.checkCrashes(condemned)
+}
+
+// stalled counts the pending events, except for the backlog that downtimes have left.
+func (s *stage) stalled() (n int) {
+	pending := s.db.Pending()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, row := range pending {
+		if !s.seemsDown(s.ticketOf(row).written) {
+			n++
+		}
+	}
+	return n
 }
 
 // drain returns how long nine in ten of the healthy events of a backlog take.
