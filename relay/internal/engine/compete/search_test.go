@@ -17,7 +17,7 @@ func TestClaimSearch_ADeferredRowPassesNoEarlierRowOfItsClaim(t *testing.T) {
 	for i, k := range []driver.Key{a, b, a, b} {
 		items = append(items, &buffer.Item{Row: driver.Row{Ref: driver.Ref{ID: driver.IntID(int64(i))}, Key: k}})
 	}
-	s := claimSearch{keys: map[driver.Key]driver.RowID{a: driver.IntID(0), b: driver.IntID(3)}, due: time.Now().Add(time.Minute)}
+	s := claimSearch{keys: map[driver.Key]*deferredKey{a: {first: driver.IntID(0)}, b: {first: driver.IntID(3)}}, due: time.Now().Add(time.Minute)}
 	if free, behind := s.split(&claim{}, items); !slices.Equal(free, items[:1]) || !slices.Equal(behind, items[1:]) {
 		t.Errorf("%d rows may be sent and %d wait, want only the first row to be sent", len(free), len(behind))
 	}
