@@ -65,14 +65,15 @@ func (p plot) run(t *testing.T) {
 	s.checkCrashes(condemned)
 }
 
-// stalled counts the pending events, except for the backlog that downtimes have left.
-func (s *stage) stalled() (n int) {
-	pending := s.db.Pending()
+// stalled counts the pending events beyond the backlog that downtimes have left. A relay sends the
+// oldest events first, so if it has little time to spare, later events take their place in that backlog.
+func (s *stage) stalled() int {
+	n := len(s.db.Pending())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, row := range pending {
-		if !s.seemsDown(s.ticketOf(row).written) {
-			n++
+	for _, e := range s.tickets {
+		if s.seemsDown(e.written) {
+			n--
 		}
 	}
 	return n
