@@ -275,3 +275,14 @@ func TestReceiver_CrashesAfterAnOutage(t *testing.T) {
 		Crashers: 2, Restart: 3 * time.Second, Outage: 40 * time.Second, DownAnswer: status500,
 	}.run)
 }
+
+// Every new event is behind a deferred row of its key, and poison events fill the oldest claim. The
+// search gets past them only if claims of new events do not use up the time for which they are deferred.
+func TestReceiver_TheSearchAdvancesWhileNewEventsCannotBeProbes(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	synctest.Test(t, plot{
+		Seed: 8100000147, Competing: relay.OnErrorStop, Concurrency: 8, Keys: 50,
+		Poison: 53, PoisonAnswer: status500, SlowShare: 0.005, Slow: 2 * time.Second, Outage: 40 * time.Second, DownAnswer: status503,
+	}.run)
+}

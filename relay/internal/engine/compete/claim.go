@@ -42,6 +42,7 @@ type claim struct {
 	unmarked  int // in a sparing claim, the rows that stayed in their place after a failure although others passed
 	excluded  int // the number of topics that were excluded before it, sparing apart
 	claimed   int
+	sendable  int      // those that neither the screen nor a search has kept back
 	bytes     int64    // of the claimed payloads
 	full      bool     // the limit on rows or on bytes was reached
 	decided   int      // rows that were rejected or failed for the first time outside an outage, or that the screen stopped
@@ -162,6 +163,7 @@ func (cl *claim) publish(ctx context.Context, rows []driver.Row) {
 		return
 	}
 	items, behind := c.search.split(cl, items)
+	cl.sendable = len(items)
 	failedLast(items)
 	batches := cl.divide(items)
 	c.publisher.Prepare(batches...)

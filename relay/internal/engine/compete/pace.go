@@ -49,9 +49,13 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 	if cl.retrySoon {
 		p.failed = time.Now()
 	}
+	foundNoProbe := cl.fresh && cl.sendable == 0
 	switch {
-	case cl.skipped, cl.fresh && cl.claimed == 0: // after a wait, the rows that were passed over would be due again
+	case cl.skipped, foundNoProbe && !cl.full: // after a wait, the rows that were passed over would be due again
 		p.freshProbes = 0
+		return true, false
+	case foundNoProbe: // more new events may follow
+		p.freshProbes--
 		return true, false
 	case cl.fresh:
 		p.freshProbes--
