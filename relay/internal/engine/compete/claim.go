@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/admit"
@@ -313,11 +314,18 @@ func hasFailed(it *buffer.Item) bool {
 	return it.Row.Attempts > 0 || buffer.UncountedFailures(&it.Row) > 0 || it.Standing().Rank > 0
 }
 
+// failsAgain reports whether err is not the first failure of an event. An event that a Drain leaves
+// for later is only deferred, so any mark of its row must count as an earlier failure.
+func failsAgain(it *buffer.Item, err error) bool {
+	_, leftForLater := errors.AsType[ability.LeftForLater](err)
+	return hasFailed(it) || leftForLater && it.IsRetry()
+}
+
 // fail decides about a failed row. Later events of its key pass a row that is held, so one that may
 // only have met the start of an outage stays in its place. Sparing claims cannot leave such rows out,
 // so no more may stay once they fill half of one: their retries would take the time of first tries.
 func (cl *claim) fail(b *publish.Batch, it *buffer.Item, err error, moreProbes bool) {
-	retry := it.IsRetry()
+	retry := failsAgain(it, err)
 	v, fault := cl.c.policy.Fail(b, it, err, moreProbes)
 	if fault != judge.Outage {
 		cl.c.search.tried(&it.Row)
