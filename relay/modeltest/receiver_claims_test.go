@@ -286,3 +286,12 @@ func TestReceiver_TheSearchAdvancesWhileNewEventsCannotBeProbes(t *testing.T) {
 		Poison: 53, PoisonAnswer: status500, SlowShare: 0.005, Slow: 2 * time.Second, Outage: 40 * time.Second, DownAnswer: status503,
 	}.run)
 }
+
+// Slow requests keep up a backlog, in which a first try that fails ends nearly every claim.
+func TestReceiver_ABacklogDoesNotStarveRetries(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, plot{
+		Seed: 7000000563, Competing: relay.OnErrorStop, Concurrency: 32,
+		RandomShare: 0.1, RandomAnswer: status503, SlowShare: 0.005, Slow: 2 * time.Second,
+	}.run)
+}

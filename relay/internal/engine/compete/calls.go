@@ -86,7 +86,9 @@ func (c *claimCalls) returned(r callResult) (ended bool) {
 	})
 	// Retries that use no attempt can be many, and would never all get a turn if each ended its claim.
 	// An event that may have crashed its destination does end it, or the same retries would fail in every crash.
-	passable := first.IsRetry() && !errclass.Refused(r.errs[0]) && !first.Standing().Suspected
+	// So does a first try that leads the retries, even if its row was deferred.
+	leadsRetries := first == c.claim.lead && !failsAgain(first, r.errs[0])
+	passable := first.IsRetry() && !leadsRetries && !errclass.Refused(r.errs[0]) && !first.Standing().Suspected
 	if c.claim.record(r, more) || len(c.pending) == 0 {
 		return false
 	}

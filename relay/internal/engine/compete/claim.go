@@ -60,6 +60,8 @@ type claim struct {
 	slow      []string // the topics whose only destination was slow to answer first attempts
 	// limited has the rows that are held for a Retry-After, whose mark no other may replace.
 	limited []driver.RowID
+	// lead is the first event, if the retries were moved to just behind it.
+	lead *buffer.Item
 
 	publishing time.Duration // the time that was not spent in the database
 	hindered   time.Duration // the sum of the calls that were slow, or had a retry or a failure
@@ -166,6 +168,10 @@ func (cl *claim) publish(ctx context.Context, rows []driver.Row) {
 	items, behind := c.search.split(cl, items)
 	cl.sendable = len(items)
 	failedLast(items)
+	if !cl.sparing && c.pace.retriesMissed && len(items) > 0 {
+		retriesEarly(items)
+		cl.lead = items[0]
+	}
 	batches := cl.divide(items)
 	c.publisher.Prepare(batches...)
 	// The end of Run must not cut a claim in two: what is claimed is sent.

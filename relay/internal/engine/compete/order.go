@@ -78,3 +78,21 @@ func failedLast(items []*buffer.Item) {
 		items[first] = probe
 	}
 }
+
+// retriesEarly moves the keys that failedLast has put last to just behind the first event, unless
+// their destination is down. In a backlog, every claim may be cut short before it reaches them.
+// The first event stays, because the failure of a retry proves something only after a success.
+func retriesEarly(items []*buffer.Item) {
+	early, keys := map[*buffer.Item]bool{}, map[driver.Key]bool{}
+	for _, it := range heads(items) {
+		early[it] = it.Standing().Rank > 0 && it.Dest.IsClosed()
+		keys[it.Row.Key] = early[it] && it.Row.Key.Key != ""
+	}
+	place := func(it *buffer.Item) int {
+		if early[it] || keys[it.Row.Key] {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(items[1:], func(a, b *buffer.Item) int { return cmp.Compare(place(a), place(b)) })
+}

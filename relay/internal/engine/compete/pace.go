@@ -29,6 +29,8 @@ type claimPace struct {
 	// troubled is the claim before the sparing ones.
 	troubled struct{ unfinished, advanced, futile bool }
 	ended    bool // the last claim ended at a failure
+	// retriesMissed says that the last claim that could take retries was cut short, perhaps before them.
+	retriesMissed bool
 	// freshProbes is how many more probes leave out the retries, which have filled a claim.
 	freshProbes int
 	crowded     time.Time // since when failed events have filled the claims; zero if they do not
@@ -46,6 +48,10 @@ const (
 func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) {
 	endedBefore, again := p.ended, p.cfg.WhenFull == spec.WhenFullAgain
 	p.ended = cl.ended
+	leftRows := cl.late || cl.ended
+	if !cl.sparing && !cl.fresh {
+		p.retriesMissed = leftRows
+	}
 	if cl.retrySoon {
 		p.failed = time.Now()
 	}
@@ -76,7 +82,6 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 		firstTries := max(cl.publishing-cl.hindered, 0)
 		owed := sparingFactor*(took-firstTries) - firstTries
 		p.sparing, p.until, p.slow = owed >= 0, time.Now().Add(owed), cl.slow
-		leftRows := cl.late || cl.ended
 		p.troubled.unfinished = leftRows || fullAgain || cl.uncovered()
 		p.troubled.advanced, p.troubled.futile = advanced, cl.futile
 		return true, false
