@@ -295,3 +295,43 @@ func TestReceiver_ABacklogDoesNotStarveRetries(t *testing.T) {
 		RandomShare: 0.1, RandomAnswer: status503, SlowShare: 0.005, Slow: 2 * time.Second,
 	}.run)
 }
+
+// The failures among the rows that a search has deferred earn time for first tries. That time belongs
+// to the rest of those rows, which are older than the new events.
+func TestReceiver_DeferredEventsKeepTheirPlaceAmongFirstTries(t *testing.T) {
+	t.Parallel()
+	for _, onError := range []string{relay.OnErrorStop, relay.OnErrorContinue} {
+		t.Run(onError, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := plot{
+					Seed: 1, Competing: onError, Concurrency: 1,
+					RandomShare: 0.25, RandomAnswer: status503, Outage: 10 * time.Second, DownAnswer: status500,
+				}.start(t)
+				s.breakReceiver()
+				time.Sleep(time.Until(s.downtimes[0].from))
+				old, young := tickets("old-", 500, ""), tickets("young-", 500, "")
+				s.write(old)
+				for len(s.db.Delivered()) == 0 && time.Since(old[0].written) < recoveryBound {
+					time.Sleep(waitStep)
+				}
+				s.write(young)
+				time.Sleep(20 * time.Second)
+				s.finish()
+				s.none("wait", "were passed by more than two claims of new events", func(e *ticket) bool {
+					return e.index < young[0].index && e.tried.After(young[200].tried)
+				})
+			})
+		})
+	}
+}
+
+// A search defers healthy events behind two claims of poison events that have had no try either.
+func TestReceiver_DeferredPoisonEventsGetTheTimeOfFirstTries(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	synctest.Test(t, plot{
+		Seed: 18, Competing: relay.OnErrorStop, Concurrency: 8,
+		Poison: 210, PoisonAnswer: status500, RandomShare: 0.24, RandomAnswer: status503,
+	}.run)
+}

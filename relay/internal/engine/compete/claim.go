@@ -37,11 +37,15 @@ type claim struct {
 	// sparing says that it leaves out retries, slow destinations and those that are to be probed.
 	sparing bool
 	// fresh says that it leaves out only the retries, so that a probe is an event that has not failed.
-	fresh     bool
-	retries   int // the claimed rows that have failed or were deferred
-	failed    int // those of them that have failed
-	unmarked  int // in a sparing claim, the rows that stayed in their place after a failure although others passed
-	excluded  int // the number of topics that were excluded before it, sparing apart
+	fresh bool
+	// unmarkedOnly says that the store leaves out every row that has failed or was deferred.
+	unmarkedOnly bool
+
+	caughtUp  bool // a row that was only deferred has had its first try, outside an outage
+	retries   int  // the claimed rows that have failed or were deferred
+	failed    int  // those of them that have failed
+	unmarked  int  // in a sparing claim, the rows that stayed in their place after a failure although others passed
+	excluded  int  // the number of topics that were excluded before it, sparing apart
 	claimed   int
 	sendable  int      // those that neither the screen nor a search has kept back
 	bytes     int64    // of the claimed payloads
@@ -80,8 +84,10 @@ func (cl *claim) run(ctx context.Context) (err error) {
 	cl.excluded = len(excluded)
 	cl.fresh = !cl.sparing && c.pace.freshProbes > 0 && len(c.router.Probing()) > 0
 	if cl.sparing {
-		ctx, excluded = adapter.WithoutRetries(ctx), slices.Concat(excluded, c.router.Probing(), c.pace.slow)
-	} else if cl.fresh {
+		excluded = slices.Concat(excluded, c.router.Probing(), c.pace.slow)
+	}
+	cl.unmarkedOnly = cl.fresh || cl.sparing && !c.pace.catchingUp()
+	if cl.unmarkedOnly {
 		ctx = adapter.WithoutRetries(ctx)
 	}
 	ctx, postponedDead := adapter.CountPostponed(ctx)
@@ -137,7 +143,7 @@ func (cl *claim) publish(ctx context.Context, rows []driver.Row) {
 		if buffer.ShowsFailure(&rows[i]) {
 			cl.retries++
 		}
-		if rows[i].Attempts > 0 || buffer.UncountedFailures(&rows[i]) > 0 {
+		if countsFailures(&rows[i]) {
 			cl.failed++
 		}
 		t := c.router.Route(&rows[i])
@@ -160,6 +166,9 @@ func (cl *claim) publish(ctx context.Context, rows []driver.Row) {
 	}
 	c.screen.LogExpired(expired)
 	cl.full = len(rows) >= c.rows || cl.bytes >= c.cfg.Share.Budget
+	if cl.sparing && !cl.unmarkedOnly {
+		items = slices.DeleteFunc(items, cl.setAside)
+	}
 	cl.skipped = c.search.skip(cl, items)
 	if cl.skipped {
 		cl.deferred = cl.full
@@ -188,6 +197,18 @@ func (cl *claim) publish(ctx context.Context, rows []driver.Row) {
 			cl.Add(buffer.Verdict{Mark: m})
 		}
 	}
+}
+
+// setAside reports whether an event is a retry that a sparing claim must leave out itself, and defers
+// it if it takes the room of others. An event that may only have met an outage keeps its place in its key.
+func (cl *claim) setAside(it *buffer.Item) bool {
+	keepsFailing := it.Row.Attempts > 0 || it.Standing().Own
+	if keepsFailing && cl.full {
+		wait := min(max(time.Until(cl.c.pace.until), 0), longestHold)
+		cl.Add(buffer.Verdict{Mark: it.Deferred(cl.c.policy.BeforeExpiry(it, wait), nil)})
+		cl.deferred = true
+	}
+	return keepsFailing
 }
 
 // divide makes one batch for each outlet. An event gets its own if a failure ends the claim, if its
@@ -275,6 +296,7 @@ func (cl *claim) begin(b *publish.Batch) time.Time {
 func (cl *claim) record(r callResult, more bool) bool {
 	c, b := cl.c, r.batch
 	hadRetry := slices.ContainsFunc(b.Items, hasFailed) // the judge forgets an event that passes
+	hadDeferred := slices.ContainsFunc(b.Items, onlyDeferred)
 	accepted := c.policy.Accept(b, r.errs, r.took, func(it *buffer.Item) {
 		cl.Deliver(it)
 		c.search.tried(&it.Row)
@@ -300,6 +322,7 @@ func (cl *claim) record(r callResult, more bool) bool {
 		}
 		cl.fail(b, it, err, more)
 	}
+	cl.caughtUp = cl.caughtUp || hadDeferred && b.Items[0].Dest.IsClosed()
 	if hadRetry || accepted < len(b.Items) || r.took >= admit.Silence {
 		cl.hindered += r.took
 	}
@@ -317,8 +340,14 @@ func (cl *claim) record(r callResult, more bool) bool {
 
 // hasFailed reports whether an event has had a try. A row that was only deferred has not.
 func hasFailed(it *buffer.Item) bool {
-	return it.Row.Attempts > 0 || buffer.UncountedFailures(&it.Row) > 0 || it.Standing().Rank > 0
+	return countsFailures(&it.Row) || it.Standing().Rank > 0
 }
+
+// onlyDeferred reports whether an event's row is marked although the event has had no try.
+func onlyDeferred(it *buffer.Item) bool { return it.IsRetry() && !hasFailed(it) }
+
+// countsFailures reports whether a row shows failures of its own, with or without attempts.
+func countsFailures(r *driver.Row) bool { return r.Attempts > 0 || buffer.UncountedFailures(r) > 0 }
 
 // failsAgain reports whether err is not the first failure of an event. An event that a Drain leaves
 // for later is only deferred, so any mark of its row must count as an earlier failure.

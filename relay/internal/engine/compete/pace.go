@@ -18,8 +18,9 @@ import (
 // goes to the first attempts for slow destinations.
 //
 // The first attempts that passed in the troubled claim count towards that time, and may leave none.
-// Sparing claims also leave out the untried rows that a search has deferred, so a single failing
-// event would otherwise keep putting new events ahead of that backlog.
+//
+// A store cannot tell a retry from an untried row that was deferred. While claims try such rows,
+// sparing claims therefore take both and set the retries aside, or new events would pass that backlog.
 type claimPace struct {
 	*env.Env
 	cfg     Settings
@@ -34,6 +35,7 @@ type claimPace struct {
 	// freshProbes is how many more probes leave out the retries, which have filled a claim.
 	freshProbes int
 	crowded     time.Time // since when failed events have filled the claims; zero if they do not
+	caughtUp    time.Time // when a claim last gave a deferred row its first try
 	failed      time.Time // when a claim last left an event for an early retry
 }
 
@@ -51,6 +53,9 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 	leftRows := cl.late || cl.ended
 	if !cl.sparing && !cl.fresh {
 		p.retriesMissed = leftRows
+	}
+	if cl.caughtUp {
+		p.caughtUp = time.Now()
 	}
 	if cl.retrySoon {
 		p.failed = time.Now()
@@ -114,6 +119,10 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 	waitsWhenFull := cl.full && !again
 	return atOnce || p.troubled.unfinished && !waitsWhenFull, false
 }
+
+// catchingUp reports whether more deferred rows may await their first try. Claims that are full of
+// retries can come between them, but may keep new events waiting only for a short time.
+func (p *claimPace) catchingUp() bool { return time.Since(p.caughtUp) < longestHold }
 
 // For eagerFor after a failure, claims are at most eagerPoll apart. The retries would otherwise lose
 // their random times, and always come in one burst with the new events.

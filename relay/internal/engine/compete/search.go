@@ -154,8 +154,9 @@ func outlastedKeys(items []*buffer.Item) map[driver.Key]bool {
 // split returns the events that a claim may send, and those whose keys were passed over.
 func (s *claimSearch) split(cl *claim, items []*buffer.Item) (free, behind []*buffer.Item) {
 	late := time.Since(s.due)
-	complete := !cl.sparing && !cl.fresh && late > admit.Silence // the wait begins with its mark
-	if complete && cl.retries == 0 || late > backoff.LongestRetry {
+	complete := !cl.unmarkedOnly && late > admit.Silence // the wait begins with its mark
+	noneLeft := complete && !cl.sparing && cl.retries == 0
+	if noneLeft || late > backoff.LongestRetry {
 		s.keys, s.early = nil, nil
 	}
 	if complete || s.keys == nil {
