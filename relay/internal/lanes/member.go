@@ -99,6 +99,8 @@ func anyListed(asker Member, members []Member, is func(m Member, name string) bo
 	return false
 }
 
+func (m Member) awaitsHandler() bool { return m.Says.Awaits != "" }
+
 func (m Member) probes() bool { return slices.ContainsFunc(m.Unreachable, isProbe) }
 
 func isProbe(name string) bool { return strings.HasPrefix(name, ProbeMark) }

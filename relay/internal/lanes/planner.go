@@ -66,10 +66,11 @@ func (p *Planner) Plan(v View, now time.Time) Plan {
 		patience = lease
 	}
 	excess, recent := self.Lanes-v.Releasing-share, now.Sub(p.round.began) < p.Lease
+	othersMayFollow := slices.ContainsFunc(v.Members, Member.awaitsHandler)
 	plan := Plan{
 		Admitted: share > 0 || v.admitsHelp(),
 		HandsOff: !fit && self.handsOff(v.Members),
-		Hurry:    recent && excess != 0,
+		Hurry:    recent && (excess != 0 || othersMayFollow),
 	}
 	switch {
 	case v.Indivisible && v.Free != 0 && v.Free != Count:

@@ -203,3 +203,20 @@ func TestPlanner_MoreRelaysThanLanes(t *testing.T) {
 		t.Errorf("%d lanes for %d relays", total, len(shares))
 	}
 }
+
+// The second relay has its share, but is about to learn that it lacks the awaited type too.
+func TestPlanner_AllRelaysHurryWhenOneBeginsToAwaitAHandler(t *testing.T) {
+	t.Parallel()
+	view := View{Members: []Member{
+		{Instance: "b", Lanes: Count / 2, Says: &selfreport.Announcement{KeepsUp: true}},
+		{Instance: "a", Lanes: Count / 2, Says: &selfreport.Announcement{KeepsUp: true, Awaits: "paid"}},
+		{Instance: "c", Says: &selfreport.Announcement{KeepsUp: true}},
+	}}
+	p, now := Planner{Lease: lease}, time.Now()
+	if !p.Plan(view, now).Hurry {
+		t.Error("the next renewal is a regular one")
+	}
+	if p.Plan(view, now.Add(lease)).Hurry {
+		t.Error("the relay still hurries a lease later")
+	}
+}

@@ -81,7 +81,7 @@ func candidates(members []Member) (sharing, probing []Member) {
 // withAwaitedHandlers returns those of some relays that handle each type for which events wait. It
 // returns all if there is none, or if one of those has fallen behind.
 func withAwaitedHandlers(relays []Member) []Member {
-	able := slices.DeleteFunc(slices.Clone(relays), func(m Member) bool { return m.Says.Awaits != "" })
+	able := slices.DeleteFunc(slices.Clone(relays), Member.awaitsHandler)
 	if len(able) == 0 || !all(able, func(m Member) bool { return m.Says.KeepsUp }) {
 		return relays
 	}
