@@ -77,7 +77,10 @@ func (c *customerClient) Publish(ctx context.Context, events []relay.Event) []er
 	w := c.world
 	err := w.customers.request(ctx, events[0])
 	if err == nil {
-		return c.Broker.Publish(ctx, events)
+		err = c.Broker.Publish(ctx, events)[0]
+		if errors.Is(err, context.DeadlineExceeded) { // as a webhook says of any request that gets no answer
+			err = &destination.CustomerError{Err: relay.Unavailable(err), Sent: true}
+		}
 	}
 	if destination.ReachedCustomer(err) {
 		w.mu.Lock()

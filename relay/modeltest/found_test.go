@@ -89,6 +89,15 @@ func TestModel_Found(t *testing.T) {
 				{op: "write", topic: "b", key: "k", wait: 150 * ms},
 			},
 		},
+		// The timeout is the customer's, so the relay that joins gets the key's lane only after the next request.
+		"a request times out while the customer works on it": {
+			relays: 1, leases: true, batch: 50, perEvent: 10 * time.Second, customers: true,
+			steps: []step{
+				{op: "slow customer", topic: "a", key: "k", lasts: 10 * time.Second, wait: time.Second},
+				{op: "write", topic: "a", key: "k"},
+				{op: "start", wait: 20 * time.Second},
+			},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
