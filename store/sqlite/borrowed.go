@@ -245,7 +245,7 @@ func shareCache(ctx context.Context, a, b *sql.Conn) bool {
 	return err == nil && seen == size+1
 }
 
-func pragma(ctx context.Context, conn *sql.Conn, name string) (value int64, err error) {
-	err = conn.QueryRowContext(ctx, "PRAGMA "+name).Scan(&value)
+func pragma(ctx context.Context, q querier, name string) (value int64, err error) {
+	err = q.QueryRowContext(ctx, "PRAGMA "+name).Scan(&value)
 	return value, err
 }

@@ -25,7 +25,8 @@ import (
 
 // client owns or borrows the connections to the file, and runs transactions on them.
 type client struct {
-	fullAt atomic.Pointer[time.Time] // when a write last lacked space
+	fullAt    atomic.Pointer[time.Time] // when a write last lacked space
+	freeSpace func(file string) (bytes uint64, known bool)
 
 	cfg      Config
 	expanded sync.Map // SQL text with the names in double braces → with the real ones
@@ -210,9 +211,10 @@ func (db *client) write(ctx context.Context, durable bool, f func(tx transaction
 	if durable {
 		level = "PRAGMA synchronous = FULL"
 	}
+	checked := func(tx transaction) error { return db.withinRoom(ctx, tx, f) }
 	return db.retry(ctx, func(p *pool) error {
 		if db.cfg.DB != nil {
-			return db.borrowToWrite(ctx, durable, f)
+			return db.borrowToWrite(ctx, durable, checked)
 		}
 		conn, err := p.write.Conn(ctx)
 		if err != nil {
@@ -227,7 +229,7 @@ func (db *client) write(ctx context.Context, durable bool, f func(tx transaction
 			return err
 		}
 		defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
-		if err := f(tx); err != nil {
+		if err := checked(tx); err != nil {
 			return err
 		}
 		return tx.Commit()
@@ -285,9 +287,10 @@ func (db *client) explain(what string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return relay.Trouble(relay.Hint(err, "the database file is gone; restore it, or stop the relay"), "database: missing file")
 	}
-	switch errorCode(err) & 0xff {
-	case sqlite3.SQLITE_FULL:
+	if isFull(err) {
 		return relay.Trouble(relay.Hint(err, sqlcode.NoSpaceHint), "database: no space left")
+	}
+	switch errorCode(err) & 0xff {
 	case sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED:
 		return relay.Trouble(relay.Hint(err, "look for a program that keeps a transaction open on the file"), "database: locked")
 	case sqlite3.SQLITE_READONLY, sqlite3.SQLITE_PERM, sqlite3.SQLITE_CANTOPEN:

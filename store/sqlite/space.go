@@ -3,6 +3,7 @@ package sqlite
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"time"
 
@@ -16,11 +17,49 @@ import (
 // Every write needs room in the log, even a deletion. The log's file keeps its size, and is used
 // again from its start after a checkpoint. SQLite makes one only after a commit, so it never does
 // once all commits fail. The store makes it instead, and deletes in parts that fit.
+//
+// SQLite commits new pages to the log even if the database's file has no room for them. No checkpoint can
+// succeed after that, and no deletion helps. So the store refuses such a commit as if the log were full.
 
-func isFull(err error) bool { return errorCode(err)&0xff == sqlite3.SQLITE_FULL }
+func isFull(err error) bool {
+	return errors.Is(err, errNoRoom) || errorCode(err)&0xff == sqlite3.SQLITE_FULL
+}
 
-// wasFull reports whether the history must stay unwritten. It would commit new pages to the log, for which
-// the database's file may have no room, and no checkpoint could succeed then. Later it reuses freed pages.
+var errNoRoom = errors.New("the disk has no room for new pages of the database")
+
+// logPages is the length that the log reaches before SQLite makes a checkpoint.
+const logPages = 1000
+
+// withinRoom runs f, and returns errNoRoom if f has added pages that the next checkpoint may be unable to write.
+func (db *client) withinRoom(ctx context.Context, tx transaction, f func(transaction) error) error {
+	before, err := pragma(ctx, tx, "page_count")
+	if err != nil {
+		return err
+	}
+	if err := f(tx); err != nil {
+		return err
+	}
+	pages, err := pragma(ctx, tx, "page_count")
+	if err != nil || pages <= before {
+		return err
+	}
+	pageSize, err := pragma(ctx, tx, "page_size")
+	if err != nil {
+		return err
+	}
+	free, known := db.freeSpace(db.file())
+	if file, err := os.Stat(db.file()); err == nil && known {
+		// The log takes its share of the disk first: these pages, and those of later commits.
+		missing, log := pages*pageSize-file.Size(), (pages-before+logPages)*pageSize
+		if missing > 0 && uint64(missing+log) > free {
+			return errNoRoom
+		}
+	}
+	return nil
+}
+
+// wasFull reports whether the history must stay unwritten, because it needs new pages. That also covers
+// a lack of space that withinRoom cannot see, such as a quota. Later the history reuses freed pages.
 func (db *client) wasFull() bool {
 	at := db.fullAt.Load()
 	return at != nil && time.Since(*at) < 10*time.Second

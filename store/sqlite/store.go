@@ -45,7 +45,7 @@ func New(cfg Config) (*Store, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	s := &Store{db: &client{cfg: cfg, files: 1, writing: make(chan struct{}, 1)}}
+	s := &Store{db: &client{cfg: cfg, files: 1, freeSpace: freeSpace, writing: make(chan struct{}, 1)}}
 	s.large = &largeRows{db: s.db}
 	s.leaser = &leaser{db: s.db}
 	s.fetcher = &fetcher{db: s.db, large: s.large}

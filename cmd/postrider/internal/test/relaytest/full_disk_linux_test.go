@@ -139,6 +139,12 @@ func TestFullDisk_DoctorNoticesItUnderSQLite(t *testing.T) {
 
 func TestFullDisk_SQLiteDrainsWithinItsLog(t *testing.T) {
 	t.Parallel()
+	t.Run("the first settlement is too large for the log", func(t *testing.T) { drainSQLite(t, "") })
+	t.Run("the first settlement fits the log with its history", func(t *testing.T) { drainSQLite(t, ", batch: 10") })
+}
+
+func drainSQLite(t *testing.T, settings string) {
+	t.Parallel()
 	disk := smallDisk(t)
 	d := clitest.Database{URL: "sqlite:" + disk + "/app.db"}.Migrated(t)
 	application := d.Connect(t)
@@ -149,7 +155,8 @@ func TestFullDisk_SQLiteDrainsWithinItsLog(t *testing.T) {
 	}
 	fillUp(t, disk)
 	sent := t.TempDir() + "/sent.jsonl"
-	relay := clitest.StartRelay(t, d.Env(), "--broker", "file:"+sent)
+	file := clitest.PutFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf("databases: [{url: %q%s}]\n", d.URL, settings))
+	relay := clitest.StartRelay(t, nil, "--config", file, "--broker", "file:"+sent)
 	clitest.AwaitRows(t, d, relay, "outbox", 0)
 	relay.MustStop(t)
 	if n := len(clitest.ReadLines(t, sent)); n != 3000 {
