@@ -1,6 +1,8 @@
 package scenariotest
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -48,5 +50,53 @@ func TestFullDisk_LanesThatCannotBeReleasedAreStillServed(t *testing.T) {
 
 		disk.Fill(lockstore.NoLanes, 0)
 		w.until(time.Minute, "the handover", func() bool { return second.lanes() == relay.AllLanes.Len()/2 })
+	})
+}
+
+// A statement that times out loses its connection. A second connection, which stands in for a busy one,
+// is refused the lock. Only the holder knows that the bad event was sent, so any handover repeats it.
+func TestFullDisk_TheSpareLeaseOutlastsItsSession(t *testing.T) {
+	t.Parallel()
+	for name, answer := range map[string]error{"timeout": context.DeadlineExceeded, "refusal": nil} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				var refusals atomic.Int64
+				w := newWorld(t, refusingBad(&refusals))
+				disk, _, full := w.fullDisk(lockstore.OnlyDeletes)
+				w.put("orders", "failing", "bad")
+				holder := w.node(nil, full)
+				w.until(time.Minute, "the refusal", func() bool { return refusals.Load() > 0 })
+				w.node(nil, full)
+				w.node(nil, full)
+				for range 3 {
+					time.Sleep(2 * defaultLease)
+					disk.CutHolder(defaultLease/2, answer)
+				}
+				w.write("orders", keys(5), 20)
+				time.Sleep(2 * defaultLease)
+				w.onlyPending("failing", 1)
+				if repeated := w.firsts(keys(5), 20); repeated > 0 || refusals.Load() != 1 || holder.lanes() != relay.AllLanes.Len() {
+					t.Errorf("%d duplicates and %d refusals, and the holder has %d lanes", repeated, refusals.Load(), holder.lanes())
+				}
+			})
+		})
+	}
+}
+
+func TestFullDisk_ASpareLeaseThatIsNotRegainedMoves(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		disk, _, full := w.fullDisk(lockstore.OnlyDeletes)
+		holder := w.node(nil, full)
+		w.until(time.Minute, "all lanes", func() bool { return holder.lanes() == relay.AllLanes.Len() })
+		second, third := w.node(nil, full), w.node(nil, full)
+		time.Sleep(defaultLease)
+		disk.CutHolder(time.Hour, nil)
+		w.until(defaultLease*3/2, "the takeover", func() bool {
+			return holder.lanes() == 0 && second.lanes()+third.lanes() == relay.AllLanes.Len()
+		})
+		w.write("orders", keys(40), 2)
+		w.drained(defaultLease)
+		w.check(keys(40), 2)
 	})
 }

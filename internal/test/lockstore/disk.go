@@ -31,6 +31,10 @@ type Disk struct {
 	until  time.Time
 	holder *store
 	heldAt time.Time
+
+	cut      *store // it cannot have the spare lease before cutUntil
+	cutUntil time.Time
+	cutErr   error
 }
 
 // spareLasts stands in for the end of a crashed holder's session.
@@ -41,6 +45,14 @@ func (d *Disk) Fill(level Fullness, lasts time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.level, d.until = level, time.Now().Add(lasts)
+}
+
+// CutHolder ends the session that has the spare lease. For a time, its relay then asks in vain, and gets err.
+func (d *Disk) CutHolder(lasts time.Duration, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.cut, d.cutUntil, d.cutErr = d.holder, time.Now().Add(lasts), err
+	d.holder, d.heldAt = nil, time.Time{}
 }
 
 func (d *Disk) refuses(level Fullness) bool {
@@ -57,6 +69,9 @@ func (s *store) HoldSpare(context.Context) (bool, []relay.Member, error) {
 	d := &s.locks.Disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.cut == s && time.Now().Before(d.cutUntil) {
+		return false, slices.Clone(s.Members()), d.cutErr
+	}
 	if d.holder == s || time.Since(d.heldAt) > spareLasts {
 		d.holder, d.heldAt = s, time.Now()
 	}

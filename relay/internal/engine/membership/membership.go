@@ -61,6 +61,10 @@ type Membership struct {
 	spare      ability.SpareLease // nil if the store has none
 	holdsSpare bool
 	askedSpare time.Time
+
+	spareGoodUntil time.Time // until when this relay counts as the holder without a confirmation
+	spareElsewhere bool      // another relay had the spare lease at the last look
+	spareLeftUntil time.Time // until when that relay may take it again
 }
 
 // Settings are those of the relay and of one database.

@@ -17,6 +17,10 @@ import (
 // holder borrows every lane that no renewing relay owns, for the length of a lease. It keeps trying the
 // refused statement, and frees the spare lease once the table shows all its lanes.
 //
+// The lock ends with a session, which one statement that times out is enough to lose. Only the holder
+// knows the outcomes that it could not record, so it gets the length of a lease to take the lock again.
+// It keeps its lanes for that long, and a relay that finds the lock newly free leaves it alone for as long.
+//
 // Other relays cannot see which lanes are borrowed. When space returns, they may serve such a lane
 // until the holder's next renewal, which causes duplicates and keeps the order.
 
@@ -28,16 +32,25 @@ func (m *Membership) borrow(refusal error) {
 		m.dropSpare()
 		return
 	}
-	sent, term := time.Now(), m.term
+	sent, term, onlyLooks := time.Now(), m.term, m.spareElsewhere
+	if sent.Before(m.spareLeftUntil) {
+		return
+	}
 	m.busy, m.askedSpare = true, sent
 	m.Loop.Statement(m.cfg.Lease/2, func(ctx context.Context) func() {
 		held, members, err := m.spare.HoldSpare(ctx)
+		vacated := held && onlyLooks
+		if vacated {
+			err = m.spare.DropSpare(ctx)
+			held = err != nil
+		}
 		return func() {
 			if held && !m.holdsSpare {
 				m.Log.Warn("no space for the lease: this relay delivers the lanes that no other serves",
 					"error", errclass.SafeError(refusal), errclass.HintAttr(errclass.HintOf(refusal)))
 			}
-			m.holdsSpare = held || m.holdsSpare && err != nil
+			unconfirmed := m.holdsSpare && !held && (err != nil || time.Now().Before(m.spareGoodUntil))
+			m.holdsSpare = held || unconfirmed
 			if m.term != term {
 				return
 			}
@@ -45,12 +58,16 @@ func (m *Membership) borrow(refusal error) {
 			switch {
 			case err != nil:
 				m.err = err
+			case vacated:
+				m.spareElsewhere, m.spareLeftUntil = false, time.Now().Add(m.cfg.Lease)
 			case held:
-				m.err, m.borrowed = nil, driver.AllLanes
+				m.err, m.borrowed, m.spareGoodUntil = nil, driver.AllLanes, sent.Add(m.cfg.Lease)
 				m.extend(sent)
 				m.takeLanes(members)
+			case unconfirmed:
+				m.takeLanes(members)
 			default:
-				m.borrowed = driver.Lanes{}
+				m.spareElsewhere, m.borrowed = true, driver.Lanes{}
 				m.takeLanes(members)
 			}
 		}
