@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/conn/connpool"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/attendtest"
@@ -110,5 +111,22 @@ func TestJoin_EndsALongSilentRivalAtFirstSight(t *testing.T) {
 	m := relay.Member{Fence: relay.Fence{Instance: "b"}, Claim: relay.ClaimCompeting}
 	if _, err := s.open(t).Join(t.Context(), m); err != nil {
 		t.Errorf("first join: %v", err)
+	}
+}
+
+// The switchover check may inherit the connection, and would keep every relay from the spare lease.
+func TestResetSession_FreesTheSpareLease(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	store := s.open(t)
+	if held, _, err := store.leaser.HoldSpare(t.Context()); !held {
+		t.Fatalf("the spare lease is not held: %v", err)
+	}
+	conn, err := store.db.acquireFor(t.Context(), connpool.Lease)
+	must(t, err)
+	defer conn.Discard()
+	must(t, resetSession(conn.Value))
+	if n := s.Count(t, `SELECT count(*)`+advisoryLocks); n != 0 {
+		t.Errorf("%d advisory locks", n)
 	}
 }

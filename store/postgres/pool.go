@@ -100,7 +100,7 @@ func resetSession(pg *pgconn.PgConn) error {
 	if sessionOf(pg).original != nil {
 		script += "RESET ALL;"
 	}
-	if len(locksOf(pg)) > 0 {
+	if len(locksOf(pg)) > 0 || pg.CustomData()[holdsSpare] == true {
 		script += "SELECT pg_catalog.pg_advisory_unlock_all()"
 	}
 	if script == "" {
