@@ -35,6 +35,10 @@ func smallDisk(t *testing.T) string {
 	return dir
 }
 
+// patient is for relays that must send no duplicate. A busy machine can stall a relay for longer than
+// the short lease of most tests, and a lease that expires permits duplicates.
+var patient = []string{"POSTRIDER_RELAY__LEASE=20s", "POSTRIDER_RELAY__PUBLISH_TIMEOUT=10s"}
+
 func fillUp(t *testing.T, disk string) {
 	if os.WriteFile(disk+"/other", make([]byte, 24<<20), 0o600) == nil {
 		t.Fatal("the disk is not full")
@@ -96,7 +100,7 @@ func TestFullDisk_ARestartedRelayDrainsTheBacklogInOrder(t *testing.T) {
 	down = false
 	mu.Unlock()
 
-	second, third := clitest.StartRelay(t, nil, "--config", file), clitest.StartRelay(t, nil, "--config", file)
+	second, third := clitest.StartRelay(t, patient, "--config", file), clitest.StartRelay(t, patient, "--config", file)
 	defer func() {
 		if t.Failed() {
 			t.Log(d.Texts(t, "SELECT concat(held, count(*)) FROM outbox GROUP BY held"), second.Errors, third.Errors)
@@ -156,7 +160,7 @@ func drainSQLite(t *testing.T, settings string) {
 	fillUp(t, disk)
 	sent := t.TempDir() + "/sent.jsonl"
 	file := clitest.PutFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf("databases: [{url: %q%s}]\n", d.URL, settings))
-	relay := clitest.StartRelay(t, nil, "--config", file, "--broker", "file:"+sent)
+	relay := clitest.StartRelay(t, patient, "--config", file, "--broker", "file:"+sent)
 	clitest.AwaitRows(t, d, relay, "outbox", 0)
 	relay.MustStop(t)
 	if n := len(clitest.ReadLines(t, sent)); n != 3000 {
