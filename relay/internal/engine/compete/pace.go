@@ -89,7 +89,8 @@ func (p *claimPace) after(cl *claim, took time.Duration) (atOnce, drained bool) 
 		p.sparing, p.until, p.slow = owed >= 0, time.Now().Add(owed), cl.slow
 		p.troubled.unfinished = leftRows || fullAgain || cl.uncovered()
 		p.troubled.advanced, p.troubled.futile = advanced, cl.futile
-		return true, false
+		toldToWait := cl.full && !p.troubled.unfinished
+		return p.sparing || !toldToWait, false
 	}
 	switch {
 	case cl.uncovered(), cl.late:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/env"
+	"github.com/postrider/postrider/relay/internal/spec"
 )
 
 // Retries that pass make room for those behind them, so they are no reason for longer back-offs.
@@ -29,4 +30,16 @@ func TestClaimPace_BackOffsGrowOnlyWhileRetriesKeepFailing(t *testing.T) {
 			t.Errorf("the least wait is %v after retries that passed", wait)
 		}
 	})
+}
+
+// The failure has cost so little that no sparing claim follows, which would have waited in its place.
+func TestClaimPace_AFailureDoesNotOverrideWhenFull(t *testing.T) {
+	t.Parallel()
+	for whenFull, want := range map[string]bool{spec.WhenFullAgain: true, spec.WhenFullWait: false} {
+		p := &claimPace{Env: &env.Env{}, cfg: Settings{WhenFull: whenFull}}
+		cl := &claim{full: true, troubled: true, publishing: time.Second, hindered: 10 * time.Millisecond}
+		if atOnce, _ := p.after(cl, time.Second); atOnce != want {
+			t.Errorf("with when_full: %s, the next claim follows at once: %t, want %t", whenFull, atOnce, want)
+		}
+	}
 }
