@@ -16,6 +16,7 @@ import (
 //	order      With lanes, only a dead letter is passed by a later event of its key.
 //	blame      Only an event that always gets a 500, or crashes the receiver, uses attempts.
 //	wait       A healthy event is sent within waitBound, not counting outages and their last pause.
+//	           Where no such bound can hold, the receiver gets a request after each pause while it waits.
 //	retry      A healthy event that has failed by chance waits only for its back-off in addition.
 //	requests   A receiver that is down, flaps or is overloaded gets few requests.
 //	verdict    While nearly all other events pass, those that may be blamed become dead letters.
@@ -34,6 +35,10 @@ func (p plot) failingShare() float64 { return 1 - (1-p.KeyShare)*(1-p.RandomShar
 
 // erratic reports whether the receiver may look down at any moment, so that no wait has a bound.
 func (p plot) erratic() bool { return p.Flap > 0 || p.Capacity > 0 || p.failingShare() > 0.8 }
+
+// mostlyUnlucky reports whether most tries fail by chance. Each probe then does too, so any bound on a
+// wait is exceeded now and then. docs/guarantees.md gives none if most new events fail.
+func (p plot) mostlyUnlucky() bool { return p.RandomShare > 0.5 }
 
 // independentRequests reports whether a slow request holds only its own key. A batch and a
 // competing claim end with their slowest event.
@@ -126,7 +131,8 @@ func (s *stage) checkOutcomes() {
 }
 
 func (s *stage) checkWaits() {
-	if s.erratic() {
+	if s.erratic() || s.mostlyUnlucky() {
+		s.checkProbes()
 		return
 	}
 	var longest time.Duration
@@ -143,6 +149,19 @@ func (s *stage) checkWaits() {
 		backOff := 3 * time.Second << min(e.unlucky, 8)
 		return e.tries > 1 && s.waited(e, e.accepted) > s.waitBound()+backOff+time.Duration(e.tries)*s.Slow
 	})
+}
+
+// checkProbes is what remains of the rule on waits if the receiver may look down at any moment.
+func (s *stage) checkProbes() {
+	for i := 1; i < len(s.arrivals); i++ {
+		from, to := s.arrivals[i-1], s.arrivals[i]
+		if to.Sub(from) <= longestPause+s.Slow {
+			continue
+		}
+		s.none("wait", fmt.Sprintf("were healthy and untried while the receiver got no request for %v", to.Sub(from)), func(e *ticket) bool {
+			return e.healthy() && e.firstOfKeySince().Before(from) && !e.tried.Before(to)
+		})
+	}
 }
 
 // behindFirstTries returns how long each relay spent on the first tries of earlier events while an
@@ -170,19 +189,23 @@ func (s *stage) waited(e *ticket, until time.Time) (wait time.Duration) {
 	if !e.healthy() || until.IsZero() { // an event that was never sent is reported as lost
 		return 0
 	}
-	from := e.written
-	for earlier := e.before; earlier != nil; earlier = earlier.before {
-		// With competing claims, an event that has failed may still wait when the next has passed.
-		if earlier == e.before || earlier.tries > 1 {
-			from = later(from, later(earlier.accepted, earlier.dead))
-		}
-	}
-	for from = from.Add(waitStep); from.Before(until); from = from.Add(waitStep) {
+	for from := e.firstOfKeySince().Add(waitStep); from.Before(until); from = from.Add(waitStep) {
 		if !s.seemsDown(from) {
 			wait += waitStep
 		}
 	}
 	return wait
+}
+
+func (e *ticket) firstOfKeySince() time.Time {
+	since := e.written
+	for earlier := e.before; earlier != nil; earlier = earlier.before {
+		// With competing claims, an event that has failed may still wait when the next has passed.
+		if earlier == e.before || earlier.tries > 1 {
+			since = later(since, later(earlier.accepted, earlier.dead))
+		}
+	}
+	return since
 }
 
 // waitStep is the precision of waited.
@@ -216,8 +239,8 @@ func (s *stage) checkRequests() {
 			break
 		}
 	}
-	if s.failingShare() == 0 && s.Poison == 0 && s.requests > 3*len(s.tickets) {
-		s.t.Errorf("requests: %d for %d events, want at most three for each", s.requests, len(s.tickets))
+	if s.failingShare() == 0 && s.Poison == 0 && len(s.arrivals) > 3*len(s.tickets) {
+		s.t.Errorf("requests: %d for %d events, want at most three for each", len(s.arrivals), len(s.tickets))
 	}
 }
 

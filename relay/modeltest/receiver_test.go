@@ -69,7 +69,7 @@ type receiver struct {
 	broken    bool // the plot's faults are active
 	downtimes []*downtime
 	crash     chan struct{} // the next crash closes it
-	requests  int
+	arrivals  []time.Time // of the requests
 	second    time.Time // the second in which `admitted` events were within the capacity
 	admitted  int
 }
@@ -138,7 +138,7 @@ func (r *receiver) arrive(events []relay.Event) (tickets []*ticket, takes time.D
 		}
 		tickets = append(tickets, e)
 	}
-	r.requests++
+	r.arrivals = append(r.arrivals, now)
 	for _, d := range r.downtimes {
 		if !now.Before(d.from) && now.Before(d.to) {
 			// Events that always fail say nothing about an outage, so the relay needs a moment to notice it.
