@@ -192,3 +192,13 @@ func TestReceiver_BacklogKeepsItsRate(t *testing.T) {
 		})
 	}
 }
+
+// Three of the fifty keys fail, which is too many for a verdict in bounded time. The other rules hold.
+func TestReceiver_MoreKeysFailThanTheirShareSays(t *testing.T) {
+	t.Parallel()
+	p := plot{
+		Seed: 9400000522, Relays: 2, Keys: 50, Keyless: true, KeyShare: 0.02, KeyAnswer: status500,
+		Poison: 5, PoisonAnswer: status500, RandomShare: 0.01, RandomAnswer: status500,
+	}
+	synctest.Test(t, p.run)
+}

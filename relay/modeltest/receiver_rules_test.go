@@ -33,6 +33,21 @@ const (
 // failingShare is the share of the first tries that fail while the receiver is up.
 func (p plot) failingShare() float64 { return 1 - (1-p.KeyShare)*(1-p.RandomShare) }
 
+// drawnShare is failingShare with the keys that were drawn to fail. Among few keys, they can be
+// several times KeyShare.
+func (p plot) drawnShare() float64 {
+	failing := 0
+	for key := range p.Keys {
+		if p.keyFails(key) {
+			failing++
+		}
+	}
+	if p.Keys > 0 {
+		p.KeyShare = float64(failing) / float64(p.Keys)
+	}
+	return p.failingShare()
+}
+
 // erratic reports whether the receiver may look down at any moment, so that no wait has a bound.
 func (p plot) erratic() bool { return p.Flap > 0 || p.Capacity > 0 || p.failingShare() > 0.8 }
 
@@ -86,7 +101,11 @@ func (p plot) verdictBound(n int) time.Duration {
 
 // condemned returns the events so far that must become dead letters.
 func (s *stage) condemned() (events []*ticket) {
-	if s.erratic() || s.failingShare() > 0.03 {
+	share := s.failingShare()
+	if s.Keyless { // no key is held, so each event that was drawn to fail is a first try
+		share = max(share, s.drawnShare())
+	}
+	if s.erratic() || share > 0.03 {
 		return nil
 	}
 	for _, e := range s.tickets {

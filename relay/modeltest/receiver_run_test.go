@@ -193,12 +193,16 @@ func (s *stage) next(n int) (events []*ticket) {
 			key %= s.Keys
 		}
 		e := &ticket{key: fmt.Sprint("key-", key)}
-		if s.broken && rand.New(rand.NewPCG(s.Seed, uint64(key))).Float64() < s.KeyShare {
+		if s.broken && s.keyFails(key) {
 			e.fails = s.KeyAnswer
 		}
 		events = append(events, e)
 	}
 	return events
+}
+
+func (p plot) keyFails(key int) bool {
+	return rand.New(rand.NewPCG(p.Seed, uint64(key))).Float64() < p.KeyShare
 }
 
 func (s *stage) write(events []*ticket) {
