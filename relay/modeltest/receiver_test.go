@@ -69,8 +69,8 @@ type receiver struct {
 	broken    bool // the plot's faults are active
 	downtimes []*downtime
 	crash     chan struct{} // the next crash closes it
-	arrivals  []time.Time // of the requests
-	second    time.Time // the second in which `admitted` events were within the capacity
+	arrivals  []time.Time   // of the requests
+	second    time.Time     // the second in which `admitted` events were within the capacity
 	admitted  int
 }
 
