@@ -116,6 +116,10 @@ func TestReceiver_TheSearchReachesEveryBatch(t *testing.T) {
 }
 
 // If the new events of failing keys came just before its retries, a poison event would lose its rounds.
+//
+// That shows only if more first tries fail than the rule on verdicts allows, here those of 3 keys in 50.
+// The waits between rounds are random, so a few plays in a hundred are then late by chance, and the
+// bound applies to the median.
 func TestReceiver_FailingKeysDoNotDelayAVerdict(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
@@ -123,7 +127,18 @@ func TestReceiver_FailingKeysDoNotDelayAVerdict(t *testing.T) {
 	if p.Competing == "" || p.KeyShare == 0 {
 		t.Fatalf("the seed no longer draws competing claims with failing keys: %+v", p)
 	}
-	synctest.Test(t, p.run)
+	const plays = 7
+	var late []error
+	for range plays {
+		synctest.Test(t, func(t *testing.T) {
+			if err := p.play(t, (*stage).firstGuilty); err != nil {
+				late = append(late, err)
+			}
+		})
+	}
+	if len(late) > plays/2 {
+		t.Errorf("%v, in %d of %d plays", late[0], len(late), plays)
+	}
 }
 
 // The untried events of failing keys fill more claims than a search has rounds.

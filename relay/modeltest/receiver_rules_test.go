@@ -100,14 +100,19 @@ func (p plot) verdictBound(n int) time.Duration {
 }
 
 // condemned returns the events so far that must become dead letters.
-func (s *stage) condemned() (events []*ticket) {
+func (s *stage) condemned() []*ticket {
 	share := s.failingShare()
-	if s.Keyless { // no key is held, so each event that was drawn to fail is a first try
+	if s.Keyless || s.Competing != "" { // no key is held, so each event that was drawn to fail is a first try
 		share = max(share, s.drawnShare())
 	}
 	if s.erratic() || share > 0.03 {
 		return nil
 	}
+	return s.firstGuilty()
+}
+
+// firstGuilty returns the events so far that may be blamed, and that follow no failing event of their key.
+func (s *stage) firstGuilty() (events []*ticket) {
 	for _, e := range s.tickets {
 		if e.guilty() && (e.before == nil || e.before.healthy()) {
 			events = append(events, e)

@@ -38,11 +38,19 @@ type stage struct {
 
 // run breaks the receiver under steady traffic, repairs it, and checks the rules.
 func (p plot) run(t *testing.T) {
+	if late := p.play(t, (*stage).condemned); late != nil {
+		t.Error(late)
+	}
+}
+
+// play is run with a choice of the events that must become dead letters. It returns a breach of
+// that rule, and reports the others itself.
+func (p plot) play(t *testing.T, condemn func(*stage) []*ticket) (late error) {
 	s := p.start(t)
 	s.traffic(2 * time.Second)
 	began := s.breakReceiver()
 	s.traffic(5 * time.Second)
-	condemned := s.condemned()
+	condemned := condemn(s)
 	s.traffic(s.lasts() - time.Since(began))
 	for s.alive(condemned) > 0 && time.Since(began) < s.verdictBound(len(condemned)) {
 		if n := s.stalled(); n > backlog { // more traffic would only make the failure slow
@@ -52,7 +60,7 @@ func (p plot) run(t *testing.T) {
 		s.traffic(2 * time.Second)
 	}
 	if n := s.alive(condemned); n > 0 {
-		t.Errorf("verdict: %d of %d events that always fail are no dead letters after %v", n, len(condemned), time.Since(began))
+		late = fmt.Errorf("verdict: %d of %d events that always fail are no dead letters after %v", n, len(condemned), time.Since(began))
 	} else if len(condemned) > 0 {
 		t.Logf("%d events were dead letters after %v", len(condemned), time.Since(began))
 	}
@@ -63,6 +71,7 @@ func (p plot) run(t *testing.T) {
 	s.checkWaits()
 	s.checkRequests()
 	s.checkCrashes(condemned)
+	return late
 }
 
 // stalled counts the pending events beyond the backlog that downtimes have left. A relay sends the
