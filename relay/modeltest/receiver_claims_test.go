@@ -350,3 +350,11 @@ func TestReceiver_DeferredPoisonEventsGetTheTimeOfFirstTries(t *testing.T) {
 		Poison: 210, PoisonAnswer: status500, RandomShare: 0.24, RandomAnswer: status503,
 	}.run)
 }
+
+// The first rows of every key are deferred, so the search finds only the poison events to probe with.
+func TestReceiver_PoisonEventsTakeNoRoundOfASearch(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, plot{
+		Seed: 9400000349, Competing: relay.OnErrorContinue, Keys: 50, Poison: 5, PoisonAnswer: status503, Outage: 40 * time.Second, DownAnswer: status500,
+	}.run)
+}

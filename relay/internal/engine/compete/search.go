@@ -151,7 +151,8 @@ func outlastedKeys(items []*buffer.Item) map[driver.Key]bool {
 	return keys
 }
 
-// split returns the events that a claim may send, and those whose keys were passed over.
+// split returns the events that a claim may send, and those that wait for the deferred rows: the later
+// events of their keys, and events that keep failing, whose probes would waste a round and extend the search.
 func (s *claimSearch) split(cl *claim, items []*buffer.Item) (free, behind []*buffer.Item) {
 	late := time.Since(s.due)
 	complete := !cl.unmarkedOnly && late > admit.Silence // the wait begins with its mark
@@ -164,8 +165,11 @@ func (s *claimSearch) split(cl *claim, items []*buffer.Item) (free, behind []*bu
 	}
 	waiting := map[driver.Key]bool{} // an earlier row may have been locked or held when its key was passed over
 	for _, it := range items {
-		if k := s.keys[it.Row.Key]; k != nil && (k.first != it.Row.ID || waiting[it.Row.Key]) {
-			behind, waiting[it.Row.Key] = append(behind, it), true
+		k := s.keys[it.Row.Key]
+		followsDeferred := k != nil && k.first != it.Row.ID
+		poorProbe := it.Dest.IsHalfOpen() && it.Standing().Own
+		if followsDeferred || poorProbe || waiting[it.Row.Key] {
+			behind, waiting[it.Row.Key] = append(behind, it), it.Row.Key.Key != ""
 		} else {
 			free = append(free, it)
 		}
@@ -227,7 +231,9 @@ func (s *claimSearch) passOver(cl *claim, sent, behind []*buffer.Item) (marks []
 	}
 	for _, it := range behind {
 		marks = append(marks, s.hold(it, max(time.Until(s.due), 0)))
-		s.await(&it.Row)
+		if !it.Standing().Own { // later events of its key have passed it already
+			s.await(&it.Row)
+		}
 	}
 	return marks
 }
