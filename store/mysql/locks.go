@@ -82,11 +82,12 @@ func (se *settler) tryLock(table string) statement {
 	return statement{"\n" + se.db.cfg.expand(sqldialect.MySQL.TryLock.Of(table)), func(row) error { return nil }}
 }
 
-// historyAtFault reports whether to give up the history of a settlement that has failed. A lock
-// timeout does not name its table, so the copy is tried alone, with the outbox's locks already taken.
+// historyAtFault reports whether to give up the history of a settlement that has failed. A lock or
+// a missing privilege may be the outbox's, so the copy is tried alone, with the outbox's locks already taken.
 // The caller must roll back.
 func (se *settler) historyAtFault(ctx context.Context, c *conn, batch relay.Settlement, failure error) bool {
-	if mysqlserver.Kind(failure) != sqlcode.LockTimeout {
+	kind := mysqlserver.Kind(failure)
+	if !kind.In(sqlcode.LockTimeout, sqlcode.Denied) {
 		return blamesHistory(failure)
 	}
 	if c.query(ctx, "ROLLBACK") != nil {
@@ -97,5 +98,5 @@ func (se *settler) historyAtFault(ctx context.Context, c *conn, batch relay.Sett
 	}
 	keep := bind(se.db.sql.keep, rawSQL("NULL"), refList(inLockOrder(batch.Delivered)))
 	err := c.queryAll(ctx, "", []statement{se.tryLock("{{delivered}}"), {text: keep}})
-	return mysqlserver.Kind(err) == sqlcode.LockTimeout
+	return mysqlserver.Kind(err) == kind
 }

@@ -147,3 +147,31 @@ func TestRangeSettlement_GoesOnWithoutAnUnwritableHistory(t *testing.T) {
 		f.expect(t, 0, 0)
 	})
 }
+
+// The try without the history would succeed if a privilege on the outbox had just been granted, and leave a gap.
+func TestSettle_OnlyItsOwnMissingPrivilegeCostsTheHistory(t *testing.T) {
+	onBoth(t, func(t *testing.T, d *database) {
+		s := newSetup(t, d, outbox.Names{Prefix: "denied_history"})
+		store := s.open(t)
+		s.write(t, outbox.Event{Topic: "orders", Key: "a", Payload: []byte("{}")})
+		batch := relay.Settlement{Delivered: []relay.Ref{fetchRows(t, store, relay.FetchQuery{Rows: 1}).Rows[0].Ref}}
+
+		s.Exec(t, "REVOKE DELETE ON {{outbox}} FROM "+account(s.relayUser))
+		failure := store.db.on(t.Context(), work, func(ctx context.Context, c *conn) error {
+			_, err := store.settler.attempt(ctx, c, batch, true)
+			if err != nil && store.settler.historyAtFault(ctx, c, batch, err) {
+				t.Errorf("the history is given up after %v", err)
+			}
+			return err
+		})
+		if n := s.Count(t, "SELECT COUNT(*) FROM {{delivered}}"); failure == nil || n != 0 {
+			t.Fatalf("without DELETE, the result is %v, and the history has %d rows", failure, n)
+		}
+
+		s.Exec(t, "GRANT DELETE ON {{outbox}} TO "+account(s.relayUser))
+		s.Exec(t, "REVOKE INSERT ON {{delivered}} FROM "+account(s.relayUser))
+		if got, err := store.Settle(t.Context(), batch); err != nil || got.Missed != 0 || !errors.Is(got.History, relay.ErrNoHistory) {
+			t.Errorf("without INSERT on the history: %+v, %v", got, err)
+		}
+	})
+}

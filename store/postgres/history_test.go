@@ -46,6 +46,25 @@ func TestSettle_S32_TheHistoryNeverFailsASettle(t *testing.T) {
 	}
 }
 
+// The try without the history would succeed if the privilege had just been granted, and leave a gap.
+func TestSettle_AMissingPrivilegeOnTheOutboxDoesNotCostTheHistory(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t, option{})
+	store := s.open(t)
+	s.insert(t, 10)
+	f, err := fetchAll(t.Context(), store)
+	must(t, err)
+	batch := relay.Settlement{Delivered: refsOf(f.Rows)}
+	s.pg.Exec(t, s.admin, s.names.Expand(outbox.Postgres, `REVOKE DELETE ON {{outbox}} FROM `)+identifier(s.relayRole))
+	_, failure := store.settler.attempt(t.Context(), batch, true)
+	if failure == nil || store.settler.historyAtFault(t.Context(), batch, failure) {
+		t.Errorf("the history is given up after the result %v", failure)
+	}
+	if n := s.Count(t, `SELECT count(*) FROM {{delivered}}`); n != 0 {
+		t.Errorf("the history has %d rows that are still in the outbox", n)
+	}
+}
+
 func TestKeep_NeverWaitsForAReader(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{change: func(c *Config) { c.Retention = time.Second }})

@@ -48,10 +48,11 @@ func (se *settler) FindLocks(ctx context.Context, rows []relay.Ref) (ability.Loc
 	return locks, wrap("find locked rows", err)
 }
 
-// historyAtFault reports whether to give up the history of a settlement that has failed. A lock
-// timeout does not name its table, so the copy is tried alone, with the outbox's locks already taken.
+// historyAtFault reports whether to give up the history of a settlement that has failed. A lock or
+// a missing privilege may be the outbox's, so the copy is tried alone, with the outbox's locks already taken.
 func (se *settler) historyAtFault(ctx context.Context, batch relay.Settlement, failure error) bool {
-	if sqlcode.Postgres(failure) != sqlcode.LockTimeout {
+	kind := sqlcode.Postgres(failure)
+	if !kind.In(sqlcode.LockTimeout, sqlcode.Denied) {
 		return blamesHistory(failure)
 	}
 	copying := false
@@ -64,7 +65,7 @@ func (se *settler) historyAtFault(ctx context.Context, batch relay.Settlement, f
 		copying = true
 		return send(se.copyStatement(batch), statement{sql: "ROLLBACK"})
 	})
-	return copying && sqlcode.Postgres(err) == sqlcode.LockTimeout
+	return copying && sqlcode.Postgres(err) == kind
 }
 
 // queryPromotePast is queryPromote without the keys of some locked rows.
