@@ -164,7 +164,8 @@ func audit(out io.Writer, repository fs.FS, results []result) error {
 	covered := map[test]bool{}
 	for _, r := range results {
 		soaks := r.tier == "soak" && declared[r.topLevel()]
-		if r.action != "skip" || soaks || r.tier == "turns" {
+		doesNotApply := r.tier == "" && r.test != r.topLevel() // a case of a suite that an adapter has no use for
+		if r.action != "skip" || soaks || doesNotApply || r.tier == "turns" {
 			covered[r.test] = true
 		}
 	}

@@ -51,6 +51,7 @@ func TestCommands(t *testing.T) {
 		"one always skips":       {"audit", resultsFile(t, quick, "a TestLong skip", tagged), "soak:\n  a TestLong"},
 		"one ran in a later run": {"audit", resultsFile(t, "a TestQuick skip ci", quick, long, tagged), "or is a launcher\n"},
 		"one part never ran":     {"audit", resultsFile(t, "a TestQuick/x skip ci", quick, long, tagged), "soak:\n  a TestQuick/x"},
+		"a part does not apply":  {"audit", resultsFile(t, "a TestQuick/x skip ci", "a TestQuick/x skip", quick, long, tagged), "or is a launcher\n"},
 		"share that ran":         {"ran", resultsFile(t, quick, "a TestQuick/x pass", long), "1 of 3 test functions, in 1 of 2 packages.\n"},
 		"CI reached all":         {"audit-ci", resultsFile(t, "a TestQuick skip ci", quick, long, "ab TestTagged skip full"), "3 test functions ran or belongs to a later tier\n"},
 		"CI missed a package":    {"audit-ci", resultsFile(t, quick, long), "tests:\n  ab TestTagged"},
