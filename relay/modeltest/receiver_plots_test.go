@@ -106,7 +106,7 @@ func drawPlot(seed uint64) plot {
 	return p
 }
 
-var receiverLog = flag.Bool("receiver.log", false, "print what the relays log in front of a half-working receiver")
+var receiverLog = flag.Bool("receiver.log", false, "print the requests to a half-working receiver, and what the relays log")
 
 func TestReceiver_Drawn(t *testing.T) {
 	t.Parallel()

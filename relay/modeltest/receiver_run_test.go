@@ -112,6 +112,9 @@ func (p plot) start(t *testing.T) *stage {
 	p = p.withDefaults()
 	t.Log("receiver:", p)
 	s := &stage{receiver: &receiver{plot: p, crash: make(chan struct{})}, t: t, db: memory.New(memory.Config{Name: "db"}), last: map[string]*ticket{}}
+	if *receiverLog {
+		s.log = slog.New(slog.NewTextHandler(t.Output(), nil))
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	s.stop = func() { cancel(); running.Wait() }
@@ -131,8 +134,8 @@ func (p plot) start(t *testing.T) *stage {
 		if p.Concurrency > 0 {
 			cfg.Brokers["default"] = queueClient{s.receiver, make(chan struct{}, p.Concurrency)}
 		}
-		if *receiverLog {
-			cfg.Logger = slog.New(slog.NewTextHandler(t.Output(), nil)).With("relay", i)
+		if s.log != nil {
+			cfg.Logger = s.log.With("relay", i)
 		}
 		r, err := relay.New(cfg)
 		if err != nil {

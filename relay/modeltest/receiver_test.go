@@ -3,6 +3,7 @@ package modeltest
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"math/rand/v2"
 	"strconv"
 	"sync"
@@ -63,6 +64,7 @@ type downtime struct {
 // acknowledgement, so nothing excuses a duplicate.
 type receiver struct {
 	plot
+	log *slog.Logger // of the requests, or nil
 
 	mu        sync.Mutex
 	tickets   []*ticket
@@ -118,6 +120,9 @@ func (r *receiver) request(ctx context.Context, events []relay.Event) []error {
 			errs[i] = r.handle(e)
 		}
 		failed[e.key] = errs[i] != nil && e.key != ""
+		if r.log != nil {
+			r.log.Info("request", "event", e.index, "key", e.key, "try", e.tries, "healthy", e.healthy(), "error", errs[i])
+		}
 	}
 	return errs
 }
