@@ -22,7 +22,8 @@ import (
 //
 // Many failing keys make runs too, and the retries tell them apart from an overload. While hardly any
 // retry passes, retries do not count for a run, and the run that is tolerated doubles whenever one of
-// the first probes passes.
+// the first probes passes. If those fail too, the destination was down, and the retries of that run
+// say nothing about their events. Otherwise each outage would make the next one harder to notice.
 type Circuit struct {
 	state  State
 	pauses int // of this outage
@@ -39,6 +40,7 @@ type Circuit struct {
 	inRun      bool    // the last failure counted for the run
 	longRun    int     // what is tolerated while failures last
 	futility   float64 // the moving share of retries that fail, less its initial value
+	beforeRun  float64 // futility at the last answer
 	usualRun   float64 // the moving mean of the first tries that fail between two that pass
 	closedAt   time.Time
 }
@@ -157,14 +159,14 @@ func (b *Circuit) answeredAfter(ended uint64) bool {
 func (b *Circuit) answered(c Call) {
 	if b.isProbe(c) {
 		if b.longRun = min(2*b.toleratedRun(c.Now), longestRun); b.pauses > falseAlarm {
-			b.longRun = outageRun
+			b.longRun, b.futility = outageRun, min(b.futility, b.beforeRun)
 		}
 		b.closedAt = c.Now
 		b.Close()
 	}
 	b.limits.answered(c)
 	c.Began = max(c.Began, b.lastAnswer.Began)
-	b.lastAnswer, b.run = c, 0
+	b.lastAnswer, b.run, b.beforeRun = c, 0, b.futility
 }
 
 func (b *Circuit) failed(own bool, now time.Time) {
@@ -187,6 +189,9 @@ func (b *Circuit) retried(failed bool) {
 		share += futilityWeight
 	}
 	b.futility = share - initialFutility
+	if !failed {
+		b.beforeRun = b.futility
+	}
 }
 
 // failure is what a circuit is told of a failed try.

@@ -105,7 +105,7 @@ const (
 
 // Observe takes a result as evidence about the destination.
 func (j *Judge[ID]) Observe(r *Result[ID], c Call) {
-	rec := j.records[r.ID]
+	rec, closed := j.records[r.ID], j.State() == Closed
 	if r.Type != "" {
 		j.Types.Observe(r.Type, r.Kind, c)
 	}
@@ -122,7 +122,7 @@ func (j *Judge[ID]) Observe(r *Result[ID], c Call) {
 			j.failed(j.outlasted(r, rec), c.Now)
 		}
 	}
-	if (rec != nil || r.Failures > 0) && j.State() == Closed {
+	if retry := rec != nil || r.Failures > 0; retry && closed { // a probe would count only if it passed
 		j.retried(r.Kind >= Failed)
 	}
 	firstTry := rec == nil && !r.Attempted && r.Failures == 0

@@ -324,3 +324,42 @@ func TestDecide_ADoubtedRefusalKeepsPausesShort(t *testing.T) {
 		t.Errorf("pause %d lasts %v, want at most %v", b.Pauses(), pause, mixedPause)
 	}
 }
+
+// The retries that fail in one outage must not make the next look like events that keep failing.
+func TestCircuit_OneOutageAfterAnotherOpensItAsSoon(t *testing.T) {
+	t.Parallel()
+	b := newBench()
+	b.play("+")
+	b.rows[1] = 1
+	for range outageRun { // the destination is overloaded, so that retries pass
+		b.try(1, Accepted)
+	}
+	for outage := range 10 {
+		run := 0
+		for ; b.State() == Closed && run <= outageRun; run++ {
+			b.rows[run] = 1
+			b.try(run, Failed)
+		}
+		if run != outageRun {
+			t.Fatalf("outage %d: the circuit is in state %d after %d failures", outage, b.State(), run)
+		}
+		for b.Pauses() <= falseAlarm {
+			b.play("-")
+		}
+		b.play("+")
+	}
+}
+
+func TestCircuit_AProbeThatPassesIsNoRetryThatPasses(t *testing.T) {
+	t.Parallel()
+	b := newBench()
+	b.play("+")
+	for id := 1; !b.FailuresLast(); id++ {
+		b.rows[id] = 1
+		b.try(id, Failed)
+	}
+	b.play(".-")
+	if b.try(b.others, Accepted); b.State() != Closed || !b.FailuresLast() {
+		t.Errorf("the circuit is in state %d, and FailuresLast is %v", b.State(), b.FailuresLast())
+	}
+}
