@@ -9,11 +9,21 @@ import "time"
 // of less than a third of the events leave the window open. If the retries keep failing too, fewer
 // requests are no cure, and the caller counts failures as answers.
 //
-// Slow requests could fill a small window. So one more may start whenever none has for a while.
+// Nor do they cure the failures of requests that were sent one at a time, as with a broken instance
+// behind a load balancer. If those are frequent, each failure shrinks the window by less, so that it
+// stays open until the odds of a failure are twice theirs.
+//
+// Slow requests could fill a small window. So one more may start whenever none has for a while,
+// and the requests that it overtakes no longer count.
 type Window struct {
-	extra   int           // its size, less one
+	extra   float64       // its size, less one
 	latency time.Duration // roughly the median time of an answer; 0 before the first
 	started time.Time
+	slow    int // the requests in flight that were overtaken
+
+	single bool // the last request started while its size was one
+	// These are the moving shares of the requests that fail, and of those that fail at a size of one.
+	failing, failingSingly float64
 }
 
 const (
@@ -22,13 +32,17 @@ const (
 	overtakeSilent = time.Second
 
 	quickAnswer = 100 * time.Millisecond
+
+	// A failure shrinks the window by at most usualShrink, and at least by leastShrink.
+	usualShrink, leastShrink = 2, 0.5
+	failingWeight            = 1.0 / 8
 )
 
 // NextStart returns from when another request may start, beside those in flight. single shrinks
 // the window to one.
 func (w *Window) NextStart(inFlight int, single bool) time.Time {
 	switch {
-	case inFlight == 0 || inFlight <= w.extra && !single:
+	case inFlight == 0 || inFlight <= w.slow+int(w.extra) && !single:
 		return time.Time{}
 	case w.latency == 0:
 		return w.started.Add(overtakeSilent)
@@ -39,12 +53,25 @@ func (w *Window) NextStart(inFlight int, single bool) time.Time {
 // Quick reports whether answers come so soon that a request which waits for one delays no pause or handoff.
 func (w *Window) Quick() bool { return w.latency > 0 && w.latency < quickAnswer }
 
-// Start is told that a request begins.
-func (w *Window) Start(now time.Time) { w.started = now }
+// Start is told that a request begins beside those in flight.
+func (w *Window) Start(inFlight int, now time.Time) {
+	if w.slow > inFlight || now.Sub(w.started) >= max(overtakeAfter, 2*w.latency) {
+		w.slow = inFlight
+	}
+	w.started, w.single = now, w.extra < 1
+}
+
+// End is told how long a request took, whatever its result.
+func (w *Window) End(took time.Duration) {
+	if took >= overtakeAfter {
+		w.slow = max(w.slow-1, 0)
+	}
+}
 
 // Answered is told how long a request took. concurrency is the largest size of the window.
 func (w *Window) Answered(took time.Duration, concurrency int) {
-	w.extra = min(w.extra+1, concurrency-1)
+	w.count(0)
+	w.extra = min(w.extra+1, float64(concurrency-1))
 	if took = max(took, time.Microsecond); w.latency == 0 {
 		w.latency = min(took, overtakeSilent)
 	}
@@ -52,7 +79,21 @@ func (w *Window) Answered(took time.Duration, concurrency int) {
 }
 
 // Failed is told of a failure that too many requests may have caused.
-func (w *Window) Failed() { w.extra = max(w.extra-2, 0) }
+func (w *Window) Failed() {
+	w.count(1)
+	odds := w.failingSingly / (1 - w.failingSingly)
+	w.extra = max(w.extra-min(max(1/(2*odds), leastShrink), usualShrink), 0)
+}
+
+// count takes 1 for a failure and 0 for an answer.
+func (w *Window) count(failed float64) {
+	w.failing += failingWeight * (failed - w.failing)
+	if w.single {
+		w.failingSingly += failingWeight * (failed - w.failingSingly)
+	}
+	// No request is single while the window stays open, so the evidence must end with the failures.
+	w.failingSingly = min(w.failingSingly, 2*w.failing)
+}
 
 // Forget starts over after an outage.
 func (w *Window) Forget() { *w = Window{} }

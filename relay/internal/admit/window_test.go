@@ -1,6 +1,8 @@
 package admit
 
 import (
+	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 )
@@ -9,7 +11,7 @@ func TestWindow_FollowsTheResults(t *testing.T) {
 	t.Parallel()
 	for results, want := range map[string]int{"": 1, "+++": 4, "++++++++++": 8, "++++-": 3, "+--": 1, "+++++++-++-++": 8} {
 		var w Window
-		w.Start(time.Now())
+		w.Start(0, time.Now())
 		for _, r := range results {
 			if r == '+' {
 				w.Answered(time.Millisecond, 8)
@@ -18,7 +20,7 @@ func TestWindow_FollowsTheResults(t *testing.T) {
 			}
 		}
 		if !w.NextStart(want-1, false).IsZero() || w.NextStart(want, false).IsZero() {
-			t.Errorf("%q: the size is %d, want %d", results, w.extra+1, want)
+			t.Errorf("%q: the size is %d, want %d", results, int(w.extra)+1, want)
 		}
 	}
 }
@@ -27,12 +29,86 @@ func TestWindow_ASlowRequestIsOvertaken(t *testing.T) {
 	t.Parallel()
 	var w Window
 	now := time.Now()
-	w.Start(now)
+	w.Start(0, now)
 	before := w.NextStart(1, true).Sub(now)
 	w.Answered(10*time.Millisecond, 8)
 	w.Answered(time.Minute, 8)
 	if after := w.NextStart(1, true).Sub(now); before != overtakeSilent || after != overtakeAfter {
 		t.Errorf("the wait is %v before the first answer, and then %v", before, after)
+	}
+}
+
+// size returns how many requests may be in flight.
+func (w *Window) size() (n int) {
+	for w.NextStart(n, false).IsZero() {
+		n++
+	}
+	return n
+}
+
+// play sends requests that pass (+) or fail (-), and returns the mean size of the window.
+func (w *Window) play(results string) float64 {
+	sum := 0
+	for _, r := range results {
+		if w.Start(0, time.Time{}); r == '+' {
+			w.Answered(time.Millisecond, 32)
+		} else {
+			w.Failed()
+		}
+		sum += w.size()
+	}
+	return float64(sum) / float64(len(results))
+}
+
+func TestWindow_StaysOpenIfSingleRequestsFailAsOften(t *testing.T) {
+	t.Parallel()
+	var w Window
+	r, results := rand.New(rand.NewPCG(1, 2)), make([]byte, 1000)
+	for i := range results {
+		results[i] = "+-"[r.IntN(2)]
+	}
+	if mean := w.play(string(results)); mean < 16 {
+		t.Errorf("if half of all requests fail, the mean size is %.1f", mean)
+	}
+	w.play(strings.Repeat("+", 100))
+	if w.play(strings.Repeat("-", 16)); w.size() != 1 {
+		t.Errorf("after those failures have ended, an overload leaves a size of %d", w.size())
+	}
+}
+
+func TestWindow_FollowsAReceiverThatTakesFewAtOnce(t *testing.T) {
+	t.Parallel()
+	const takes = 2
+	var w Window
+	for round := range 200 {
+		size := w.size()
+		if size > 2*takes {
+			t.Fatalf("round %d has %d requests", round, size)
+		}
+		for inFlight := range size {
+			w.Start(inFlight, time.Time{})
+		}
+		for i := range size {
+			if i < takes {
+				w.Answered(time.Millisecond, 32)
+			} else {
+				w.Failed()
+			}
+		}
+	}
+}
+
+func TestWindow_AnOvertakenRequestDoesNotCountUntilItEnds(t *testing.T) {
+	t.Parallel()
+	var w Window
+	now := time.Now()
+	w.Start(0, now)
+	w.Start(1, now.Add(overtakeSilent))
+	w.End(time.Millisecond)
+	w.Failed()
+	beside := w.size()
+	if w.End(time.Minute); beside != 2 || w.size() != 1 {
+		t.Errorf("the size is %d beside a slow request and %d after it, want 2 and 1", beside, w.size())
 	}
 }
 

@@ -189,13 +189,14 @@ func (d *Destination) Contended(now time.Time) bool {
 
 // Start counts a batch that begins.
 func (d *Destination) Start(retries bool, now time.Time) {
+	d.Window.Start(d.Load.Batches, now)
 	d.Load.Start(retries, now)
-	d.Window.Start(now)
 }
 
 // LearnRequest takes the result of a request to a [driver.Queuer]. While first tries are sent, only their
 // failures show an overload. Retries get every other place of a small window, and would keep it small.
 func (d *Destination) LearnRequest(err error, retry bool, took time.Duration) {
+	d.Window.End(took)
 	if errclass.Postponed(err) || !d.IsClosed() {
 		return
 	}
