@@ -42,6 +42,18 @@ var competeCases = []testcase{
 			t.Errorf("pending %d, delivered %d", len(x.Pending), len(x.Delivered))
 		}
 	}},
+	{"a claim of thousands may settle only its last row", func(t *testing.T, d *desk) {
+		const taken = 4200 // as when a relay looks for probes behind its batch
+		c := d.claimer(t)
+		rows := d.write(t, events("t", "", taken)...)
+		n, err := c.Compete(t.Context(), taken, nil, func(ctx context.Context, claimed []relay.Row) relay.Settlement {
+			return deliverAll(ctx, claimed[len(claimed)-1:])
+		})
+		if x := d.Look(t); n != taken || err != nil || len(x.Pending) != taken-1 || len(x.Delivered) != 1 {
+			t.Errorf("claimed %d, %v: %d pending, %d delivered", n, err, len(x.Pending), len(x.Delivered))
+		}
+		same(t, "the next claim", d.claim(t.Context(), t), rows[:100])
+	}},
 	{"it stops after the row whose payload reaches ClaimBytes", claimStopsAtBytes},
 	{"nothing due is nothing claimed", func(t *testing.T, d *desk) {
 		c := d.claimer(t)
