@@ -140,6 +140,9 @@ func (s *Splitter) Crashed(events int) {
 	}
 }
 
+// Forget is told that no call has crashed the destination after all.
+func (s *Splitter) Forget() { s.most = 0 }
+
 // Answered is told of a call in which an event was accepted.
 func (s *Splitter) Answered() {
 	if s.most > 0 {

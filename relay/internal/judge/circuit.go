@@ -102,12 +102,15 @@ func (b *Circuit) Reschedule(until time.Time) { b.until = until }
 // BeginProbes makes an open circuit half-open.
 func (b *Circuit) BeginProbes() { b.state, b.probes = HalfOpen, 0 }
 
-// roundSize returns how many probes may fail in this round. Where many events fail anyway, a few
+// RoundSize returns how many probes may fail in this round. Where many events fail anyway, a few
 // probes would often miss the end of an outage. A round therefore has as many as usually contain
 // ProbesPerRound that pass, but grows by at most one for each second of the pause before it.
-func (b *Circuit) roundSize() int {
+func (b *Circuit) RoundSize() int {
 	return ProbesPerRound + int(min(ProbesPerRound*b.usualRun, b.pause().Seconds()))
 }
+
+// AwaitsFirstProbe reports whether no probe of this outage has failed yet.
+func (b *Circuit) AwaitsFirstProbe() bool { return b.pauses == 1 && b.probes == 0 }
 
 // BeyondChance reports whether more rounds of probes have failed than bad luck explains. That takes
 // one round if first tries usually pass, and up to unluckyRounds more if many of them fail.
@@ -212,7 +215,7 @@ func (b *Circuit) weigh(f failure, c Call, moreProbes bool) (paused, asked bool)
 		paused, asked = true, true
 	case b.state == HalfOpen && b.isProbe(c):
 		b.probes++
-		b.cause, paused = f.err, b.probes >= b.roundSize() || !moreProbes
+		b.cause, paused = f.err, b.probes >= b.RoundSize() || !moreProbes
 		limitedForLong := limited && b.pauses >= selectiveRounds
 		asked = paused && (believed || limitedForLong)
 	case f.own && b.FailuresLast(): // it says nothing about the destination

@@ -92,7 +92,9 @@ func (c *claimCalls) returned(r callResult) (ended bool) {
 	if c.claim.record(r, more) || len(c.pending) == 0 {
 		return false
 	}
-	if c.cfg.OnError != spec.OnErrorStop || passable && first.Dest.IsClosed() {
+	passed := passable && first.Dest.IsClosed()
+	roundGoesOn := searched(first.Dest) // one claim has chosen all its probes
+	if c.cfg.OnError != spec.OnErrorStop || passed || roundGoesOn {
 		for i, it := range r.batch.Items {
 			if r.errs[i] != nil {
 				c.holdBack(it)

@@ -26,8 +26,9 @@ import (
 // Two rules get past them, and neither counts an attempt:
 //
 //   - An event that always fails looks like an outage until another key passes. Other keys are
-//     therefore tried first (order.go). If no probe of a full claim passes, its rows are
-//     deferred until after the next probe, which then claims the rows behind them (search.go).
+//     therefore tried first (order.go), and probes also come from behind the batch (lookahead.go).
+//     If none passes and still more rows follow, the batch is deferred until after the next probe,
+//     which then claims the rows behind it (search.go).
 //   - A claim cannot exclude a paused destination that shares its topic with others. Its rows are
 //     deferred claim after claim, without a wait. The longer that has taken, the longer they are
 //     deferred, so that fewer of them are due again before the last was passed.
@@ -40,6 +41,8 @@ type claim struct {
 	fresh bool
 	// unmarkedOnly says that the store leaves out every row that has failed or was deferred.
 	unmarkedOnly bool
+	// seesAll says that its lookahead has reached the end of the outbox, so that no row hides another.
+	seesAll bool
 
 	caughtUp  bool // a row that was only deferred has had its first try, outside an outage
 	retries   int  // the claimed rows that have failed or were deferred
@@ -49,6 +52,7 @@ type claim struct {
 	claimed   int
 	sendable  int      // those that neither the screen nor a search has kept back
 	bytes     int64    // of the claimed payloads
+	budget    int64    // the limit on those, and on its lookahead
 	full      bool     // the limit on rows or on bytes was reached
 	decided   int      // rows that were rejected or failed for the first time outside an outage, or that the screen stopped
 	deferred  bool     // rows of a paused destination were deferred without a try
@@ -90,13 +94,20 @@ func (cl *claim) run(ctx context.Context) (err error) {
 	if cl.unmarkedOnly {
 		ctx = adapter.WithoutRetries(ctx)
 	}
+	reach := limit
+	if cl.budget = c.cfg.Share.Budget; !cl.sparing && c.looksAhead() {
+		reach, cl.budget = limit+lookaheadRows, min(cl.budget, lookaheadBytes)
+	}
 	ctx, postponedDead := adapter.CountPostponed(ctx)
-	cl.claimed, err = c.store.Claimer.Compete(adapter.WithClaimBytes(ctx, c.cfg.Share.Budget), limit, excluded, func(ctx context.Context, rows []driver.Row) driver.Settlement {
+	cl.claimed, err = c.store.Claimer.Compete(adapter.WithClaimBytes(ctx, cl.budget), reach, excluded, func(ctx context.Context, rows []driver.Row) driver.Settlement {
 		locked, claimed = time.Now(), rows
-		cl.publish(ctx, rows)
+		cl.seesAll = reach > limit && len(rows) < reach && payloadBytes(rows) < cl.budget
+		batch := min(len(rows), limit)
+		cl.publish(ctx, rows[:batch], rows[batch:])
 		published = time.Now()
 		return cl.Settlement(driver.Fence{})
 	})
+	cl.claimed = min(cl.claimed, limit)
 	cl.publishing = published.Sub(locked)
 	c.Metrics.Fetched(cmp.Or(locked, time.Now()).Sub(began))
 	if cl.Len() > 0 {
@@ -127,7 +138,8 @@ func (cl *claim) uncovered() bool {
 	return cl.claimed > 0 && (clearedTheWay || len(cl.c.router.Excluded()) > cl.excluded)
 }
 
-func (cl *claim) publish(ctx context.Context, rows []driver.Row) {
+// publish sends a batch of rows. The rows ahead of it may provide probes.
+func (cl *claim) publish(ctx context.Context, rows, ahead []driver.Row) {
 	c := cl.c
 	// "postrider pause" does not wait for an expired lease, so the next claim reads the pauses again.
 	// If that one is as slow, it sends: otherwise a slow database would end all delivery.
@@ -139,7 +151,6 @@ func (cl *claim) publish(ctx context.Context, rows []driver.Row) {
 	var items []*buffer.Item
 	expired := 0
 	for i := range rows {
-		cl.bytes += int64(len(rows[i].Payload))
 		if buffer.ShowsFailure(&rows[i]) {
 			cl.retries++
 		}
@@ -165,23 +176,25 @@ func (cl *claim) publish(ctx context.Context, rows []driver.Row) {
 		cl.decided++
 	}
 	c.screen.LogExpired(expired)
-	cl.full = len(rows) >= c.rows || cl.bytes >= c.cfg.Share.Budget
+	cl.bytes = payloadBytes(rows)
+	cl.full = len(rows) >= c.rows || cl.bytes >= cl.budget
 	if cl.sparing && !cl.unmarkedOnly {
 		items = slices.DeleteFunc(items, cl.setAside)
 	}
-	cl.skipped = c.search.skip(cl, items)
+	candidates := cl.candidates(rows, ahead)
+	cl.skipped = !cl.reachesProbes(ahead, candidates) && c.search.skip(cl, items)
 	if cl.skipped {
 		cl.deferred = cl.full
 		return
 	}
 	items, behind := c.search.split(cl, items)
-	cl.sendable = len(items)
-	failedLast(items)
-	if !cl.sparing && c.pace.retriesMissed && len(items) > 0 {
-		retriesEarly(items)
-		cl.lead = items[0]
+	sent := withinBatch(c.probesFirst(items, candidates), len(rows))
+	if !cl.sparing && c.pace.retriesMissed && len(sent) > 0 {
+		retriesEarly(sent)
+		cl.lead = sent[0]
 	}
-	batches := cl.divide(items)
+	cl.sendable = len(sent)
+	batches := cl.divide(sent)
 	c.publisher.Prepare(batches...)
 	// The end of Run must not cut a claim in two: what is claimed is sent.
 	calls := &claimCalls{cfg: c.cfg, publisher: c.publisher, claim: cl}
@@ -297,6 +310,9 @@ func (cl *claim) record(r callResult, more bool) bool {
 	c, b := cl.c, r.batch
 	hadRetry := slices.ContainsFunc(b.Items, hasFailed) // the judge forgets an event that passes
 	hadDeferred := slices.ContainsFunc(b.Items, onlyDeferred)
+	if at := slices.Index(r.errs, nil); at >= 0 && b.Items[at].Dest.IsHalfOpen() {
+		c.probePassed(b.Items[at])
+	}
 	accepted := c.policy.Accept(b, r.errs, r.took, func(it *buffer.Item) {
 		cl.Deliver(it)
 		c.search.tried(&it.Row)

@@ -65,6 +65,9 @@ type Competitor struct {
 	rows    int           // the limit of the next claim
 	passing time.Duration // spent on deferring rows since anything was sent
 	expired bool          // the last claim got its rows after the lease had expired
+	narrow  bool          // the next claim takes no lookahead
+	// passedProbe is the last probe that a destination has accepted.
+	passedProbe driver.RowID
 }
 
 // Settings are those of the relay and of one database.
@@ -188,7 +191,7 @@ func (c *Competitor) claim(ctx context.Context) (*claim, error) {
 	c.registry.Read(peek.Paused)
 	c.events.PausesRead(peek.Paused)
 	err = cl.run(ctx)
-	c.expired = cl.expired
+	c.expired, c.narrow = cl.expired, err != nil || cl.skipped
 	if err == nil {
 		pausing, cancel := silence.Bound(ctx, claimTimeout)
 		defer cancel()

@@ -7,7 +7,6 @@ import (
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // heads returns the first event of each key. Only those may be tried before all others.
@@ -41,6 +40,15 @@ func failingByKey(items []*buffer.Item) map[driver.Key]int {
 	return failing
 }
 
+// rankOf is the judge's rank of an event. If the event has failed at another relay, only its row knows.
+func rankOf(it *buffer.Item) uint64 {
+	rank := it.Standing().Rank
+	if rank == 0 && countsFailures(&it.Row) {
+		return 1
+	}
+	return rank
+}
+
 // failedLast orders the events of a competing claim, in which a failure can end the claim or use up
 // its time. Keys whose first event has failed without a refusal go last. The order within each key stays.
 //
@@ -49,7 +57,7 @@ func failingByKey(items []*buffer.Item) map[driver.Key]int {
 func failedLast(items []*buffer.Item) {
 	ranks, ofKey, failing := make(map[*buffer.Item]uint64, len(items)), map[driver.Key]uint64{}, failingByKey(items)
 	for _, it := range heads(items) {
-		ranks[it] = it.Standing().Rank
+		ranks[it] = rankOf(it)
 		if it.Row.Key.Key != "" {
 			ofKey[it.Row.Key] = ranks[it]
 		}
@@ -59,24 +67,6 @@ func failedLast(items []*buffer.Item) {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(failing[a.Row.Key], failing[b.Row.Key]))
 	}
 	slices.SortStableFunc(items, compare)
-	untried := map[*destinations.Destination][]*buffer.Item{}
-	for _, it := range items {
-		d := it.Dest
-		r, head := ranks[it]
-		searching := d.FailedAgain() && (errclass.IsAmbiguous(d.Judge.Cause()) || d.WorthSearching())
-		some := untried[d]
-		asGoodAsFirst := some == nil || compare(some[0], it) == 0
-		untriedHead := head && r == 0
-		if searching && untriedHead && asGoodAsFirst {
-			untried[d] = append(some, it)
-		}
-	}
-	for d, some := range untried {
-		probe := some[d.Judge.PickProbe(len(some))]
-		first, at := slices.IndexFunc(items, func(it *buffer.Item) bool { return it.Dest == d }), slices.Index(items, probe)
-		copy(items[first+1:], items[first:at])
-		items[first] = probe
-	}
 }
 
 // retriesEarly moves the keys that failedLast has put last to just behind the first event, unless
@@ -85,7 +75,7 @@ func failedLast(items []*buffer.Item) {
 func retriesEarly(items []*buffer.Item) {
 	early, keys := map[*buffer.Item]bool{}, map[driver.Key]bool{}
 	for _, it := range heads(items) {
-		early[it] = it.Standing().Rank > 0 && it.Dest.IsClosed()
+		early[it] = hasFailed(it) && it.Dest.IsClosed()
 		keys[it.Row.Key] = early[it] && it.Row.Key.Key != ""
 	}
 	place := func(it *buffer.Item) int {

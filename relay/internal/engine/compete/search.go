@@ -165,16 +165,20 @@ func (s *claimSearch) split(cl *claim, items []*buffer.Item) (free, behind []*bu
 	}
 	waiting := map[driver.Key]bool{} // an earlier row may have been locked or held when its key was passed over
 	for _, it := range items {
-		k := s.keys[it.Row.Key]
-		followsDeferred := k != nil && k.first != it.Row.ID
 		poorProbe := it.Dest.IsHalfOpen() && it.Standing().Own
-		if followsDeferred || poorProbe || waiting[it.Row.Key] {
+		if s.followsDeferred(&it.Row) || poorProbe || waiting[it.Row.Key] {
 			behind, waiting[it.Row.Key] = append(behind, it), it.Row.Key.Key != ""
 		} else {
 			free = append(free, it)
 		}
 	}
 	return free, behind
+}
+
+// followsDeferred reports whether a row must wait for an earlier one of its key that was passed over.
+func (s *claimSearch) followsDeferred(row *driver.Row) bool {
+	k := s.keys[row.Key]
+	return k != nil && k.first != row.ID
 }
 
 // tried is told of a row that has passed, or has failed outside an outage. Its key need not wait for it.
@@ -199,7 +203,7 @@ func (s *claimSearch) await(row *driver.Row) *deferredKey {
 
 // passOver returns the marks that take the rows of a claim out of the next one's way.
 func (s *claimSearch) passOver(cl *claim, sent, behind []*buffer.Item) (marks []driver.Mark) {
-	if !cl.full {
+	if !cl.full || cl.seesAll {
 		return nil
 	}
 	hopeful := func(it *buffer.Item) bool {
