@@ -19,6 +19,23 @@ func tickets(prefix string, n int, fails answer) (events []*ticket) {
 	return events
 }
 
+// eachSearch plays a case twice: with probes from behind the batch, and with a search that must defer it.
+func eachSearch(t *testing.T, play func(t *testing.T, noLookahead bool)) {
+	for name, noLookahead := range map[string]bool{"lookahead": false, "deferrals": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { play(t, noLookahead) })
+		})
+	}
+}
+
+// runEachSearch is run for each kind of search.
+func (p plot) runEachSearch(t *testing.T) {
+	eachSearch(t, func(t *testing.T, noLookahead bool) {
+		p.NoLookahead = noLookahead
+		p.run(t)
+	})
+}
+
 // Competing claims hold no key, so the later events of failing keys look like any new event.
 func TestReceiver_HealthyKeysGoBeforeNewEventsOfFailingKeys(t *testing.T) {
 	t.Parallel()
@@ -39,8 +56,8 @@ func TestReceiver_HealthyKeysGoBeforeNewEventsOfFailingKeys(t *testing.T) {
 
 // startOutage starts a relay with competing claims, and returns when an outage of 30 s begins. The
 // relay probes shortly before its end, and then pauses for 15 s.
-func startOutage(t *testing.T) *stage {
-	s := plot{Competing: relay.OnErrorContinue, Concurrency: 8, Outage: 30 * time.Second, DownAnswer: status500}.start(t)
+func startOutage(t *testing.T, noLookahead bool) *stage {
+	s := plot{Competing: relay.OnErrorContinue, Concurrency: 8, Outage: 30 * time.Second, DownAnswer: status500, NoLookahead: noLookahead}.start(t)
 	s.breakReceiver()
 	time.Sleep(time.Until(s.downtimes[0].from))
 	return s
@@ -48,8 +65,8 @@ func startOutage(t *testing.T) *stage {
 
 func TestReceiver_ALongPauseKeepsNoEventsFromAnotherRelay(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		s := startOutage(t)
+	eachSearch(t, func(t *testing.T, noLookahead bool) {
+		s := startOutage(t, noLookahead)
 		s.write(tickets("good-", 1000, ""))
 		time.Sleep(s.Outage)
 		joined := time.Now()
@@ -61,8 +78,8 @@ func TestReceiver_ALongPauseKeepsNoEventsFromAnotherRelay(t *testing.T) {
 
 func TestReceiver_TheSearchAdvancesAfterLongPauses(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		s := startOutage(t)
+	eachSearch(t, func(t *testing.T, noLookahead bool) {
+		s := startOutage(t, noLookahead)
 		s.write(append(tickets("bad-", 100, status500), tickets("good-", 100, "")...))
 		time.Sleep(s.Outage + 2*longestPause + 5*time.Second)
 		repaired := time.Now()
@@ -74,8 +91,8 @@ func TestReceiver_TheSearchAdvancesAfterLongPauses(t *testing.T) {
 // The rows that a search has deferred fill claims as retries do, but need no longer back-off to drain.
 func TestReceiver_AnOutageDoesNotLengthenLaterBackOffs(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		s := startOutage(t)
+	eachSearch(t, func(t *testing.T, noLookahead bool) {
+		s := startOutage(t, noLookahead)
 		events := tickets("key-", 600, "")
 		for i := 2; i < len(events); i += 3 {
 			events[i].fails = status503
@@ -99,10 +116,10 @@ func TestReceiver_TheSearchReachesEveryBatch(t *testing.T) {
 				tier.Full(t)
 			}
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			eachSearch(t, func(t *testing.T, noLookahead bool) {
 				events := slices.Concat(tickets("before-", bad.before, status500), tickets("good-", 100, ""), tickets("behind-", bad.behind, status500))
 				search := time.Duration(len(events)/100+1) * longestPause // a round for each batch, and one to spare
-				s := plot{Competing: relay.OnErrorContinue, Concurrency: 8, Outage: search, DownAnswer: status500}.start(t)
+				s := plot{Competing: relay.OnErrorContinue, Concurrency: 8, Outage: search, DownAnswer: status500, NoLookahead: noLookahead}.start(t)
 				s.breakReceiver()
 				time.Sleep(time.Until(s.downtimes[0].from))
 				s.write(events)
@@ -150,8 +167,8 @@ func TestReceiver_ProbesPassTheBacklogOfFailingKeys(t *testing.T) {
 				tier.Full(t)
 			}
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				s := plot{Competing: onError, Concurrency: 8}.start(t)
+			eachSearch(t, func(t *testing.T, noLookahead bool) {
+				s := plot{Competing: onError, Concurrency: 8, NoLookahead: noLookahead}.start(t)
 				s.breakReceiver()
 				s.write(tickets("bad-", 10, status503))
 				s.traffic(5 * time.Second)
@@ -221,8 +238,8 @@ func TestReceiver_UnmarkedFailuresDoNotCrowdOutFirstTries(t *testing.T) {
 // A search defers rows without a try. New events must not pass them whenever a poison event fails.
 func TestReceiver_APoisonEventPutsNoNewEventsBeforeDeferredOnes(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		s := plot{Competing: relay.OnErrorStop, Outage: 10 * time.Second, DownAnswer: status500}.start(t)
+	eachSearch(t, func(t *testing.T, noLookahead bool) {
+		s := plot{Competing: relay.OnErrorStop, Outage: 10 * time.Second, DownAnswer: status500, NoLookahead: noLookahead}.start(t)
 		s.breakReceiver()
 		time.Sleep(time.Until(s.downtimes[0].from))
 		old, young := tickets("old-", 400, ""), tickets("young-", 1000, "")
@@ -296,10 +313,10 @@ func TestReceiver_CrashesAfterAnOutage(t *testing.T) {
 func TestReceiver_TheSearchAdvancesWhileNewEventsCannotBeProbes(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	synctest.Test(t, plot{
+	plot{
 		Seed: 8100000147, Competing: relay.OnErrorStop, Concurrency: 8, Keys: 50,
 		Poison: 53, PoisonAnswer: status500, SlowShare: 0.005, Slow: 2 * time.Second, Outage: 40 * time.Second, DownAnswer: status503,
-	}.run)
+	}.runEachSearch(t)
 }
 
 // Slow requests keep up a backlog, in which a first try that fails ends nearly every claim.
@@ -318,9 +335,9 @@ func TestReceiver_DeferredEventsKeepTheirPlaceAmongFirstTries(t *testing.T) {
 	for _, onError := range []string{relay.OnErrorStop, relay.OnErrorContinue} {
 		t.Run(onError, func(t *testing.T) {
 			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
+			eachSearch(t, func(t *testing.T, noLookahead bool) {
 				s := plot{
-					Seed: 1, Competing: onError, Concurrency: 1,
+					Seed: 1, Competing: onError, Concurrency: 1, NoLookahead: noLookahead,
 					RandomShare: 0.25, RandomAnswer: status503, Outage: 10 * time.Second, DownAnswer: status500,
 				}.start(t)
 				s.breakReceiver()
@@ -345,16 +362,16 @@ func TestReceiver_DeferredEventsKeepTheirPlaceAmongFirstTries(t *testing.T) {
 func TestReceiver_DeferredPoisonEventsGetTheTimeOfFirstTries(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	synctest.Test(t, plot{
+	plot{
 		Seed: 18, Competing: relay.OnErrorStop, Concurrency: 8,
 		Poison: 210, PoisonAnswer: status500, RandomShare: 0.24, RandomAnswer: status503,
-	}.run)
+	}.runEachSearch(t)
 }
 
 // The first rows of every key are deferred, so the search finds only the poison events to probe with.
 func TestReceiver_PoisonEventsTakeNoRoundOfASearch(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, plot{
+	plot{
 		Seed: 9400000349, Competing: relay.OnErrorContinue, Keys: 50, Poison: 5, PoisonAnswer: status503, Outage: 40 * time.Second, DownAnswer: status500,
-	}.run)
+	}.runEachSearch(t)
 }

@@ -21,10 +21,12 @@ type plot struct {
 	Seed        uint64
 	Relays      int
 	Competing   string // the on_error of competing claims, or "" for lanes
+	Batch       int    // 0 for the default
 	Concurrency int    // of a Queuer, or 0 for a broker that takes batches
 	Latency     time.Duration
 	Keys        int // 0 gives each event its own key
 	Keyless     bool
+	NoLookahead bool // events are so large that a competing claim has no memory for rows behind its batch
 
 	KeyShare  float64 // of the keys, whose events all fail
 	KeyAnswer answer
@@ -143,8 +145,8 @@ func TestReceiver_ACrashBlamesNoOtherEventOfTheBatch(t *testing.T) {
 // They then stand behind all older retries.
 func TestReceiver_ProbesReachEventsThatWerePassedOver(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		s := plot{Competing: relay.OnErrorContinue, Concurrency: 8, Keyless: true}.start(t)
+	eachSearch(t, func(t *testing.T, noLookahead bool) {
+		s := plot{Competing: relay.OnErrorContinue, Concurrency: 8, Keyless: true, NoLookahead: noLookahead}.start(t)
 		s.breakReceiver()
 		write := func(n int, fails func(int) bool) {
 			events := make([]*ticket, n)

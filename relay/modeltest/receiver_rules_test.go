@@ -55,6 +55,12 @@ func (p plot) erratic() bool { return p.Flap > 0 || p.Capacity > 0 || p.failingS
 // wait is exceeded now and then. docs/guarantees.md gives none if most new events fail.
 func (p plot) mostlyUnlucky() bool { return p.RandomShare > 0.5 }
 
+// retriesAreFutile reports whether hardly any retry may pass even while the receiver is up. A relay
+// then cannot tell a healthy event that has failed from one that always fails.
+func (p plot) retriesAreFutile() bool {
+	return p.mostlyUnlucky() || p.Capacity > 0 && (p.Poison > 0 || p.KeyShare > 0)
+}
+
 // independentRequests reports whether a slow request holds only its own key. A batch and a
 // competing claim end with their slowest event.
 func (p plot) independentRequests() bool { return p.Concurrency > 0 && p.Competing == "" }
@@ -161,9 +167,8 @@ func (s *stage) checkWaits() {
 	}
 	var longest time.Duration
 	s.none("wait", fmt.Sprintf("were healthy and not sent within %v", s.waitBound()), func(e *ticket) bool {
-		wait := s.waited(e, e.tried)
-		longest = max(longest, wait)
-		return wait > s.waitBound() && wait > healthyBound+s.behindFirstTries(e)
+		longest = max(longest, s.waited(e, e.tried))
+		return s.exceeds(e, e.tried, 0)
 	})
 	s.t.Logf("the longest wait is %v", longest)
 	if s.Poison > 0 || s.KeyShare > 0 || s.RandomShare > 0.1 { // among many retries, some run late
@@ -171,7 +176,7 @@ func (s *stage) checkWaits() {
 	}
 	s.none("retry", "were healthy and retried late", func(e *ticket) bool {
 		backOff := 3 * time.Second << min(e.unlucky, 8)
-		return e.tries > 1 && s.waited(e, e.accepted) > s.waitBound()+backOff+time.Duration(e.tries)*s.Slow
+		return e.tries > 1 && s.exceeds(e, e.accepted, backOff+time.Duration(e.tries)*s.Slow)
 	})
 }
 
@@ -188,19 +193,32 @@ func (s *stage) checkProbes() {
 	}
 }
 
-// behindFirstTries returns how long each relay spent on the first tries of earlier events while an
-// event waited. With on_error: stop, a relay makes one request at a time. A run of slow requests, or
-// the backlog of one crash after another, can then exceed the estimate in waitBound, so this measures
-// what the guarantee leaves out. It omits the time that waited does not count either.
-func (s *stage) behindFirstTries(e *ticket) (spent time.Duration) {
+// exceeds reports whether an event has waited for longer than its bound and an allowance, until a moment.
+func (s *stage) exceeds(e *ticket, until time.Time, allowance time.Duration) bool {
+	wait := s.waited(e, until) - allowance
+	return wait > s.waitBound() && wait > healthyBound+s.queued(e, until)
+}
+
+// queued returns how long each relay spent on what the guarantee leaves out while an event waited:
+// the first tries of earlier events, and slow requests, with which a competing claim ends. With
+// on_error: stop, a relay makes one request at a time. A run of slow requests, or the backlog of one
+// crash after another, can then exceed the estimate in waitBound. It omits the time that waited omits.
+func (s *stage) queued(e *ticket, until time.Time) (spent time.Duration) {
 	if s.Competing != relay.OnErrorStop || s.Slow == 0 && s.Crashers == 0 {
 		return 0
 	}
-	for _, earlier := range s.tickets[:e.index] {
-		end := earlier.tried.Add(earlier.firstTook)
-		meanwhile := end.After(e.written) && !end.After(e.tried)
-		if meanwhile && !s.seemsDown(earlier.tried) {
-			spent += end.Sub(later(earlier.tried, e.written))
+	for _, turn := range s.turns {
+		earlierFirstTry, slow := turn.first && turn.event.index < e.index, turn.to.Sub(turn.from) > s.Latency
+		if !earlierFirstTry && !slow || turn.to.After(until) {
+			continue
+		}
+		if turn.failed { // that ends the claim, and the next one peeks first
+			turn.to = turn.to.Add(2 * roundTrip)
+		}
+		for from := later(turn.from, e.written); from.Before(turn.to); from = from.Add(waitStep) {
+			if !s.seemsDown(from) {
+				spent += min(waitStep, turn.to.Sub(from))
+			}
 		}
 	}
 	return spent / time.Duration(s.Relays)

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -21,6 +20,7 @@ const (
 	writeEvery  = 250 * time.Millisecond
 	backlog     = 3000
 	maxAttempts = 3
+	leastMemory = 1 << 20
 	// roundTrip is how long the database takes. It also lets the time pass if a relay spins.
 	roundTrip = 10 * time.Millisecond
 )
@@ -123,13 +123,16 @@ func (p plot) start(t *testing.T) *stage {
 		distant := fault.New(func(fault.Call) fault.Fault { return fault.Fault{Before: roundTrip} })
 		cfg := relay.Config{
 			Active:         relay.AllLanes.Len(),
-			Databases:      []relay.Database{{Name: "db", Store: fault.NewStore(s.db.Connect(), distant), OnError: p.Competing}},
+			Databases:      []relay.Database{{Name: "db", Store: fault.NewStore(s.db.Connect(), distant), OnError: p.Competing, Batch: p.Batch}},
 			Brokers:        map[string]relay.Broker{"default": batchClient{s.receiver}},
 			Routes:         []relay.Route{{Format: "raw", MaxAttempts: maxAttempts, OnFailure: relay.OnFailureDeadLetter}},
 			PublishTimeout: timeout, Lease: 2 * timeout, PlainKeys: true,
 		}
 		if p.Competing != "" {
 			cfg.Databases[0].Claim = relay.ClaimCompeting
+		}
+		if p.NoLookahead {
+			cfg.Memory = leastMemory
 		}
 		if p.Concurrency > 0 {
 			cfg.Brokers["default"] = queueClient{s.receiver, make(chan struct{}, p.Concurrency)}
@@ -229,18 +232,12 @@ func (s *stage) write(events []*ticket) {
 		}
 		e.index, e.written = len(s.tickets), time.Now()
 		s.tickets = append(s.tickets, e)
-		rows[i] = relay.Row{Key: relay.Key{Topic: "t", Key: e.key}, Payload: []byte(strconv.Itoa(e.index))}
+		rows[i] = relay.Row{Key: relay.Key{Topic: "t", Key: e.key}, Payload: s.payloadOf(e)}
 	}
 	s.db.Insert(rows...)
 }
 
-func (s *stage) ticketOf(row relay.Row) *ticket {
-	index, err := strconv.Atoi(string(row.Payload))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return s.tickets[index]
-}
+func (s *stage) ticketOf(row relay.Row) *ticket { return s.ticketIn(row.Payload) }
 
 // alive counts the events that are no dead letters.
 func (s *stage) alive(events []*ticket) (n int) {

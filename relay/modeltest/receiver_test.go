@@ -1,6 +1,7 @@
 package modeltest
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -32,7 +33,7 @@ func (a answer) err() error {
 	return err
 }
 
-// ticket is an event, and what the receiver did with it. Its payload is its index.
+// ticket is an event, and what the receiver did with it. Its payload begins with its index.
 type ticket struct {
 	index   int
 	key     string
@@ -42,9 +43,8 @@ type ticket struct {
 
 	written, tried, accepted, dead time.Time
 	tries                          int
-	firstTook                      time.Duration // its first request, if that was for it alone
-	unlucky                        int           // its random failures, and those in another event's crashes
-	crashed                        int           // how often it has crashed the receiver
+	unlucky                        int // its random failures, and those in another event's crashes
+	crashed                        int // how often it has crashed the receiver
 	duplicate, overtaken           bool
 }
 
@@ -60,6 +60,14 @@ type downtime struct {
 	requests int
 }
 
+// turn is a request for one event.
+type turn struct {
+	event    *ticket
+	first    bool // try
+	failed   bool
+	from, to time.Time
+}
+
 // receiver is the server that a plot describes. It accepts an event only together with its
 // acknowledgement, so nothing excuses a duplicate.
 type receiver struct {
@@ -72,8 +80,26 @@ type receiver struct {
 	downtimes []*downtime
 	crash     chan struct{} // the next crash closes it
 	arrivals  []time.Time   // of the requests
-	second    time.Time     // the second in which `admitted` events were within the capacity
+	turns     []turn
+	second    time.Time // the second in which `admitted` events were within the capacity
 	admitted  int
+}
+
+func (r *receiver) payloadOf(e *ticket) []byte {
+	payload := []byte(strconv.Itoa(e.index))
+	if r.NoLookahead { // a batch has 100 events
+		payload = append(payload, make([]byte, leastMemory/100)...)
+	}
+	return payload
+}
+
+func (r *receiver) ticketIn(payload []byte) *ticket {
+	digits, _, _ := bytes.Cut(payload, []byte{0})
+	index, err := strconv.Atoi(string(digits))
+	if err != nil {
+		panic(err)
+	}
+	return r.tickets[index]
 }
 
 // chance draws for one try of an event. It does not depend on the order in which goroutines run.
@@ -93,9 +119,6 @@ func (r *receiver) request(ctx context.Context, events []relay.Event) []error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(tickets) == 1 && tickets[0].tries == 1 {
-		tickets[0].firstTook = time.Since(began)
-	}
 	for _, e := range tickets {
 		if e.crashes && r.broken && err == nil && crash == r.crash {
 			e.crashed++
@@ -124,6 +147,9 @@ func (r *receiver) request(ctx context.Context, events []relay.Event) []error {
 			r.log.Info("request", "event", e.index, "key", e.key, "try", e.tries, "healthy", e.healthy(), "error", errs[i])
 		}
 	}
+	if len(tickets) == 1 {
+		r.turns = append(r.turns, turn{event: tickets[0], first: tickets[0].tries == 1, failed: errs[0] != nil, from: began, to: time.Now()})
+	}
 	return errs
 }
 
@@ -133,11 +159,7 @@ func (r *receiver) arrive(events []relay.Event) (tickets []*ticket, takes time.D
 	defer r.mu.Unlock()
 	now := time.Now()
 	for _, event := range events {
-		index, err := strconv.Atoi(string(event.Payload))
-		if err != nil {
-			panic(err)
-		}
-		e := r.tickets[index]
+		e := r.ticketIn(event.Payload)
 		if e.tries++; e.tries == 1 {
 			e.tried = now
 		}
@@ -146,8 +168,9 @@ func (r *receiver) arrive(events []relay.Event) (tickets []*ticket, takes time.D
 	r.arrivals = append(r.arrivals, now)
 	for _, d := range r.downtimes {
 		if !now.Before(d.from) && now.Before(d.to) {
-			// Events that always fail say nothing about an outage, so the relay needs a moment to notice it.
-			if tickets[0].healthy() || now.Sub(d.from) > 2*time.Second {
+			// Events that keep failing say nothing about an outage, so the relay needs a moment to notice it.
+			keepsFailing := !tickets[0].healthy() || r.retriesAreFutile() && tickets[0].tried.Before(d.from)
+			if !keepsFailing || now.Sub(d.from) > 2*time.Second {
 				d.requests++
 			}
 			return tickets, r.Latency, r.crash, d.answer.err()
