@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
+	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/publish"
 	"github.com/postrider/postrider/relay/internal/engine/settle"
 	"github.com/postrider/postrider/relay/internal/errclass"
@@ -41,6 +42,8 @@ type claim struct {
 	fresh bool
 	// unmarkedOnly says that the store leaves out every row that has failed or was deferred.
 	unmarkedOnly bool
+	// ahead has the destinations for which it takes a lookahead.
+	ahead map[*destinations.Destination]int
 	// seesAll says that its lookahead has reached the end of the outbox, so that no row hides another.
 	seesAll bool
 
@@ -52,7 +55,6 @@ type claim struct {
 	claimed   int
 	sendable  int      // those that neither the screen nor a search has kept back
 	bytes     int64    // of the claimed payloads
-	budget    int64    // the limit on those, and on its lookahead
 	full      bool     // the limit on rows or on bytes was reached
 	decided   int      // rows that were rejected or failed for the first time outside an outage, or that the screen stopped
 	deferred  bool     // rows of a paused destination were deferred without a try
@@ -94,20 +96,23 @@ func (cl *claim) run(ctx context.Context) (err error) {
 	if cl.unmarkedOnly {
 		ctx = adapter.WithoutRetries(ctx)
 	}
-	reach := limit
-	if cl.budget = c.cfg.Share.Budget; !cl.sparing && c.looksAhead() {
-		reach, cl.budget = limit+lookaheadRows, min(cl.budget, lookaheadBytes)
+	if !cl.sparing {
+		cl.ahead = c.lookahead.take()
 	}
+	reach := limit + cl.rowsAhead()
 	ctx, postponedDead := adapter.CountPostponed(ctx)
-	cl.claimed, err = c.store.Claimer.Compete(adapter.WithClaimBytes(ctx, cl.budget), reach, excluded, func(ctx context.Context, rows []driver.Row) driver.Settlement {
+	cl.claimed, err = c.store.Claimer.Compete(adapter.WithClaimBytes(ctx, c.cfg.Share.Budget), reach, excluded, func(ctx context.Context, rows []driver.Row) driver.Settlement {
 		locked, claimed = time.Now(), rows
-		cl.seesAll = reach > limit && len(rows) < reach && payloadBytes(rows) < cl.budget
+		cl.seesAll = reach > limit && leavesNone(rows, reach, c.cfg.Share.Budget)
 		batch := min(len(rows), limit)
 		cl.publish(ctx, rows[:batch], rows[batch:])
 		published = time.Now()
 		return cl.Settlement(driver.Fence{})
 	})
 	cl.claimed = min(cl.claimed, limit)
+	if err == nil && cl.fresh && cl.sendable == 0 {
+		c.lookahead.giveBack(cl.ahead)
+	}
 	cl.publishing = published.Sub(locked)
 	c.Metrics.Fetched(cmp.Or(locked, time.Now()).Sub(began))
 	if cl.Len() > 0 {
@@ -177,7 +182,7 @@ func (cl *claim) publish(ctx context.Context, rows, ahead []driver.Row) {
 	}
 	c.screen.LogExpired(expired)
 	cl.bytes = payloadBytes(rows)
-	cl.full = len(rows) >= c.rows || cl.bytes >= cl.budget
+	cl.full = len(rows) >= c.rows || cl.bytes >= c.cfg.Share.Budget
 	if cl.sparing && !cl.unmarkedOnly {
 		items = slices.DeleteFunc(items, cl.setAside)
 	}
@@ -188,7 +193,7 @@ func (cl *claim) publish(ctx context.Context, rows, ahead []driver.Row) {
 		return
 	}
 	items, behind := c.search.split(cl, items)
-	sent := withinBatch(c.probesFirst(items, candidates), len(rows))
+	sent := cl.withinBatch(c.probesFirst(items, candidates), len(rows))
 	if !cl.sparing && c.pace.retriesMissed && len(sent) > 0 {
 		retriesEarly(sent)
 		cl.lead = sent[0]
@@ -200,6 +205,7 @@ func (cl *claim) publish(ctx context.Context, rows, ahead []driver.Row) {
 	calls := &claimCalls{cfg: c.cfg, publisher: c.publisher, claim: cl}
 	late, ended := calls.run(context.WithoutCancel(ctx), slices.Clone(batches))
 	cl.late, cl.ended = cl.late || late, ended
+	c.lookahead.earn(cl, slices.Concat(items, behind), len(rows))
 	for _, b := range batches {
 		if b.Resolution() != nil {
 			c.connection.Adopt(b.Resolution().Server()) // no fetch tells of a failover here

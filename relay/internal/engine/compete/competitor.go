@@ -59,13 +59,13 @@ type Competitor struct {
 	registry    *branches.Registry
 	progress    *drain.Progress
 	pace        *claimPace
+	lookahead   lookahead
 	search      claimSearch
 	unwritten   unwritten
 
 	rows    int           // the limit of the next claim
 	passing time.Duration // spent on deferring rows since anything was sent
 	expired bool          // the last claim got its rows after the lease had expired
-	narrow  bool          // the next claim takes no lookahead
 	// passedProbe is the last probe that a destination has accepted.
 	passedProbe driver.RowID
 }
@@ -88,6 +88,7 @@ func New(cfg Settings, store *adapter.Store, c *storeconn.Connection, m *members
 		router: router, pauses: router.Pauses(), breaker: breaker, throttle: throttle, screen: screen,
 		publisher: publisher, policy: policy, registry: registry, progress: progress,
 		pace: &claimPace{Env: c.Env, cfg: cfg}, rows: cfg.Batch,
+		lookahead: lookahead{rows: map[*destinations.Destination]int{}},
 	}
 }
 
@@ -191,7 +192,7 @@ func (c *Competitor) claim(ctx context.Context) (*claim, error) {
 	c.registry.Read(peek.Paused)
 	c.events.PausesRead(peek.Paused)
 	err = cl.run(ctx)
-	c.expired, c.narrow = cl.expired, err != nil || cl.skipped
+	c.expired = cl.expired
 	if err == nil {
 		pausing, cancel := silence.Bound(ctx, claimTimeout)
 		defer cancel()
