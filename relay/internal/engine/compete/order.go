@@ -40,15 +40,6 @@ func failingByKey(items []*buffer.Item) map[driver.Key]int {
 	return failing
 }
 
-// rankOf is the judge's rank of an event. If the event has failed at another relay, only its row knows.
-func rankOf(it *buffer.Item) uint64 {
-	rank := it.Standing().Rank
-	if rank == 0 && countsFailures(&it.Row) {
-		return 1
-	}
-	return rank
-}
-
 // failedLast orders the events of a competing claim, in which a failure can end the claim or use up
 // its time. Keys whose first event has failed without a refusal go last. The order within each key stays.
 //
@@ -57,7 +48,7 @@ func rankOf(it *buffer.Item) uint64 {
 func failedLast(items []*buffer.Item) {
 	ranks, ofKey, failing := make(map[*buffer.Item]uint64, len(items)), map[driver.Key]uint64{}, failingByKey(items)
 	for _, it := range heads(items) {
-		ranks[it] = rankOf(it)
+		ranks[it] = it.Standing().Rank
 		if it.Row.Key.Key != "" {
 			ofKey[it.Row.Key] = ranks[it]
 		}
@@ -75,7 +66,7 @@ func failedLast(items []*buffer.Item) {
 func retriesEarly(items []*buffer.Item) {
 	early, keys := map[*buffer.Item]bool{}, map[driver.Key]bool{}
 	for _, it := range heads(items) {
-		early[it] = hasFailed(it) && it.Dest.IsClosed()
+		early[it] = it.Standing().Rank > 0 && it.Dest.IsClosed()
 		keys[it.Row.Key] = early[it] && it.Row.Key.Key != ""
 	}
 	place := func(it *buffer.Item) int {
