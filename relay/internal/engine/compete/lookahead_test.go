@@ -14,8 +14,12 @@ func TestLeavesNone_SuspectsMoreBehindAnyLimitThatWasReached(t *testing.T) {
 		payload int
 		want    bool
 	}{
-		{"", 1, true}, {"aaaaa", 1, true}, {"aabb", 1, true},
-		{"aaaaaa", 1, false}, {"aaab", 1, false}, {"aa", budget / 2, false},
+		{"", 1, true},
+		{"aaaaa", 1, true},
+		{"aabb", 1, true},
+		{"aaaaaa", 1, false},
+		{"aaab", 1, false},
+		{"aa", budget / 2, false},
 	} {
 		var rows []driver.Row
 		for _, topic := range c.topics {
