@@ -93,7 +93,7 @@ func (c *claimCalls) returned(r callResult) (ended bool) {
 		return false
 	}
 	passed := passable && first.Dest.IsClosed()
-	roundGoesOn := searched(first.Dest) // one claim has chosen all its probes
+	roundGoesOn := c.claim.ahead[first.Dest] > 0 && searched(first.Dest) // one lookahead serves all its probes
 	if c.cfg.OnError != spec.OnErrorStop || passed || roundGoesOn {
 		for i, it := range r.batch.Items {
 			if r.errs[i] != nil {

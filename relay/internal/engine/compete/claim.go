@@ -193,7 +193,7 @@ func (cl *claim) publish(ctx context.Context, rows, ahead []driver.Row) {
 		return
 	}
 	items, behind := c.search.split(cl, items)
-	sent := cl.withinBatch(c.probesFirst(items, candidates), len(rows))
+	sent := cl.withinBatch(cl.probesFirst(items, candidates), len(rows))
 	if !cl.sparing && c.pace.retriesMissed && len(sent) > 0 {
 		retriesEarly(sent)
 		cl.lead = sent[0]

@@ -14,17 +14,13 @@ import (
 )
 
 // probesFirst orders a batch and the candidates behind it as failedLast does, except that each
-// destination whose oldest events may be at fault begins with its [probeChoice].
-func (c *Competitor) probesFirst(batch, candidates []*buffer.Item) (ordered []*buffer.Item) {
+// destination whose oldest events may be at fault begins with its probes.
+func (cl *claim) probesFirst(batch, candidates []*buffer.Item) (ordered []*buffer.Item) {
 	items := slices.Concat(batch, candidates)
 	failedLast(items)
 	leads, leading := map[*destinations.Destination][]*buffer.Item{}, map[*buffer.Item]bool{}
 	for d, choice := range probeChoices(items) {
-		leads[d] = choice.round(&d.Judge.Circuit, c.passedProbe)
-		if d.Outlet.PerEvent() || c.cfg.OnError == spec.OnErrorStop {
-			leads[d] = append(leads[d], choice.interrupted...)
-		}
-		leads[d] = append(leads[d], choice.rest(c.passedProbe)...)
+		leads[d] = cl.leadOf(d, choice)
 		for _, it := range leads[d] {
 			leading[it] = true
 		}
@@ -39,6 +35,22 @@ func (c *Competitor) probesFirst(batch, candidates []*buffer.Item) (ordered []*b
 	return ordered
 }
 
+// leadOf returns the events that go first at a destination. Without a lookahead, that is one probe,
+// and the next of the round may come from another claim.
+func (cl *claim) leadOf(d *destinations.Destination, choice *probeChoice) []*buffer.Item {
+	if cl.ahead[d] == 0 {
+		if !d.FailedAgain() || len(choice.untried) == 0 {
+			return nil
+		}
+		return []*buffer.Item{choice.untried[d.Judge.PickProbe(len(choice.untried))]}
+	}
+	lead := choice.round(&d.Judge.Circuit, cl.c.passedProbe)
+	if d.Outlet.PerEvent() || cl.c.cfg.OnError == spec.OnErrorStop {
+		lead = append(lead, choice.interrupted...)
+	}
+	return append(lead, choice.rest(cl.c.passedProbe)...)
+}
+
 // probePassed is told of an accepted probe before the judge is. If no other has failed, the
 // destination was not down, and so no call has crashed it.
 func (c *Competitor) probePassed(it *buffer.Item) {
@@ -50,8 +62,8 @@ func (c *Competitor) probePassed(it *buffer.Item) {
 
 // probeChoice has the events that may go first at a destination. Each is the first of its key.
 //
-// A round of probes leads. If one passes, the destination was either down or had only been sent
-// failing events, and what follows must suit both:
+// With a lookahead, a round of probes leads. If one passes, the destination was either down or had
+// only been sent failing events, and what follows must suit both:
 //
 //   - The interrupted events tell which it was, because they pass or fail again. That is worth a call
 //     for each only where calls are not shared.
