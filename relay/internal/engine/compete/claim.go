@@ -219,12 +219,12 @@ func (cl *claim) publish(ctx context.Context, rows, ahead []driver.Row) {
 }
 
 // setAside reports whether an event is a retry that a sparing claim must leave out itself, and defers
-// it if it takes the room of others. An event that may only have met an outage keeps its place in its key.
+// it if it takes the room of others. After a shorter wait, each claim would meet those of all before it
+// again. An event that may only have met an outage keeps its place in its key.
 func (cl *claim) setAside(it *buffer.Item) bool {
 	keepsFailing := it.Row.Attempts > 0 || it.Standing().Own
 	if keepsFailing && cl.full {
-		wait := min(max(time.Until(cl.c.pace.until), 0), longestHold)
-		cl.Add(buffer.Verdict{Mark: it.Deferred(cl.c.policy.BeforeExpiry(it, wait), nil)})
+		cl.Add(buffer.Verdict{Mark: it.Deferred(cl.c.policy.BeforeExpiry(it, longestHold), nil)})
 		cl.deferred = true
 	}
 	return keepsFailing
