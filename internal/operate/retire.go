@@ -2,25 +2,14 @@ package operate
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay"
 )
-
-// RecordWriter is an optional interface of a [Writer] whose outbox can have branches.
-type RecordWriter interface {
-	// ReplaceRecord changes the record of a target's topic if it is still old, and then adds an audit entry.
-	ReplaceRecord(ctx context.Context, action string, t Target, old, next string, by Actor) (changed bool, err error)
-	// ChangeOverruled changes the list that relays read as ability.Conditions.Retired.
-	ChangeOverruled(ctx context.Context, topic string, change func(list string) string) error
-}
 
 // Retirement ends branches by name. Their copies stay. Its effect on a branch depends on the living relays:
 //
@@ -75,48 +64,7 @@ type Retired struct {
 	Lacked bool `json:"-"`
 }
 
-var errRecordChanged = relay.Hint(errors.New("a relay has changed the topic's branches meanwhile"), "repeat the command")
-
-// Retire carries out a retirement. After an error, it returns what was done until then, or in a dry
-// run what it has selected.
-func (o Outbox) Retire(ctx context.Context, r Retirement, by Actor) (done []Retired, _ error) {
-	writer, ok := o.Backend.Writer().(RecordWriter)
-	if !ok || o.Backend.Traits().Adopted {
-		return nil, nil
-	}
-	if err := o.Journal.admit(ctx, by); err != nil {
-		return nil, err
-	}
-	now, err := o.Backend.Events().Now(ctx)
-	if err != nil {
-		return nil, err
-	}
-	controls, err := o.Backend.Monitor().Controls(ctx)
-	if err != nil {
-		return nil, err
-	}
-	changes, refused := r.plan(controls, now)
-	if refused != nil && !r.DryRun {
-		return nil, refused
-	}
-	for _, c := range changes {
-		if names := changedNames(c.selected); names != "" && !r.DryRun {
-			target := TopicTarget(c.topic, names)
-			// The list comes first, because relays read it when they see the new record.
-			if err := writer.ChangeOverruled(ctx, c.topic, c.overruled); err != nil {
-				return done, fmt.Errorf("%s %s: %w", r.action(), target, err)
-			}
-			changed, err := writer.ReplaceRecord(ctx, r.action(), target, c.old, c.next, by)
-			if !changed || err != nil {
-				return done, fmt.Errorf("%s %s: %w", r.action(), target, cmp.Or(err, errRecordChanged))
-			}
-		}
-		done = append(done, c.selected...)
-	}
-	return done, refused
-}
-
-func (r Retirement) action() string {
+func (r *Retirement) action() string {
 	if r.Undo {
 		return "retire --undo"
 	}
@@ -130,7 +78,8 @@ type recordChange struct {
 }
 
 // plan decides on each selected branch. Its error says that a relay would undo a change at once.
-func (r Retirement) plan(controls []relay.Control, now time.Time) (changes []*recordChange, refused error) {
+// If it finds a rollback, the retirement stays one for later plans, which may not see that branch.
+func (r *Retirement) plan(controls []relay.Control, now time.Time) (changes []*recordChange, refused error) {
 	for _, c := range controls {
 		if c.Kind != relay.ControlBranches || !relay.MatchTopic(cmp.Or(r.Topic, "*"), c.Name) {
 			continue
@@ -153,7 +102,7 @@ func (r Retirement) plan(controls []relay.Control, now time.Time) (changes []*re
 	return changes, refused
 }
 
-func (r Retirement) selectIn(topic, record string) (selected []Retired) {
+func (r *Retirement) selectIn(topic, record string) (selected []Retired) {
 	named := r.OnlyPermits && r.Topic == topic && len(r.Branches) > 0
 	for _, name := range branchrecord.Names(record) {
 		if len(r.Branches) == 0 || slices.Contains(r.Branches, name) {
@@ -164,7 +113,7 @@ func (r Retirement) selectIn(topic, record string) (selected []Retired) {
 	return selected
 }
 
-func (r Retirement) effectOn(s Retired, record string) Effect {
+func (r *Retirement) effectOn(s Retired, record string) Effect {
 	had := slices.ContainsFunc(r.Stances(s.Topic, s.Branch), func(s Stance) bool { return s.Has })
 	ended := branchrecord.Has(record, branchrecord.Retired(s.Branch)) && branchrecord.Permissions(record)[s.Branch].IsZero()
 	switch {
@@ -200,7 +149,7 @@ func (e Effect) record(record, branch string, now time.Time) string {
 }
 
 // checkLasts fails if a relay would undo the effect at once.
-func (r Retirement) checkLasts(s Retired) error {
+func (r *Retirement) checkLasts(s Retired) error {
 	for _, live := range r.Stances(s.Topic, s.Branch) {
 		undoesRetirement := s.Effect == BranchOverruled && !live.KeepsRetired
 		undoesPermission := s.Effect == BranchPermitted && !live.KeepsPermitted
@@ -220,14 +169,4 @@ func (c *recordChange) overruled(list string) string {
 		}
 	}
 	return list
-}
-
-func changedNames(selected []Retired) string {
-	var names []string
-	for _, s := range selected {
-		if s.Changed {
-			names = append(names, s.Branch)
-		}
-	}
-	return strings.Join(names, ",")
 }

@@ -91,7 +91,7 @@ func (o *operator) open() []*retirement {
 	return slices.DeleteFunc(slices.Clone(o.retirements), func(r *retirement) bool { return !r.until.IsZero() })
 }
 
-// retire leaves a failure to the next look at the status, as when a relay has changed the record meanwhile.
+// retire leaves a failure to the next look at the status.
 func (o *operator) retire(ctx context.Context, r operate.Retirement) (done []operate.Retired) {
 	view := o.view()
 	var err error

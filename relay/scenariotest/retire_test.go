@@ -122,21 +122,6 @@ func TestRetire_IsRefusedIfARelayWouldUndoIt(t *testing.T) {
 	})
 }
 
-func TestRetire_FailsIfTheRecordHasChangedMeanwhile(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		w := newWorld(t, memory.ServerConfig{})
-		w.putTypes("1")
-		w.drainWith(toAAndB)
-		done, err := w.tryRetire(operate.Retirement{Stances: func(_, _ string) []operate.Stance {
-			w.recordAsSeventh() // after the command has read the record
-			return nil
-		}})
-		if relay.HintOf(err) != "repeat the command" || len(done) > 0 {
-			t.Errorf("%v, %v", done, err)
-		}
-	})
-}
-
 // A deploy has replaced b by c, which sends to the same place.
 func TestRollback_ABranchThatReturnsOvertakesNoCopy(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
