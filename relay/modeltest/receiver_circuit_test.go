@@ -15,6 +15,7 @@ func TestReceiver_MoreThanAThirdOfAllTriesFail(t *testing.T) {
 	slowly := 100 * time.Millisecond
 	for name, p := range map[string]plot{
 		"competing claims":     {Seed: 9500001426, Competing: relay.OnErrorContinue, Concurrency: 32, Latency: slowly, RandomShare: 0.45, RandomAnswer: status500},
+		"two in five":          {Seed: 9600021810, Competing: relay.OnErrorContinue, Concurrency: 32, Latency: slowly, RandomShare: 0.41, RandomAnswer: status503},
 		"beside slow requests": {Seed: 9600007650, Concurrency: 8, KeyShare: 0.05, KeyAnswer: status503, RandomShare: 0.39, RandomAnswer: status500, SlowShare: 0.004, Slow: 10 * time.Second},
 		"beside poison events": {Seed: 8317844233634, Concurrency: 32, Latency: slowly, Keys: 50, Poison: 252, PoisonAnswer: status500, RandomShare: 0.35, RandomAnswer: status500},
 	} {

@@ -11,9 +11,8 @@ func TestWindow_FollowsTheResults(t *testing.T) {
 	t.Parallel()
 	for results, want := range map[string]int{"": 1, "+++": 4, "++++++++++": 8, "++++-": 3, "+--": 1, "+++++++-++-++": 8} {
 		var w Window
-		w.Start(0, time.Now())
 		for _, r := range results {
-			if r == '+' {
+			if w.Start(0, time.Now()); r == '+' {
 				w.Answered(time.Millisecond, 8)
 			} else {
 				w.Failed()
@@ -60,6 +59,19 @@ func (w *Window) play(results string) float64 {
 	return float64(sum) / float64(len(results))
 }
 
+func TestWindow_OpensWhateverTheOrderOfChanceFailures(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(200) {
+		r, results := rand.New(rand.NewPCG(seed, 2)), make([]byte, 1000)
+		for i := range results {
+			results[i] = "+++++----"[r.IntN(9)]
+		}
+		if mean := new(Window).play(string(results)); mean < 16 {
+			t.Errorf("seed %d: if four requests in nine fail, the mean size is %.1f", seed, mean)
+		}
+	}
+}
+
 func TestWindow_StaysOpenIfSingleRequestsFailAsOften(t *testing.T) {
 	t.Parallel()
 	var w Window
@@ -78,21 +90,22 @@ func TestWindow_StaysOpenIfSingleRequestsFailAsOften(t *testing.T) {
 
 func TestWindow_FollowsAReceiverThatTakesFewAtOnce(t *testing.T) {
 	t.Parallel()
-	const takes = 2
-	var w Window
-	for round := range 200 {
-		size := w.size()
-		if size > 2*takes {
-			t.Fatalf("round %d has %d requests", round, size)
-		}
-		for inFlight := range size {
-			w.Start(inFlight, time.Time{})
-		}
-		for i := range size {
-			if i < takes {
-				w.Answered(time.Millisecond, 32)
-			} else {
-				w.Failed()
+	for takes := 1; takes <= 4; takes++ {
+		var w Window
+		for round := range 200 {
+			size := w.size()
+			if size > 2*takes {
+				t.Fatalf("round %d has %d requests for a receiver that takes %d", round, size, takes)
+			}
+			for inFlight := range size {
+				w.Start(inFlight, time.Time{})
+			}
+			for i := range size {
+				if i < takes {
+					w.Answered(time.Millisecond, 32)
+				} else {
+					w.Failed()
+				}
 			}
 		}
 	}
