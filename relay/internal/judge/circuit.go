@@ -41,6 +41,7 @@ type Circuit struct {
 	longRun    int     // what is tolerated while failures last
 	futility   float64 // the moving share of retries that fail, less its initial value
 	beforeRun  float64 // futility at the last answer
+	relapsed   bool    // the last retry has failed, and no outage has ended since
 	usualRun   float64 // the moving mean of the first tries that fail between two that pass
 	closedAt   time.Time
 }
@@ -164,7 +165,7 @@ func (b *Circuit) answered(c Call) {
 		if b.longRun = min(2*b.toleratedRun(c.Now), longestRun); b.pauses > falseAlarm {
 			b.longRun, b.futility = outageRun, min(b.futility, b.beforeRun)
 		}
-		b.closedAt = c.Now
+		b.closedAt, b.relapsed = c.Now, false
 		b.Close()
 	}
 	b.limits.answered(c)
@@ -186,7 +187,12 @@ func (b *Circuit) lengthenRun() {
 // FailuresLast reports whether hardly any retry passes, so that sending less would cure nothing.
 func (b *Circuit) FailuresLast() bool { return initialFutility+b.futility > lastingFutility }
 
+// RetriesStillFail is FailuresLast, confirmed by a retry since the last outage. Until that retry, the
+// failures may have been those of a short outage.
+func (b *Circuit) RetriesStillFail() bool { return b.FailuresLast() && b.relapsed }
+
 func (b *Circuit) retried(failed bool) {
+	b.relapsed = failed
 	share := (initialFutility + b.futility) * (1 - futilityWeight)
 	if failed {
 		share += futilityWeight

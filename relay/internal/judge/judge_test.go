@@ -363,3 +363,19 @@ func TestCircuit_AProbeThatPassesIsNoRetryThatPasses(t *testing.T) {
 		t.Errorf("the circuit is in state %d, and FailuresLast is %v", b.State(), b.FailuresLast())
 	}
 }
+
+func TestCircuit_RetriesStillFailOnlyOnceOneHasFailedSinceTheOutage(t *testing.T) {
+	t.Parallel()
+	b := newBench()
+	b.play("+")
+	for id := 1; !b.FailuresLast(); id++ {
+		b.rows[id] = 1
+		b.try(id, Failed)
+	}
+	before := b.RetriesStillFail()
+	b.play(".-+")
+	after := b.RetriesStillFail()
+	if b.try(1, Failed); !before || after || !b.RetriesStillFail() {
+		t.Errorf("it is %v before the outage, %v after it, and %v after the next retry", before, after, b.RetriesStillFail())
+	}
+}

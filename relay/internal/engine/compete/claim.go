@@ -163,7 +163,7 @@ func (cl *claim) publish(ctx context.Context, rows, ahead []driver.Row) {
 			cl.failed++
 		}
 		t := c.router.Route(&rows[i])
-		if t == nil || c.pauses.Topic(t) || c.unwritten.has(&rows[i]) { // it stays as it is
+		if cl.leavesAlone(&rows[i], t) {
 			continue
 		}
 		it := buffer.Unbuffered(&rows[i], t, c.router.Destination(t, &rows[i]))
@@ -183,7 +183,7 @@ func (cl *claim) publish(ctx context.Context, rows, ahead []driver.Row) {
 	c.screen.LogExpired(expired)
 	cl.bytes = payloadBytes(rows)
 	cl.full = len(rows) >= c.rows || cl.bytes >= c.cfg.Share.Budget
-	if cl.sparing && !cl.unmarkedOnly {
+	if cl.sparing {
 		items = slices.DeleteFunc(items, cl.setAside)
 	}
 	candidates := cl.candidates(rows, ahead)
@@ -218,11 +218,19 @@ func (cl *claim) publish(ctx context.Context, rows, ahead []driver.Row) {
 	}
 }
 
+// leavesAlone reports whether a claimed row stays as it is, without a try or a mark. t is its topic.
+func (cl *claim) leavesAlone(row *driver.Row, t *destinations.Topic) bool {
+	return t == nil || cl.c.pauses.Topic(t) || cl.c.unwritten.has(row)
+}
+
 // setAside reports whether an event is a retry that a sparing claim must leave out itself, and defers
 // it if it takes the room of others. After a shorter wait, each claim would meet those of all before it
-// again. An event that may only have met an outage keeps its place in its key.
+// again. An event that may only have met an outage keeps its place in its key, unless it needs a call
+// of its own and the retries of such events fail.
 func (cl *claim) setAside(it *buffer.Item) bool {
-	keepsFailing := it.Row.Attempts > 0 || it.Standing().Own
+	standing, j := it.Standing(), &it.Dest.Judge
+	wastesACall := standing.Alone && j.RetriesStillFail() && j.Outlasted(it.EventRef(), 0)
+	keepsFailing := it.Row.Attempts > 0 || standing.Own || wastesACall
 	if keepsFailing && cl.full {
 		cl.Add(buffer.Verdict{Mark: it.Deferred(cl.c.policy.BeforeExpiry(it, longestHold), nil)})
 		cl.deferred = true

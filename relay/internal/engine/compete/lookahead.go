@@ -117,7 +117,7 @@ func (cl *claim) candidates(batch, ahead []driver.Row) (items []*buffer.Item) {
 		follows := row.Key.Key != "" && seen[row.Key] || c.search.followsDeferred(row)
 		seen[row.Key] = true
 		t := c.router.Route(row)
-		if follows || !cl.looksAheadIn(t) || c.pauses.Topic(t) || c.unwritten.has(row) {
+		if follows || !cl.looksAheadIn(t) || cl.leavesAlone(row, t) {
 			continue
 		}
 		if it := buffer.Unbuffered(row, t, t.Dest); !c.screen.Stops(it) {
