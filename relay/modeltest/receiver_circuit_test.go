@@ -39,6 +39,14 @@ func TestReceiver_TheRulesAllowForFutileRetriesAndLongQueues(t *testing.T) {
 		"poison events in an overload": {
 			Seed: 9500001829, Concurrency: 8, Keys: 500, Poison: 40, PoisonAnswer: status500, Outage: 3 * time.Second, Capacity: 10, DownAnswer: status500,
 		},
+		"no new event shows the crash": {
+			Seed: 9800000324, Concurrency: 32, Latency: 100 * time.Millisecond, Keys: 500, KeyShare: 0.67, KeyAnswer: status500, Crashers: 1, Restart: 3 * time.Second,
+		},
+		"no time is left for verdicts": {Seed: 9700002360, Competing: stop, KeyShare: 0.02, KeyAnswer: status500, SlowShare: 0.005, Slow: 2 * time.Second},
+		"each claim of a backlog has a slow request": {
+			Seed: 9700001235, Competing: relay.OnErrorContinue, Concurrency: 8, SlowShare: 0.005, Slow: 2 * time.Second,
+			Crashers: 1, Restart: time.Second, Outage: 40 * time.Second, DownAnswer: unmarked,
+		},
 		"a probe waits in the backlog of crashes": {Seed: 9400000060, Competing: stop, Crashers: 2, Restart: 3 * time.Second},
 		"slow retries in the backlog of crashes":  {Seed: 9400000828, Competing: stop, SlowShare: 0.005, Slow: 2 * time.Second, Crashers: 1, Restart: 3 * time.Second},
 		"each failure costs a claim":              {Seed: 9500000600, Competing: stop, KeyShare: 0.2, KeyAnswer: unmarked, SlowShare: 0.005, Slow: 2 * time.Second},

@@ -28,6 +28,8 @@ const (
 	recoveryBound = 3 * time.Minute
 	// triesToVerdict covers 20 points of evidence, the attempts, and a few points that are lost.
 	triesToVerdict = 30
+	// quickRetries covers the first back-offs and pauses, which are shorter than a second.
+	quickRetries = 8
 )
 
 // failingShare is the share of the first tries that fail while the receiver is up.
@@ -105,13 +107,20 @@ func (p plot) verdictBound(n int) time.Duration {
 	return p.Outage + longestPause + p.Slow + time.Duration(p.triesBound())*round
 }
 
+// saturated reports whether the relays have too little time for all first tries and for the retries that
+// verdicts take. New events then have priority, and docs/guarantees.md gives the retries no bound.
+func (p plot) saturated() bool {
+	request := p.Latency.Seconds() + p.SlowShare*p.Slow.Seconds()
+	return p.Competing == relay.OnErrorStop && eventRate*(1+p.KeyShare*triesToVerdict)*request > float64(p.Relays)
+}
+
 // condemned returns the events so far that must become dead letters.
 func (s *stage) condemned() []*ticket {
 	share := s.failingShare()
 	if s.Keyless || s.Competing != "" { // no key is held, so each event that was drawn to fail is a first try
 		share = max(share, s.drawnShare())
 	}
-	if s.erratic() || share > 0.03 {
+	if s.erratic() || s.saturated() || share > 0.03 {
 		return nil
 	}
 	return s.firstGuilty()
@@ -202,23 +211,28 @@ func (s *stage) exceeds(e *ticket, until time.Time, allowance time.Duration) boo
 // queued returns how long each relay spent on what the guarantee leaves out while an event waited:
 // the first tries of earlier events, and slow requests, with which a competing claim ends. With
 // on_error: stop, a relay makes one request at a time. A run of slow requests, or the backlog of one
-// crash after another, can then exceed the estimate in waitBound. It omits the time that waited omits.
+// crash after another, can then exceed the estimate in waitBound. With on_error: continue, only slow
+// requests count, and those that overlap count once. It omits the time that waited omits.
 func (s *stage) queued(e *ticket, until time.Time) (spent time.Duration) {
-	if s.Competing != relay.OnErrorStop || s.Slow == 0 && s.Crashers == 0 {
+	if s.Competing == "" || s.Slow == 0 && s.Crashers == 0 {
 		return 0
 	}
+	serial, counted := s.Competing == relay.OnErrorStop, e.written
 	for _, turn := range s.turns {
-		earlierFirstTry, slow := turn.first && turn.event.index < e.index, turn.to.Sub(turn.from) > s.Latency
+		earlierFirstTry, slow := serial && turn.first && turn.event.index < e.index, turn.to.Sub(turn.from) > s.Latency
 		if !earlierFirstTry && !slow || turn.to.After(until) {
 			continue
 		}
-		if turn.failed { // that ends the claim, and the next one peeks first
+		if serial && turn.failed { // that ends the claim, and the next one peeks first
 			turn.to = turn.to.Add(2 * roundTrip)
 		}
-		for from := later(turn.from, e.written); from.Before(turn.to); from = from.Add(waitStep) {
+		for from := later(turn.from, counted); from.Before(turn.to); from = from.Add(waitStep) {
 			if !s.seemsDown(from) {
 				spent += min(waitStep, turn.to.Sub(from))
 			}
+		}
+		if !serial {
+			counted = later(counted, turn.to)
 		}
 	}
 	return spent / time.Duration(s.Relays)
@@ -280,6 +294,9 @@ func (s *stage) checkRequests() {
 			s.t.Errorf("requests: %d in an outage of %v, want at most %d", d.requests, lasts, most)
 			break
 		}
+		s.none("requests", fmt.Sprintf("were retried without a back-off in an outage of %v", lasts), func(e *ticket) bool {
+			return d.excused[e] > s.Relays*(quickRetries+int(lasts.Seconds()))
+		})
 	}
 	if s.failingShare() == 0 && s.Poison == 0 && len(s.arrivals) > 3*len(s.tickets) {
 		s.t.Errorf("requests: %d for %d events, want at most three for each", len(s.arrivals), len(s.tickets))

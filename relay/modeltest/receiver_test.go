@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -58,6 +59,16 @@ type downtime struct {
 	from, to time.Time
 	answer   answer
 	requests int
+	// evident says that a first try has failed in it. Events that keep failing say nothing about an outage.
+	evident bool
+	excused map[*ticket]int // the requests for such events that do not count
+}
+
+func (d *downtime) excuse(e *ticket) {
+	if d.excused == nil {
+		d.excused = map[*ticket]int{}
+	}
+	d.excused[e]++
 }
 
 // turn is a request for one event.
@@ -168,10 +179,12 @@ func (r *receiver) arrive(events []relay.Event) (tickets []*ticket, takes time.D
 	r.arrivals = append(r.arrivals, now)
 	for _, d := range r.downtimes {
 		if !now.Before(d.from) && now.Before(d.to) {
-			// Events that keep failing say nothing about an outage, so the relay needs a moment to notice it.
+			d.evident = d.evident || slices.ContainsFunc(tickets, func(e *ticket) bool { return e.tries == 1 })
 			keepsFailing := !tickets[0].healthy() || r.retriesAreFutile() && tickets[0].tried.Before(d.from)
-			if !keepsFailing || now.Sub(d.from) > 2*time.Second {
+			if noticeable := d.evident && now.Sub(d.from) > 2*time.Second; noticeable || !keepsFailing {
 				d.requests++
+			} else {
+				d.excuse(tickets[0])
 			}
 			return tickets, r.Latency, r.crash, d.answer.err()
 		}
