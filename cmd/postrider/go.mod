@@ -21,8 +21,8 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
 	github.com/postrider/postrider v0.0.0-20270104164236-43e521f74776
-	github.com/postrider/postrider/broker/aws v0.0.0-20270104144942-3bf4f8633733
-	github.com/postrider/postrider/broker/pubsub v0.0.0-20270104144942-3bf4f8633733
+	github.com/postrider/postrider/broker/aws v0.0.0-20270104165243-546a86126c30
+	github.com/postrider/postrider/broker/pubsub v0.0.0-20270104165243-546a86126c30
 	github.com/postrider/postrider/outbox v0.0.0-20270103085920-c350931c7b88
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
