@@ -42,6 +42,9 @@ func TestReceiver_TheRulesAllowForFutileRetriesAndLongQueues(t *testing.T) {
 		"no new event shows the crash": {
 			Seed: 9800000324, Concurrency: 32, Latency: 100 * time.Millisecond, Keys: 500, KeyShare: 0.67, KeyAnswer: status500, Crashers: 1, Restart: 3 * time.Second,
 		},
+		"most retries fail in crashes": {
+			Seed: 249032549898460, Relays: 3, Competing: relay.OnErrorContinue, Keys: 50, RandomShare: 0.1, RandomAnswer: status500, Crashers: 2, Restart: 3 * time.Second,
+		},
 		"no time is left for verdicts": {Seed: 9700002360, Competing: stop, KeyShare: 0.02, KeyAnswer: status500, SlowShare: 0.005, Slow: 2 * time.Second},
 		"each claim of a backlog has a slow request": {
 			Seed: 9700001235, Competing: relay.OnErrorContinue, Concurrency: 8, SlowShare: 0.005, Slow: 2 * time.Second,

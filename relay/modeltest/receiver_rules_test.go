@@ -180,13 +180,25 @@ func (s *stage) checkWaits() {
 		return s.exceeds(e, e.tried, 0)
 	})
 	s.t.Logf("the longest wait is %v", longest)
-	if s.Poison > 0 || s.KeyShare > 0 || s.RandomShare > 0.1 { // among many retries, some run late
+	if s.Poison > 0 || s.KeyShare > 0 || s.RandomShare > 0.1 || s.crashesFailMostRetries() { // among many retries, some run late
 		return
 	}
 	s.none("retry", "were healthy and retried late", func(e *ticket) bool {
 		backOff := 3 * time.Second << min(e.unlucky, 8)
 		return e.tries > 1 && s.exceeds(e, e.accepted, backOff+time.Duration(e.tries)*s.Slow)
 	})
+}
+
+// crashesFailMostRetries reports whether events have taken turns to crash the receiver, and most retries
+// in competing claims have failed. docs/guarantees.md then lets a retry run later than scheduled.
+func (s *stage) crashesFailMostRetries() bool {
+	retries, passed := 0, 0
+	for _, e := range s.tickets {
+		if retries += max(e.tries-1, 0); e.tries > 1 && !e.accepted.IsZero() {
+			passed++
+		}
+	}
+	return s.Competing != "" && s.Crashers > 1 && 2*passed < retries
 }
 
 // checkProbes is what remains of the rule on waits if the receiver may look down at any moment.
