@@ -39,7 +39,7 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 		return nil, errClosed
 	}
 	if c.source == nil {
-		c.source = subscribe(c.cfg)
+		c.source = subscribe(c.cfg, outage.Logger(ctx))
 	}
 	s := c.source
 	for {

@@ -27,7 +27,7 @@ const patience = 3 * time.Minute
 
 func TestClient_Artemis(t *testing.T) {
 	t.Parallel()
-	run(t, true, func(t testing.TB) place { return realQueue(t, testenv.Artemis(t).URL(), nil) })
+	run(t, true, func(t testing.TB) place { return realQueue(t, testenv.Artemis(t).URL(), oneConsumer) })
 }
 
 func TestClient_RabbitMQ(t *testing.T) {

@@ -8,7 +8,8 @@
 //   - Service Bus locks a session, which is a key. The client holds several sessions, takes a
 //     limited number of messages from each, and releases a session when all of those are
 //     acknowledged. Processes share the sessions.
-//   - Artemis pins a message group, which is a key, to one client. Processes share the groups.
+//   - An Artemis queue needs max-consumers set to 1. The other processes stand by. Without that,
+//     they share the keys, but a broken connection can reorder, corrupt or lose messages.
 //   - A RabbitMQ queue needs a single active consumer. The other processes stand by.
 //
 // When a link ends, its unacknowledged messages return to their old positions together. A

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -30,6 +31,7 @@ type subscription struct {
 	setbacks chan error
 	arrived  chan struct{} // has a token if waiting has grown
 	accepted chan struct{} // has a token if the server has accepted a request for messages
+	log      *slog.Logger
 
 	// The next fields are set before the first link is attached.
 	cfg     Config
@@ -44,11 +46,11 @@ type subscription struct {
 	waiting []consumer.Delivery // bounded by the links' credit
 }
 
-func subscribe(cfg Config) *subscription {
+func subscribe(cfg Config, log *slog.Logger) *subscription {
 	ctx, end := context.WithCancelCause(context.Background())
 	s := &subscription{
 		end: end, lost: ctx.Done(), ended: make(chan error, 1), setbacks: make(chan error),
-		arrived: make(chan struct{}, 1), accepted: make(chan struct{}, 1),
+		arrived: make(chan struct{}, 1), accepted: make(chan struct{}, 1), log: log,
 	}
 	go func() {
 		s.run(ctx, cfg)
@@ -128,11 +130,11 @@ func (s *subscription) checkRabbitMQ() error {
 
 // receiveQueue receives on one link until the subscription ends.
 func (s *subscription) receiveQueue(ctx context.Context) error {
-	session, err := s.conn.Session()
-	if err != nil {
-		return err
+	attach := s.attach
+	if s.conn.Server == amqp10conn.Artemis {
+		attach = func() (*amqp.Session, *amqp.Receiver, error) { return s.attachToArtemis(ctx) }
 	}
-	receiver, err := s.conn.NewReceiver(session, s.address, 0, amqp.ReceiverOptions{})
+	session, receiver, err := attach()
 	if s.conn.Server == amqp10conn.ServiceBus && amqp10conn.Condition(err) == amqp.ErrCondNotAllowed {
 		return relay.Hint(amqp10conn.Explain(err), "if the queue or subscription has sessions, do not set Shared (shared=true)")
 	}
@@ -155,6 +157,30 @@ func (s *subscription) receiveQueue(ctx context.Context) error {
 	_ = s.conn.Do(receiver.Close)
 	_ = s.conn.Do(session.Close)
 	return nil
+}
+
+// attach opens a link to the queue, in a session of its own, and gives it no credit.
+func (s *subscription) attach() (*amqp.Session, *amqp.Receiver, error) {
+	session, err := s.conn.Session()
+	if err != nil {
+		return nil, nil, err
+	}
+	receiver, err := s.conn.NewReceiver(session, s.address, 0, amqp.ReceiverOptions{})
+	if err != nil {
+		_ = s.conn.Do(session.Close)
+		return nil, nil, err
+	}
+	return session, receiver, nil
+}
+
+// attachAndDetach finds out whether the queue accepts a further link.
+func (s *subscription) attachAndDetach() error {
+	session, receiver, err := s.attach()
+	if err != nil {
+		return err
+	}
+	defer s.conn.Do(session.Close) //nolint:errcheck // the question has its answer
+	return s.conn.Do(receiver.Close)
 }
 
 // watch probes a node that sends no messages, because heartbeats also come from one that cannot
@@ -181,19 +207,15 @@ func (s *subscription) watch(ctx context.Context) {
 // probe begins a session. On RabbitMQ it also attaches a link without credit, for which a quorum queue
 // needs its majority. Other servers might assign message groups to such a link.
 func (s *subscription) probe() error {
+	if s.conn.Server == amqp10conn.RabbitMQ {
+		return s.attachAndDetach()
+	}
 	session, err := s.conn.Session()
 	if err != nil {
 		return err
 	}
-	defer s.conn.Do(session.Close) //nolint:errcheck // the probe has its answer
-	if s.conn.Server != amqp10conn.RabbitMQ {
-		return nil
-	}
-	receiver, err := s.conn.NewReceiver(session, s.address, 0, amqp.ReceiverOptions{})
-	if err != nil {
-		return err
-	}
-	return s.conn.Do(receiver.Close)
+	_ = s.conn.Do(session.Close) // the probe has its answer
+	return nil
 }
 
 func (s *subscription) offer(d consumer.Delivery) {

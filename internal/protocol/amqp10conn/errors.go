@@ -38,6 +38,12 @@ func Condition(err error) amqp.ErrCond {
 	return e.Condition
 }
 
+// AtConsumerLimit reports whether Artemis has refused a link because of the queue's max-consumers.
+func AtConsumerLimit(err error) bool {
+	e, ok := errors.AsType[*amqp.Error](err)
+	return ok && strings.Contains(e.Description, "AMQ229200:")
+}
+
 // messageDump matches the start of a message in an error of Artemis.
 var messageDump = regexp.MustCompile(`(?s)\w*Message[(\[].*`)
 

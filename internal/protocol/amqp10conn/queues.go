@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 
 	"github.com/Azure/go-amqp"
@@ -31,7 +32,7 @@ func (c *Conn) DescribeQueue(a Address) (Queue, error) {
 	}, err
 }
 
-// CreateQueue creates a durable queue on Artemis or RabbitMQ. Only RabbitMQ takes arguments.
+// CreateQueue creates a durable queue on Artemis or RabbitMQ. The arguments have that server's names.
 func (c *Conn) CreateQueue(name string, arguments map[string]any) error {
 	a, err := c.Address(name)
 	switch {
@@ -45,7 +46,12 @@ func (c *Conn) CreateQueue(name string, arguments map[string]any) error {
 		_, err := c.askRabbitMQ("PUT", a.Name, body)
 		return err
 	case c.Server == Artemis:
-		queue, _ := json.Marshal(map[string]any{"name": name, "routing-type": "ANYCAST", "durable": true, "auto-create-address": true})
+		settings := map[string]any{"name": name, "routing-type": "ANYCAST", "durable": true, "auto-create-address": true}
+		maps.Copy(settings, arguments)
+		queue, err := json.Marshal(settings)
+		if err != nil {
+			return err
+		}
 		return c.askArtemis("createQueue", string(queue), true)
 	}
 	return errors.ErrUnsupported

@@ -1,0 +1,151 @@
+package amqp10_test
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/consumer/amqp10"
+	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/protocol/amqp10conn"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
+)
+
+// oneConsumer is the setting of an Artemis queue that the manual asks for.
+var oneConsumer = map[string]any{"max-consumers": 1}
+
+// waiter is a call of Receive in the background, with the context that a consumer gives it.
+type waiter struct {
+	log testutil.Buffer
+	// answered is closed when the client has reported that the source works.
+	answered chan struct{}
+	// done is closed when the fields below are set.
+	done       chan struct{}
+	deliveries []consumer.Delivery
+	err        error
+}
+
+func startWaiter(ctx context.Context, t *testing.T, c consumer.Client) *waiter {
+	t.Helper()
+	w := &waiter{answered: make(chan struct{}), done: make(chan struct{})}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, stop := (&outage.Tracker{Log: w.log.Logger()}).Await(ctx)
+	answered := w.answered
+	ctx = outage.OnAnswer(ctx, func() {
+		if answered != nil {
+			close(answered)
+			answered = nil
+		}
+	})
+	go func() {
+		defer close(w.done)
+		defer cancel()
+		defer stop()
+		w.deliveries, w.err = c.Receive(ctx, 1)
+	}()
+	select {
+	case <-w.answered:
+	case <-w.done:
+		testutil.Must(t, w.err)
+	}
+	return w
+}
+
+// first waits for the call, and returns the payload of its message.
+func (w *waiter) first(t *testing.T) string {
+	t.Helper()
+	<-w.done
+	testutil.Must(t, w.err)
+	return string(w.deliveries[0].Payload)
+}
+
+func TestArtemis_AStandbyIsHealthyAndTakesOverInOrder(t *testing.T) {
+	t.Parallel()
+	p := realQueue(t, testenv.Artemis(t).URL(), oneConsumer)
+	proxy := testenv.Proxy(t, p.addr)
+	p.send(t, "k", "k")
+	active := startWaiter(t.Context(), t, open(t, amqp10.Config{URL: p.url(proxy.Addr()), Queue: p.cfg.Queue}))
+	if got := active.first(t); got != "0" || active.log.String() != "" {
+		t.Errorf("the first client received %q and logged %q", got, active.log.String())
+	}
+
+	standby := startWaiter(t.Context(), t, open(t, p.cfg))
+	proxy.Refuse()
+	if got := standby.first(t); got != "0" {
+		t.Errorf("the standby received %q first", got)
+	}
+	if log := standby.log.String(); strings.Count(log, "standing by") != 1 || !strings.Contains(log, "taking over") || strings.Contains(log, "WARN") {
+		t.Errorf("the standby logged:\n%s", log)
+	}
+}
+
+func TestArtemis_AStandbyCloses(t *testing.T) {
+	t.Parallel()
+	p := realQueue(t, testenv.Artemis(t).URL(), oneConsumer)
+	p.send(t, "k")
+	receive(t, open(t, p.cfg), 1)
+	ctx, cancel := context.WithCancel(t.Context())
+	c := open(t, p.cfg)
+	standby := startWaiter(ctx, t, c)
+	cancel()
+	<-standby.done
+	if len(standby.deliveries) > 0 {
+		t.Error("both clients received")
+	}
+	testutil.Must(t, c.Close(t.Context()))
+}
+
+func TestArtemis_AStandbyReportsADeletedQueue(t *testing.T) {
+	t.Parallel()
+	cfg := amqp10.Config{URL: testenv.Artemis(t).URL(), Queue: "fixed." + rand.Text()}
+	conn, err := amqp10conn.Dial(t.Context(), amqp10conn.Settings{URL: cfg.URL, Timeout: patience})
+	testutil.Must(t, err)
+	defer conn.Close()
+	testutil.Must(t, conn.CreateQueue(cfg.Queue, map[string]any{"max-consumers": 0}))
+	standby := startWaiter(t.Context(), t, open(t, cfg))
+	testutil.Must(t, conn.DeleteQueue(cfg.Queue))
+	if <-standby.done; !strings.Contains(fmt.Sprint(standby.err), "not-found") {
+		t.Errorf("the standby returned %v", standby.err)
+	}
+}
+
+// A slow machine only lengthens the time, so it cannot fail this test.
+func TestArtemis_ANewConsumerLetsTheServerFinishWithTheLast(t *testing.T) {
+	t.Parallel()
+	p := realQueue(t, testenv.Artemis(t).URL(), oneConsumer)
+	p.send(t, "k")
+	c, began := open(t, p.cfg), time.Now()
+	receive(t, c, 1)
+	if took := time.Since(began); took < 250*time.Millisecond {
+		t.Errorf("the first message came after %s", took)
+	}
+}
+
+func TestArtemis_AQueueForSeveralConsumersWorksWithAWarning(t *testing.T) {
+	t.Parallel()
+	for _, arguments := range []map[string]any{nil, {"exclusive": true}, {"max-consumers": 2}} {
+		p := realQueue(t, testenv.Artemis(t).URL(), arguments)
+		p.send(t, "k")
+		w := startWaiter(t.Context(), t, open(t, p.cfg))
+		if got, log := w.first(t), w.log.String(); got != "0" || !strings.Contains(log, "WARN") || !strings.Contains(log, "max-consumers") {
+			t.Errorf("with %v, the client received %q and logged %q", arguments, got, log)
+		}
+	}
+}
+
+func TestArtemis_SeveralConsumersShareTheKeys(t *testing.T) {
+	t.Parallel()
+	p := realQueue(t, testenv.Artemis(t).URL(), nil)
+	p.cfg.Prefetch = 1
+	p.send(t, "a", "b")
+	for _, key := range []string{"a", "b"} {
+		if got := receive(t, open(t, p.cfg), 1)[0].Key; got != key {
+			t.Errorf("received the key %q, want %q", got, key)
+		}
+	}
+}
