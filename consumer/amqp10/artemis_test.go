@@ -74,10 +74,11 @@ func TestArtemis_AStandbyIsHealthyAndTakesOverInOrder(t *testing.T) {
 		t.Errorf("the first client received %q and logged %q", got, active.log.String())
 	}
 
-	standby := startWaiter(t.Context(), t, open(t, p.cfg))
+	c := open(t, p.cfg)
+	standby := startWaiter(t.Context(), t, c)
 	proxy.Refuse()
-	if got := standby.first(t); got != "0" {
-		t.Errorf("the standby received %q first", got)
+	if got := standby.first(t) + string(receive(t, c, 1)[0].Payload); got != "01" {
+		t.Errorf("the standby received %q", got)
 	}
 	if log := standby.log.String(); strings.Count(log, "standing by") != 1 || !strings.Contains(log, "taking over") || strings.Contains(log, "WARN") {
 		t.Errorf("the standby logged:\n%s", log)

@@ -261,11 +261,12 @@ func TestArtemis_ReadsTheQueueOfATopicButNotTheTopic(t *testing.T) {
 	p, topic := realQueue(t, testenv.Artemis(t).URL(), nil), "t-"+rand.Text()
 	_ = wantFailure(t, open(t, amqp10.Config{URL: p.cfg.URL, Queue: "topic://" + topic}), "name a durable queue")
 
-	p.cfg.Queue = "topic://" + topic + "::billing" // sending to it creates the subscription
+	subscription := topic + "::" + rand.Text() // a queue's name is unique in the whole server
+	p.cfg.Queue = "topic://" + subscription    // sending to it creates the subscription
 	p.send(t, "k")
 	p.cfg.Queue = "topic://" + topic
 	p.send(t, "k")
-	receive(t, open(t, amqp10.Config{URL: p.cfg.URL, Queue: topic + "::billing"}), 2)
+	receive(t, open(t, amqp10.Config{URL: p.cfg.URL, Queue: subscription}), 2)
 }
 
 func TestRabbitMQ_RefusesAQueueThatWouldLoseOrReorder(t *testing.T) {
