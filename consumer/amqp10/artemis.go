@@ -42,7 +42,7 @@ func (s *subscription) attachToArtemis(ctx context.Context) (*amqp.Session, *amq
 		return nil, nil, err
 	}
 	// Reading the queue's settings would need the permission to manage the server. A second link
-	// shows as much, and gets no message group because it has no credit.
+	// shows as much, and Artemis assigns no message group to a link without credit.
 	if s.attachAndDetach() == nil {
 		s.log.Warn("the queue admits several consumers, so Artemis can reorder, corrupt or lose events when a connection breaks",
 			"queue", s.cfg.Queue, "hint", "set the queue's max-consumers to 1; further processes then stand by")

@@ -205,7 +205,7 @@ func (s *subscription) watch(ctx context.Context) {
 }
 
 // probe begins a session. On RabbitMQ it also attaches a link without credit, for which a quorum queue
-// needs its majority. Other servers might assign message groups to such a link.
+// needs its majority. Other servers might refuse such a link, or assign message groups to it.
 func (s *subscription) probe() error {
 	if s.conn.Server == amqp10conn.RabbitMQ {
 		return s.attachAndDetach()
