@@ -13,7 +13,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/sns v1.50.2
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.2
 	github.com/aws/smithy-go v1.31.2
-	github.com/postrider/postrider v0.0.0-20270104164236-43e521f74776
+	github.com/postrider/postrider v0.0.0-20270104193840-b6e126716019
 	github.com/postrider/postrider/outbox v0.0.0-20270103085920-c350931c7b88
 )
 

@@ -7,7 +7,7 @@ go 1.26.0
 require (
 	cloud.google.com/go/iam v1.5.3
 	cloud.google.com/go/pubsub/v2 v2.3.0
-	github.com/postrider/postrider v0.0.0-20270104164236-43e521f74776
+	github.com/postrider/postrider v0.0.0-20270104193840-b6e126716019
 	github.com/postrider/postrider/outbox v0.0.0-20270103085920-c350931c7b88
 	google.golang.org/api v0.258.0
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20251213004720-97cd9d5aeac2

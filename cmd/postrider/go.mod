@@ -20,7 +20,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20270104164236-43e521f74776
+	github.com/postrider/postrider v0.0.0-20270104193840-b6e126716019
 	github.com/postrider/postrider/broker/aws v0.0.0-20270104165243-546a86126c30
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270104165243-546a86126c30
 	github.com/postrider/postrider/outbox v0.0.0-20270103085920-c350931c7b88
