@@ -21,8 +21,8 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
 	github.com/postrider/postrider v0.0.0-20270104193840-b6e126716019
-	github.com/postrider/postrider/broker/aws v0.0.0-20270104165243-546a86126c30
-	github.com/postrider/postrider/broker/pubsub v0.0.0-20270104165243-546a86126c30
+	github.com/postrider/postrider/broker/aws v0.0.0-20270104193900-a9b215f95c8e
+	github.com/postrider/postrider/broker/pubsub v0.0.0-20270104193900-a9b215f95c8e
 	github.com/postrider/postrider/outbox v0.0.0-20270103085920-c350931c7b88
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
