@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -137,7 +138,7 @@ const (
 // checkSchema refuses a PostgreSQL pool that works outside "public" while Names.Schema is empty.
 // Postrider ignores search_path, so applications that differ only in their search_path would
 // share the tables in "public" and relay each other's events. After one success, checkSchema no
-// longer uses the pool. A refusal is marked with [relay.Misconfigured].
+// longer uses the pool. A refusal is marked with [errclass.Misconfigured].
 func (s *Service[T]) checkSchema(ctx context.Context) error {
 	if s.cfg.Names.Schema != "" || !sqldialect.For(s.db.Dialect()).SearchPath || s.schemaChecked.Load() {
 		return nil
@@ -149,10 +150,10 @@ func (s *Service[T]) checkSchema(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("read the current schema through the application's pool: %w", err)
 	case schema == "":
-		return relay.Misconfigured(errors.New(`the pool's search_path names no schema that exists and that its role may use, and Config.Names.Schema is empty ` +
+		return errclass.Misconfigured(errors.New(`the pool's search_path names no schema that exists and that its role may use, and Config.Names.Schema is empty ` +
 			`(hint: set Names.Schema to the schema for Postrider's tables, or to "public" to use that schema on purpose)`))
 	case schema != "public":
-		return relay.Misconfigured(fmt.Errorf(`the pool's current schema is %[1]q, but Config.Names.Schema is empty, so Postrider would use the tables in "public" `+
+		return errclass.Misconfigured(fmt.Errorf(`the pool's current schema is %[1]q, but Config.Names.Schema is empty, so Postrider would use the tables in "public" `+
 			`(hint: set Names.Schema to %[1]q, or to "public" to use that schema on purpose)`, schema))
 	}
 	s.schemaChecked.Store(true)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // # Preview and confirmation
@@ -163,7 +163,7 @@ func (a actions) control(action string, do func(context.Context, operatorSession
 func (r request) target(ctx context.Context) (operate.Target, error) {
 	t := operate.Target{Kind: r.Get("kind"), Name: r.Get("name"), Branch: r.Get("branch")}
 	if t.Kind == "topic" && r.Has("branch") {
-		t.Kind = relay.ControlBranch
+		t.Kind = storeapi.ControlBranch
 	}
 	if err := t.Validate(); err != nil {
 		return t, err

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
@@ -158,7 +159,7 @@ func failureOf(err error) failure {
 	if f, ok := errors.AsType[failure](err); ok {
 		return f
 	}
-	f := failure{http.StatusServiceUnavailable, relay.CleanText(err.Error(), 2000), cmp.Or(relay.HintOf(err), "try again; Doctor examines the database")}
+	f := failure{http.StatusServiceUnavailable, errclass.CleanText(err.Error(), 2000), cmp.Or(relay.HintOf(err), "try again; Doctor examines the database")}
 	switch _, refused := errors.AsType[operate.Refusal](err); {
 	case refused:
 		f.status = http.StatusBadRequest

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/admin"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestAPI_S18_S19_FromTroubleToCalm(t *testing.T) {
@@ -18,7 +18,7 @@ func TestAPI_S18_S19_FromTroubleToCalm(t *testing.T) {
 		w.serve(admin.Config{Actions: true})
 		w.trouble()
 		w.await("status", "concerns.*.kind databases.0.relays.*.host", "stuck dead relay-1")
-		head := w.get("held").has("events.*.id events.0.key more", "2 "+relay.HashKey(canary+"-order")+" false")
+		head := w.get("held").has("events.*.id events.0.key more", "2 "+naming.HashKey(canary+"-order")+" false")
 		w.get("causes").has("causes.*.topic causes.*.events", "mails 2")
 		w.get("event?id=3").has("event.held reasons.0.code trace_id", "behind head_blocked "+trace)
 		w.get("neighbours?id=2").has("events.*.type events.*.state", "placed bad paid delivered held held")

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
-	"github.com/postrider/postrider/relay"
 )
 
 // eventViews answers the requests that list and show events.
@@ -78,7 +78,7 @@ func (r request) filter(ctx context.Context, others ...string) (f operate.Filter
 func (c Config) hideKeys(events ...operate.Event) []operate.Event {
 	for i := range events {
 		if !c.PlainKeys {
-			events[i].Key = relay.HashKey(events[i].Key)
+			events[i].Key = naming.HashKey(events[i].Key)
 		}
 	}
 	return list(events)

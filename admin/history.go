@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
@@ -112,7 +113,7 @@ func (t *topicRates) add(d relay.DatabaseStatus, now time.Time, limit int) []top
 	rates := []topicRate{}
 	for topic, n := range current.counts {
 		rate := topicRate{Delivered: n}
-		rate.Topic, rate.Branch = relay.CutBranch(topic)
+		rate.Topic, rate.Branch = naming.CutBranch(topic)
 		if passed := now.Sub(base.at); passed >= fineStep {
 			rate.PerSecond = new(float64(max(n-base.counts[topic], 0)) / passed.Seconds())
 		}

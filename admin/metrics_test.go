@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func metricsOf(t *testing.T, s relay.Status, cfg admin.Config) string {
@@ -29,7 +30,7 @@ func has(t *testing.T, text string, lines ...string) {
 }
 
 func example() relay.Status {
-	var h relay.Histogram
+	var h driver.Histogram
 	h.Observe(3 * time.Millisecond)
 	database := func(name string, pending int64, oldest float64) relay.DatabaseStatus {
 		return relay.DatabaseStatus{

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/servicedb"
@@ -92,7 +93,7 @@ func (o *source) session(schema string) (d operatorSession, err error) {
 	if o == nil || o.Database.Store == nil {
 		return d, errNoTables
 	}
-	if schema != "" && (o.Hub == "" || schema != o.Hub && !relay.MatchTopic(o.Names.Schema, schema)) {
+	if schema != "" && (o.Hub == "" || schema != o.Hub && !naming.MatchTopic(o.Names.Schema, schema)) {
 		return d, failure{http.StatusNotFound, "the relay does not serve this schema", "name one that matches the database's pattern"}
 	}
 	backend, err := o.backend(schema)

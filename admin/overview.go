@@ -13,7 +13,9 @@ import (
 
 	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
 )
@@ -102,7 +104,7 @@ func (m *monitor) eachDatabase(ctx context.Context, do func(context.Context, rel
 }
 
 func count(ctx context.Context, store relay.Store, d *relay.DatabaseStatus) {
-	reporter, ok := store.(relay.Reporter)
+	reporter, ok := store.(storeapi.Reporter)
 	if !ok {
 		return
 	}
@@ -112,7 +114,7 @@ func count(ctx context.Context, store relay.Store, d *relay.DatabaseStatus) {
 		return
 	}
 	d.Report = new(report.WithBranches())
-	if many, ok := store.(relay.MultiSchema); ok {
+	if many, ok := store.(storeapi.MultiSchema); ok {
 		d.SchemaTroubles = many.Troubles()
 	}
 }
@@ -162,7 +164,7 @@ func (o *source) complete(ctx context.Context, d *database) error {
 	}
 	read := map[string]bool{o.Hub: true}
 	for _, t := range d.Topics {
-		schema, _ := relay.SplitTopic(t.Topic)
+		schema, _ := naming.SplitTopic(t.Topic)
 		if read[schema] || len(read) > pausedSchemas {
 			continue
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestOverview_NoTroubleLooksLikeCalm(t *testing.T) {
@@ -32,7 +33,7 @@ func TestOverview_NoTroubleLooksLikeCalm(t *testing.T) {
 		{"down note", status{Report: empty, SchemaTroubles: []relay.SchemaTrouble{{Served: true}, {}}}},
 		{"stuck paused", status{Report: empty, NoRoute: []string{"t"}, Paused: []string{"topic u"}}},
 		{"stuck dead", status{Report: &relay.Report{BlockedKeys: 1, HeldEvents: 1, DeadEvents: 1}}},
-		{"stuck stuck", status{Report: &relay.Report{LeftOutEvents: 3, LeftOut: []relay.LeftOut{{Events: 1}, {Events: 2}}}}},
+		{"stuck stuck", status{Report: &relay.Report{LeftOutEvents: 3, LeftOut: []driver.LeftOut{{Events: 1}, {Events: 2}}}}},
 		{"", status{Report: empty, Capture: &relay.CaptureStatus{}}},
 		{"loss unknown", status{Report: empty, Capture: &relay.CaptureStatus{Losses: []relay.Finding{{Problem: "no trigger"}}, Unchecked: "hidden"}}},
 		{"note", status{Report: &relay.Report{HeldEvents: 1}}},

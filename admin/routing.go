@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
 )
@@ -217,7 +218,7 @@ func routeState(x exit, routes []relay.Route, b *brokerView, databases []*databa
 	for _, d := range databases {
 		for _, dest := range d.live.Destinations {
 			serves := func(r relay.Route) bool { return r.Broker == dest.Broker && (r.Database == "" || r.Database == d.Name) }
-			produces := func(r relay.Route) bool { return serves(r) && relay.MatchTopic(destinationPattern(r), dest.Name) }
+			produces := func(r relay.Route) bool { return serves(r) && naming.MatchTopic(destinationPattern(r), dest.Name) }
 			switch {
 			case !serves(r), dest.Branch != "" && dest.Branch != x.Name:
 			case destinationPattern(r) == dest.Name:
@@ -267,11 +268,11 @@ func (s *Server) assignTopics(routes []relay.Route, exits []exit, views []routeV
 		add := func(name, branch string, delivered, pending int64) {
 			schema, topic := "", name
 			if o := s.inventory.Load().outbox(d.Name); o != nil && o.Hub != "" {
-				schema, topic = relay.SplitTopic(name)
+				schema, topic = naming.SplitTopic(name)
 			}
 			route := slices.IndexFunc(routes, func(r relay.Route) bool {
-				return (r.Database == "" || r.Database == d.Name) && relay.MatchTopic(r.Topic, topic) &&
-					(r.Schema == "" || schema != "" && relay.MatchTopic(r.Schema, schema))
+				return (r.Database == "" || r.Database == d.Name) && naming.MatchTopic(r.Topic, topic) &&
+					(r.Schema == "" || schema != "" && naming.MatchTopic(r.Schema, schema))
 			})
 			i := slices.IndexFunc(exits, func(x exit) bool {
 				return x.route == route && (x.Name == branch || slices.Contains(x.Formerly, branch))

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
@@ -138,7 +139,7 @@ func (w window) traffic(mostTopics int) traffic {
 		for _, d := range byTopic[topic.Topic] {
 			topic.Trend[steps.index(d.At)]++
 		}
-		topic.Topic, topic.Branch = relay.CutBranch(topic.Topic)
+		topic.Topic, topic.Branch = naming.CutBranch(topic.Topic)
 	}
 	return t
 }
@@ -247,7 +248,7 @@ func (s *Server) counts(ctx context.Context, r request) (any, error) {
 // reportOfSchema adds up the topics of one schema of a pattern.
 func reportOfSchema(all relay.Report, schema string) (sum relay.Report) {
 	for _, t := range all.Topics {
-		if strings.HasPrefix(t.Topic, relay.SchemaPrefix(schema)) {
+		if strings.HasPrefix(t.Topic, naming.SchemaPrefix(schema)) {
 			sum.PendingEvents += t.PendingEvents
 			sum.HeldEvents += t.HeldEvents
 			sum.ScheduledEvents += t.ScheduledEvents

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/outbox/inbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // refusal is an error of this very event: its handler's answer, or what it is. Every
@@ -213,7 +213,7 @@ func (c *Consumer) rollBack(ctx context.Context, tx transaction, err error) erro
 // late marks what failed after the end of its time, which took the transaction with it:
 // that says nothing about the event.
 func late(err error) error {
-	return relay.Unavailable(guessedOutage{fmt.Errorf("out of time: %w", err)})
+	return errclass.Unavailable(guessedOutage{fmt.Errorf("out of time: %w", err)})
 }
 
 // judge says whose fault a handler's error is.
@@ -221,18 +221,18 @@ func (c *Consumer) judge(err error) error {
 	switch _, panicked := errors.AsType[*panicError](err); {
 	case panicked:
 		return &refusal{classPanic, err}
-	case relay.IsPermanent(err):
+	case errclass.IsPermanent(err):
 		return &refusal{classPermanent, err}
-	case relay.IsRejected(err):
+	case errclass.IsRejected(err):
 		return &refusal{classRejected, err}
-	case relay.IsUnavailable(err):
+	case errclass.IsUnavailable(err):
 		return err
 	}
 	switch c.db.ClassifyHandler(err) {
 	case inboxdb.Refused:
 		return &refusal{classRejected, err}
 	case inboxdb.Unavailable: // the database, or another server that the handler talks to
-		return relay.Unavailable(guessedOutage{err})
+		return errclass.Unavailable(guessedOutage{err})
 	default:
 		return err
 	}

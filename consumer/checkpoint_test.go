@@ -13,11 +13,11 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/memory"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
 )
 
 // memoryLog is a client and its log. The message at offset n has the id n and the key n % 3.
@@ -126,7 +126,7 @@ func inLogWorld(t *testing.T, test func(w *logWorld)) {
 			records: records{inbox: map[string]bool{}, dead: map[string]inboxdb.DeadLetter{}, positions: sourcelog.Positions{}},
 			apply: func(tx *memoryTx, e consumer.Event) error {
 				if e.ID == w.failing {
-					return relay.Unavailable(errors.New("not now"))
+					return errclass.Unavailable(errors.New("not now"))
 				}
 				tx.applied = append(tx.applied, e.ID)
 				return nil

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/outage"
-	"github.com/postrider/postrider/relay"
 )
 
 // Consumer applies what one client receives.
@@ -204,7 +204,7 @@ func (c *Consumer) extend(ctx context.Context, e Extender) {
 	}
 }
 
-func text(err error) string { return relay.CleanText(err.Error(), 1000) }
+func text(err error) string { return errclass.CleanText(err.Error(), 1000) }
 
 // checkID is the id that a check inserts into the inbox.
 const checkID = "postrider:check"
@@ -226,7 +226,7 @@ func (c *Consumer) check(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			return relay.Rejected(errChecked)
+			return errclass.Rejected(errChecked)
 		})
 		if errors.Is(err, errChecked) {
 			c.database.Succeed()

@@ -14,9 +14,9 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/memory"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox/inbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -72,7 +72,7 @@ func TestS105_CopiesAtTheSameTime(t *testing.T) {
 						return err
 					}
 					if calls.Add(1)%5 == 0 {
-						return relay.RetryAfter(errors.New("the winner rolls back"), time.Millisecond)
+						return errclass.RetryAfter(errors.New("the winner rolls back"), time.Millisecond)
 					}
 					return nil
 				}, func(c *consumer.Config) { c.Concurrency, c.MaxAttempts = 4, 1 })
@@ -108,7 +108,7 @@ func TestDatabases(t *testing.T) {
 				if err := note(ctx, tx, e); err != nil || e.ID == "1" {
 					return err
 				}
-				return relay.Permanent(errors.New("no such order"))
+				return errclass.Permanent(errors.New("no such order"))
 			})
 			testutil.Eventually(t, "all is acknowledged", func() bool { return w.queue.Len() == 0 })
 			stop()

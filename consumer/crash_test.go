@@ -13,9 +13,9 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/memory"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -93,7 +93,7 @@ func TestCrash_BystandersRunAloneAndFailuresThatReturnAreNotCounted(t *testing.T
 			t.Errorf("%s does not run alone", e.ID)
 		}
 		if e.ID == "suspect0000" && tries.Add(1) <= 2 {
-			return relay.Unavailable(errors.New("away"))
+			return errclass.Unavailable(errors.New("away"))
 		}
 		return note(ctx, tx, e)
 	}, oneCrash, func(c *consumer.Config) { c.Concurrency = 4 })
@@ -137,7 +137,7 @@ func TestCrash_ASuspectThatKeepsFailingHoldsUpNoOtherKey(t *testing.T) {
 		if tries.Add(1) > 3 {
 			<-t.Context().Done()
 		}
-		return relay.Unavailable(errors.New("away"))
+		return errclass.Unavailable(errors.New("away"))
 	}, oneCrash, func(c *consumer.Config) { c.Concurrency = 2 })
 	testutil.Eventually(t, "its fourth try hangs", func() bool { return tries.Load() > 3 })
 	w.send("b", "other")

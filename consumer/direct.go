@@ -10,11 +10,12 @@ import (
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/calls"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/excerpt"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/outbox/inbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // direct implements [inboxdb.Direct], for the handlers that a relay calls without a broker.
@@ -43,7 +44,7 @@ func (d direct) Decode(delivery Delivery) (Event, error) {
 // Try repeats a transaction that another was in the way of, because the relay would take that
 // for an outage of the whole topic. It stops well before the timeout, which could use an attempt.
 func (d direct) Try(ctx context.Context, e Event) error {
-	j, repeatUntil := &job{event: e}, time.Now().Add(relay.RequestTimeout(ctx)/3)
+	j, repeatUntil := &job{event: e}, time.Now().Add(ability.RequestTimeout(ctx)/3)
 	err := d.c.apply(ctx, j, e)
 	for d.isConflict(err) && time.Now().Before(repeatUntil) && wait(ctx, nil, d.c.hindered(j, time.Now(), err)) {
 		err = d.c.apply(ctx, j, e)
@@ -60,7 +61,7 @@ func (d direct) isConflict(err error) bool {
 	if _, refused := errors.AsType[*refusal](err); refused || err == nil {
 		return false
 	}
-	return !relay.IsUnavailable(err) && d.c.db.Classify(err) == inboxdb.Busy
+	return !errclass.IsUnavailable(err) && d.c.db.Classify(err) == inboxdb.Busy
 }
 
 func (d direct) TryWithoutTx(ctx context.Context, e Event, call func(context.Context) error) error {
@@ -87,7 +88,7 @@ func (d direct) outcome(ctx context.Context, e *Event, err error) error {
 		if timedOut(err) {
 			return calls.TimedOut(causeOf(err, e))
 		}
-		outage := relay.RetryAfter(causeOf(err, e), relay.RetryDelay(err))
+		outage := errclass.RetryAfter(causeOf(err, e), errclass.RetryDelay(err))
 		if markedAsOutage(err) || neverConnected(err) {
 			return calls.Excused{Err: outage}
 		}
@@ -103,9 +104,9 @@ func (d direct) outcome(ctx context.Context, e *Event, err error) error {
 	// In a rolling update, the next version may read a payload that this one cannot.
 	awaitsUpdate := errors.Is(r, errUndecodable) && !ability.AttemptOf(ctx).Drain
 	if r.class == classPermanent && !awaitsUpdate {
-		return relay.Declined(causeOf(r.err, e))
+		return errclass.Declined(causeOf(r.err, e))
 	}
-	return relay.Rejected(causeOf(r.err, e))
+	return errclass.Rejected(causeOf(r.err, e))
 }
 
 // guessedOutage is a handler's error that only looks like an outage: the handler has not marked it.
@@ -115,7 +116,7 @@ func (g guessedOutage) Unwrap() error { return g.error }
 
 func markedAsOutage(err error) bool {
 	_, guessed := errors.AsType[guessedOutage](err)
-	return relay.IsUnavailable(err) && !guessed
+	return errclass.IsUnavailable(err) && !guessed
 }
 
 // neverConnected reports whether a call has got no transaction, or no connection to another server.
@@ -143,7 +144,7 @@ func timedOut(err error) bool {
 // causeOf returns the error that the outbox stores. A handler's text often quotes a single field of
 // the payload, which the relay's own mask does not find.
 func causeOf(err error, e *Event) error {
-	event := &relay.Event{Key: e.Key, Payload: e.Payload, Headers: e.Headers}
+	event := &driver.Event{Key: e.Key, Payload: e.Payload, Headers: e.Headers}
 	return errors.New(excerpt.Of([]byte(conceal(err, e)), event, nil))
 }
 

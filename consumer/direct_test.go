@@ -12,10 +12,12 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/local"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestLocal_OnlyASlowEventUsesAttemptsAtItsTimeout(t *testing.T) {
@@ -44,7 +46,7 @@ func TestLocal_OnlyASlowEventUsesAttemptsAtItsTimeout(t *testing.T) {
 		"a dialer's deadline":    {handle: atOnce(&net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded})},
 		"a lasting conflict":     {handle: lockTimeout},
 		"a failed connection":    {handle: atTimeout(&net.OpError{Op: "dial", Err: errDisconnected})},
-		"the handler's own mark": {handle: atTimeout(relay.Unavailable(errors.New("the mail server is down")))},
+		"the handler's own mark": {handle: atTimeout(errclass.Unavailable(errors.New("the mail server is down")))},
 		"no free connection":     {begin: atTimeout(context.DeadlineExceeded)},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -56,7 +58,7 @@ func TestLocal_OnlyASlowEventUsesAttemptsAtItsTimeout(t *testing.T) {
 					db.begin, db.wait = nil, nil
 					testutil.Must(t, publish(other))
 					db.begin, db.wait = c.begin, c.handle
-					counted = relay.IsRejected(publish("slow")) || counted
+					counted = errclass.IsRejected(publish("slow")) || counted
 				}
 				if counted != c.counts {
 					t.Errorf("an attempt was used: %t", counted)
@@ -80,7 +82,7 @@ func localHandler(t *testing.T, db *memoryDB) (publish func(id string) error) {
 	return func(id string) error {
 		defer synctest.Wait()
 		defer time.Sleep(timeout)
-		e := relay.Event{DedupID: id, Headers: map[string]string{"ce-specversion": "1.0", "ce-id": id}}
-		return broker.Publish(relay.WithRequestTimeout(t.Context(), timeout), []relay.Event{e})[0]
+		e := driver.Event{DedupID: id, Headers: map[string]string{"ce-specversion": "1.0", "ce-id": id}}
+		return broker.Publish(ability.WithRequestTimeout(t.Context(), timeout), []driver.Event{e})[0]
 	}
 }

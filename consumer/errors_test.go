@@ -6,11 +6,11 @@ import (
 	"os"
 	"testing"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 type stateError string
@@ -35,7 +35,7 @@ func TestErrors_MeanWhatTheyDoInTheOtherLanguages(t *testing.T) {
 		if class := sqldialect.For(dialect).ClassifyHandler(failure); class != classes[c.Means] || timedOut(failure) != (c.Means == "timeout") {
 			t.Errorf("%s: class %v and timeout %t, want a %s", c.Name, class, timedOut(failure), c.Means)
 		}
-		if timedOut(relay.Unavailable(failure)) {
+		if timedOut(errclass.Unavailable(failure)) {
 			t.Errorf("%s: the handler's own mark was overruled", c.Name)
 		}
 	}

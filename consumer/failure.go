@@ -5,10 +5,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/mask"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/outage"
 	"github.com/postrider/postrider/internal/property"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // refused counts an event's refusal. It returns how long to wait before the next try,
@@ -32,13 +35,13 @@ func (c *Consumer) refused(j *job, r *refusal) (dead *refusal, delay time.Durati
 func (c *Consumer) hindered(j *job, began time.Time, err error) time.Duration {
 	c.counts.hindered.Add(1)
 	switch {
-	case relay.IsUnavailable(err): // the handler's word on something else than the database
+	case errclass.IsUnavailable(err): // the handler's word on something else than the database
 		j.hindered++
 		if j.hindered&(j.hindered-1) == 0 { // the first, second, fourth … time
 			c.cfg.Logger.Warn("event waits for what its handler needs", "topic", j.event.Topic, "key", c.safeKey(&j.event), "event", j.event.ID,
 				"error", conceal(err, &j.event))
 		}
-		return max(relay.RetryDelay(err), min(backoff(j.hindered), longestWait))
+		return max(errclass.RetryDelay(err), min(backoff(j.hindered), longestWait))
 	case c.db.Classify(err) == inboxdb.Busy:
 		j.hindered++ // somebody may have a lock for an hour
 		return outage.Jitter(min(5*time.Millisecond<<min(j.hindered, 10), time.Second))
@@ -53,12 +56,12 @@ func (c *Consumer) safeKey(e *Event) string {
 	if c.cfg.PlainKeys {
 		return e.Key
 	}
-	return relay.HashKey(e.Key)
+	return naming.HashKey(e.Key)
 }
 
 // conceal is an error's text without what it quotes of the event.
 func conceal(err error, e *Event) string {
-	return relay.Conceal(err, &relay.Event{Key: e.Key, Payload: e.Payload, Headers: property.Beside(e.Headers, e.Properties)})
+	return mask.Conceal(err, &driver.Event{Key: e.Key, Payload: e.Payload, Headers: property.Beside(e.Headers, e.Properties)})
 }
 
 // tries counts rejections by event, so that they survive a message that was handed

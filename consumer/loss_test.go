@@ -14,9 +14,9 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/memory"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -27,7 +27,7 @@ func newMemoryDB() *memoryDB {
 		apply: func(tx *memoryTx, e consumer.Event) error {
 			tx.applied = append(tx.applied, e.ID)
 			if e.ID == "bad" {
-				return relay.Permanent(errors.New("no such customer"))
+				return errclass.Permanent(errors.New("no such customer"))
 			}
 			return nil
 		},

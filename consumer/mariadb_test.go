@@ -13,8 +13,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
 )
 
 // TestMariaDB_ARowThatChanged: handlers of two events that read and change the same row get
@@ -92,7 +92,7 @@ func TestMariaDB_AnIgnoredDeadlockRevivesNothing(t *testing.T) {
 	t.Parallel()
 	w := newMariaDBWorld(t)
 	w.send("k", "1")
-	w.start(t, func(context.Context, *sql.Tx, consumer.Event) error { return relay.Permanent(errors.New("no")) })
+	w.start(t, func(context.Context, *sql.Tx, consumer.Event) error { return errclass.Permanent(errors.New("no")) })
 	testutil.Eventually(t, "it is dead", func() bool { return w.queue.Len() == 0 })
 	c, _ := w.start(t, w.careless(t))
 	if err := c.Revive(t.Context(), "1"); err == nil || w.text(t, changes) != "" {
@@ -112,7 +112,7 @@ ALTER TABLE inbox_dead ADD CONSTRAINT picky FOREIGN KEY (identity) REFERENCES kn
 	testutil.Must(t, err)
 	w.send("k", "1")
 	var log testutil.Buffer
-	w.start(t, func(context.Context, *sql.Tx, consumer.Event) error { return relay.Permanent(errors.New("no")) },
+	w.start(t, func(context.Context, *sql.Tx, consumer.Event) error { return errclass.Permanent(errors.New("no")) },
 		func(c *consumer.Config) { c.Logger = log.Logger() })
 	testutil.Eventually(t, "the refusal is logged", func() bool { return strings.Contains(log.String(), "picky") || w.queue.Len() == 0 })
 	_, err = w.db.ExecContext(t.Context(), `INSERT INTO known VALUES ('1')`)

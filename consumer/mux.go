@@ -9,8 +9,8 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/typetable"
-	"github.com/postrider/postrider/relay"
 )
 
 // Mux chooses a handler by the event's type. T is the transaction type: *sql.Tx or pgx.Tx.
@@ -59,12 +59,12 @@ func (m *Mux[T]) Ignore(eventTypes ...string) {
 func (m *Mux[T]) Len() int { return typetable.Of(m).Len() }
 
 // Apply calls the handler for the event's type. If there is none, it returns an error that is
-// marked with [relay.Permanent].
+// marked with [errclass.Permanent].
 func (m *Mux[T]) Apply(ctx context.Context, tx T, e Event) error {
 	if entry, found := typetable.Of(m).Find(e.Type); found {
 		return entry.Handler(ctx, tx, e)
 	}
-	return relay.Permanent(fmt.Errorf("no handler for event type %q (hint: register one, or ignore the type)", e.Type))
+	return errclass.Permanent(fmt.Errorf("no handler for event type %q (hint: register one, or ignore the type)", e.Type))
 }
 
 var errUndecodable = errors.New("cannot decode the payload")
@@ -82,7 +82,7 @@ func On[T, P any](m *Mux[T], eventType string, handler func(ctx context.Context,
 	m.Handle(eventType, func(ctx context.Context, tx T, e Event) error {
 		var payload P
 		if err := decodeJSON(e.Payload, &payload); err != nil {
-			return relay.Permanent(fmt.Errorf("%w of event type %q into %v: %w", errUndecodable, e.Type, reflect.TypeFor[P](), err))
+			return errclass.Permanent(fmt.Errorf("%w of event type %q into %v: %w", errUndecodable, e.Type, reflect.TypeFor[P](), err))
 		}
 		return handler(ctx, tx, payload, e)
 	})

@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 func TestMux_ChoosesTheMostSpecificHandler(t *testing.T) {
 	t.Parallel()
 	var mux consumer.Mux[*string]
-	if err := mux.Apply(t.Context(), nil, consumer.Event{Type: "order.placed"}); !relay.IsPermanent(err) {
+	if err := mux.Apply(t.Context(), nil, consumer.Event{Type: "order.placed"}); !errclass.IsPermanent(err) {
 		t.Errorf("unknown type: got %v, want a permanent error", err)
 	}
 	for _, pattern := range []string{"*", "order.*", "order.placed"} {
@@ -73,7 +73,7 @@ func TestOn_NeverPassesWhatDidNotDecode(t *testing.T) {
 		if strings.Contains(fmt.Sprint(err), "null") {
 			t.Errorf("%s %q: the consumer would mask a word of the error %q", c.eventType, c.payload, err)
 		}
-		if got != c.want || relay.IsPermanent(err) != (c.want == "") || strings.Contains(fmt.Sprint(err), "4242") {
+		if got != c.want || errclass.IsPermanent(err) != (c.want == "") || strings.Contains(fmt.Sprint(err), "4242") {
 			t.Errorf("%s %q: the handler saw %q, error %v; want %q and no payload in the error", c.eventType, c.payload, got, err, c.want)
 		}
 	}

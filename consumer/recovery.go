@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sourcelog"
-	"github.com/postrider/postrider/relay"
 )
 
 // This file has the checkpointer's work for the partitions that the [gate] holds.
@@ -43,7 +43,7 @@ func (k *checkpointer) release(ctx context.Context) (failure error) {
 		}
 	}
 	if failure != nil {
-		failure = relay.Hint(failure, "see docs/guides/consumers.md#restores-and-failovers; IgnorePositions continues without those events")
+		failure = errclass.Hint(failure, "see docs/guides/consumers.md#restores-and-failovers; IgnorePositions continues without those events")
 	}
 	return failure
 }

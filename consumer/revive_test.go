@@ -15,10 +15,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/pgxinbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -168,7 +168,7 @@ func TestIDsPerSource_TheSameIDOfTwoSourcesIsNoRepeat(t *testing.T) {
 	var mended atomic.Bool
 	c, _ := w.start(t, func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
 		if e.Source == "postrider/west" && !mended.Load() {
-			return relay.Permanent(errors.New("no"))
+			return errclass.Permanent(errors.New("no"))
 		}
 		return note(ctx, tx, e)
 	}, func(c *consumer.Config) { c.IDsPerSource = true })

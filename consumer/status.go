@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/outage"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // Status is what a consumer knows of itself.
@@ -35,14 +35,14 @@ type Status struct {
 
 	// ApplySeconds is the duration of applied events' transactions, LagSeconds the time
 	// from their insert into the outbox to their commit here.
-	ApplySeconds, LagSeconds relay.HistogramSnapshot `json:"-"`
+	ApplySeconds, LagSeconds driver.HistogramSnapshot `json:"-"`
 }
 
 type counters struct {
 	received, applied, repeated, dead, rejected, hindered, returned atomic.Int64
 	// waiting is a gauge.
 	waiting        atomic.Int64
-	applyTime, lag relay.Histogram
+	applyTime, lag driver.Histogram
 }
 
 // Status reports. It asks neither broker nor database.

@@ -15,9 +15,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -112,8 +113,8 @@ func TestUnavailableIsNeverCounted(t *testing.T) {
 	t.Parallel()
 	w := newSQLiteWorld(t)
 	for i, err := range []error{
-		relay.RetryAfter(errors.New("bank closed"), time.Millisecond),
-		relay.Unavailable(errors.New("bank away")),
+		errclass.RetryAfter(errors.New("bank closed"), time.Millisecond),
+		errclass.Unavailable(errors.New("bank away")),
 		fmt.Errorf("call the bank: %w", &net.OpError{Op: "dial", Err: errors.New("refused")}),
 		context.DeadlineExceeded,
 	} {
@@ -271,7 +272,7 @@ func TestPrivacy(t *testing.T) {
 		case e.ID == "panics":
 			panic(text)
 		case e.ID == "waits" && seen[e.ID] == 1:
-			return relay.RetryAfter(errors.New(text), time.Millisecond)
+			return errclass.RetryAfter(errors.New(text), time.Millisecond)
 		case e.ID == "waits":
 			return nil
 		}
@@ -284,7 +285,7 @@ func TestPrivacy(t *testing.T) {
 			t.Errorf("%q is in\n%s", secret, all)
 		}
 	}
-	if !strings.Contains(all, relay.HashKey(key)) {
+	if !strings.Contains(all, naming.HashKey(key)) {
 		t.Errorf("no hashed key in\n%s", all)
 	}
 	if n := w.text(t, `SELECT count(*) FROM inbox_dead WHERE payload = CAST('`+payload+`' AS BLOB) AND headers LIKE '%`+header+`%'`); n != "3" {

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
 )
 
 // countingTx is a [consumer.PgxTx] of any database, which counts its statements.
@@ -67,7 +67,7 @@ func TestWitness_CostsFewStatementsAndShowsALoss(t *testing.T) {
 				cfg.Client, cfg.Concurrency = log, 1
 				cfg.Handler = consumer.Pgx(begin, func(_ context.Context, tx *countingTx, e consumer.Event) error {
 					if e.ID == "1" {
-						return relay.Unavailable(errors.New("not now"))
+						return errclass.Unavailable(errors.New("not now"))
 					}
 					fmt.Fprintf(&handled, "%s:%d ", e.ID, tx.statements)
 					return nil

@@ -27,8 +27,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/escape"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // Tracer has a method for the field Trace of each part's Config. Safe for concurrent use.
@@ -44,12 +45,12 @@ func (*Tracer) Write(ctx context.Context, headers map[string]string) {
 	propagation.TraceContext{}.Inject(ctx, propagation.MapCarrier(headers))
 }
 
-// Publish is for relay.Config: it records a call of a broker that has just returned.
-func (t *Tracer) Publish(events []relay.Event, results []error, began time.Time) {
+// Publish is for spec.Config: it records a call of a broker that has just returned.
+func (t *Tracer) Publish(events []driver.Event, results []error, began time.Time) {
 	ended := time.Now()
 	for i, e := range events {
 		ctx, traced := writerOf(context.Background(), e.Headers)
-		if !traced || errors.Is(results[i], relay.ErrHeld) {
+		if !traced || errors.Is(results[i], errclass.ErrHeld) {
 			continue
 		}
 		topic := escape.Label(e.Topic)
@@ -115,11 +116,11 @@ func end(span trace.Span, err error, at time.Time) {
 
 func classOf(err error) string {
 	switch {
-	case relay.IsPermanent(err):
+	case errclass.IsPermanent(err):
 		return "permanent"
-	case relay.IsRejected(err):
+	case errclass.IsRejected(err):
 		return "rejected"
-	case relay.IsUnavailable(err):
+	case errclass.IsUnavailable(err):
 		return "unavailable"
 	}
 	return "_OTHER" // as the conventions spell it

@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/tracing"
 )
 
@@ -33,8 +33,8 @@ func (n *namingTracer) Start(ctx context.Context, name string, options ...trace.
 func TestPublish_EscapesControlCharacters(t *testing.T) {
 	t.Parallel()
 	var got namingTracer
-	e := relay.Event{Topic: "a\x1b\u202e", Headers: map[string]string{"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}}
-	tracing.New(namingProvider{tracer: &got}).Publish([]relay.Event{e}, []error{nil}, time.Now())
+	e := driver.Event{Topic: "a\x1b\u202e", Headers: map[string]string{"traceparent": "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"}}
+	tracing.New(namingProvider{tracer: &got}).Publish([]driver.Event{e}, []error{nil}, time.Now())
 	if len(got.names) != 2 || got.names[0] != `outbox a\x1b\u202e` || got.names[1] != `send a\x1b\u202e` {
 		t.Errorf("spans %q", got.names)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/excerpt"
 	"github.com/postrider/postrider/internal/protocol/retryafter"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
@@ -77,7 +78,7 @@ func (c *call) weigh(t *target, e *relay.Event, r *http.Request, answer *http.Re
 		err = explainTooLarge(err, r.Header)
 	}
 	if answer.StatusCode == http.StatusGone && c.Broker.cfg.DeadLetterGone {
-		err = relay.Declined(errGone)
+		err = errclass.Declined(errGone)
 	}
 	if !errors.Is(err, errInternal) && !relay.IsRejected(err) { // only these answers are about the event
 		_, _ = io.CopyN(io.Discard, answer.Body, answerBytes)
@@ -166,7 +167,7 @@ func classify(answer *http.Response, now time.Time, rejects []int) error {
 	reason := reasons[answer.Header.Get(webhooksig.HeaderRetry)]
 	switch {
 	case status == http.StatusRequestEntityTooLarge && strings.EqualFold(answer.Header.Get(webhooksig.HeaderRetry), webhooksig.RetryNever):
-		return relay.Declined(relay.Hint(errDeclined, "see the receiver's log"))
+		return errclass.Declined(relay.Hint(errDeclined, "see the receiver's log"))
 	case status == http.StatusServiceUnavailable && reason != nil:
 		err = reason
 	case wait == 0 && slices.Contains(rejects, status):

@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/internal/conn/endpoint"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/relay"
 )
@@ -169,7 +170,7 @@ func (l *secretLookup) ask(ctx context.Context, endpointURL string) ([][]byte, e
 	body, err := io.ReadAll(io.LimitReader(answer.Body, secretsBytes+1))
 	switch status := answer.StatusCode; {
 	case status == http.StatusGone:
-		return nil, relay.Declined(errRemoved)
+		return nil, errclass.Declined(errRemoved)
 	case status != http.StatusOK:
 		return nil, lookupOutage(fmt.Sprintf("answered %d %s", status, http.StatusText(status)))
 	case err != nil || len(body) > secretsBytes:

@@ -15,12 +15,13 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/amqp10"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/internal/test/servicebustest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // send publishes one event for each key, in order. Its payload is its position.
@@ -28,8 +29,8 @@ func (p place) send(t *testing.T, keys ...string) {
 	t.Helper()
 	b := p.broker(t)
 	for i, key := range keys {
-		e := relay.Event{DedupID: rand.Text(), Key: key, Destination: p.cfg.Queue, Payload: fmt.Append(nil, i)}
-		testutil.Must(t, b.Publish(t.Context(), []relay.Event{e})[0])
+		e := driver.Event{DedupID: rand.Text(), Key: key, Destination: p.cfg.Queue, Payload: fmt.Append(nil, i)}
+		testutil.Must(t, b.Publish(t.Context(), []driver.Event{e})[0])
 	}
 }
 
@@ -51,8 +52,8 @@ func wantFailure(t *testing.T, c consumer.Client, words string) error {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	_, err := c.Receive(ctx, 1)
-	if !strings.Contains(fmt.Sprint(err)+" "+relay.HintOf(err), words) {
-		t.Errorf("%v (hint: %s), want %q", err, relay.HintOf(err), words)
+	if !strings.Contains(fmt.Sprint(err)+" "+errclass.HintOf(err), words) {
+		t.Errorf("%v (hint: %s), want %q", err, errclass.HintOf(err), words)
 	}
 	return err
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
-	"github.com/postrider/postrider/relay"
 )
 
 // A link to Service Bus with an empty session filter locks the next session that has messages.
@@ -50,7 +50,7 @@ func (s *subscription) receiveSessions(ctx context.Context) error {
 			case <-ctx.Done():
 			}
 		case amqp.ErrCondNotAllowed:
-			return relay.Hint(amqp10conn.Explain(err), "order needs a queue or subscription that was created with sessions; set Shared (shared=true) if order does not matter")
+			return errclass.Hint(amqp10conn.Explain(err), "order needs a queue or subscription that was created with sessions; set Shared (shared=true) if order does not matter")
 		default:
 			return err
 		}
@@ -134,7 +134,7 @@ func keepLock(ctx context.Context, until time.Time, renew func() (time.Time, err
 		case err == nil:
 			until = next
 		case status == statusLockLost: // the server's text can quote the session id
-			return relay.Hint(&amqp10conn.StatusError{Code: status, Text: "a lock expired before it was renewed"}, "raise the lock duration of the queue or subscription")
+			return errclass.Hint(&amqp10conn.StatusError{Code: status, Text: "a lock expired before it was renewed"}, "raise the lock duration of the queue or subscription")
 		case status >= http.StatusInternalServerError, status == http.StatusRequestTimeout, amqp10conn.Condition(err) == amqp10conn.ServerBusy:
 		default:
 			return fmt.Errorf("renew a lock: %w", err)

@@ -14,8 +14,8 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
-	"github.com/postrider/postrider/relay"
 )
 
 // subscription is a connection with the links that receive. It is never repaired: when it has
@@ -98,7 +98,7 @@ func (s *subscription) prepare() (err error) {
 		return err
 	}
 	if s.address.Queue == "" {
-		return relay.Hint(errors.New("it is a topic or an exchange, which keeps nothing while the consumer is down"), "name a durable queue that is bound to it")
+		return errclass.Hint(errors.New("it is a topic or an exchange, which keeps nothing while the consumer is down"), "name a durable queue that is bound to it")
 	}
 	switch s.conn.Server {
 	case amqp10conn.ServiceBus:
@@ -120,9 +120,9 @@ func (s *subscription) checkRabbitMQ() error {
 	case err != nil:
 		return err
 	case queue.Stream:
-		return relay.Hint(errors.New("it is a stream, so events published while the consumer is down would be skipped"), "use a quorum or classic queue")
+		return errclass.Hint(errors.New("it is a stream, so events published while the consumer is down would be skipped"), "use a quorum or classic queue")
 	case !queue.SingleActiveConsumer && !s.cfg.Shared:
-		return relay.Hint(errors.New("it has no single active consumer, so several processes would break the order of keys"),
+		return errclass.Hint(errors.New("it has no single active consumer, so several processes would break the order of keys"),
 			"declare the queue with x-single-active-consumer, or set Shared (shared=true) if order does not matter")
 	}
 	return nil
@@ -136,7 +136,7 @@ func (s *subscription) receiveQueue(ctx context.Context) error {
 	}
 	session, receiver, err := attach()
 	if s.conn.Server == amqp10conn.ServiceBus && amqp10conn.Condition(err) == amqp.ErrCondNotAllowed {
-		return relay.Hint(amqp10conn.Explain(err), "if the queue or subscription has sessions, do not set Shared (shared=true)")
+		return errclass.Hint(amqp10conn.Explain(err), "if the queue or subscription has sessions, do not set Shared (shared=true)")
 	}
 	if err != nil {
 		return err

@@ -12,7 +12,8 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -47,14 +48,14 @@ var applyCases = []testCase{
 	{"a poison message is a dead letter with its cause, and its key goes on", func(t *testing.T, h Harness) {
 		s, l := h.New(t), newLedger(t)
 		s.send(t, event("k", "1"), event("k", "2"), event("k", "3"), event("k", "4"))
-		s.publish(t, relay.Event{Identity: "x", DedupID: "x", Topic: "t", Destination: s.Destination, ContentType: "text/plain", Payload: []byte("what is this")})
+		s.publish(t, driver.Event{Identity: "x", DedupID: "x", Topic: "t", Destination: s.Destination, ContentType: "text/plain", Payload: []byte("what is this")})
 		p := s.start(t, l, func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
 			if err := note(ctx, tx, e); err != nil {
 				return err
 			}
 			switch e.ID {
 			case "1":
-				return relay.Permanent(errors.New("no such order"))
+				return errclass.Permanent(errors.New("no such order"))
 			case "2":
 				panic("nil map")
 			case "3":

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -25,7 +25,7 @@ type Harness struct {
 type Source struct {
 	// Broker is the relay's broker that sends to it: what it writes is what clients have
 	// to read. The suite does not close it.
-	Broker relay.Broker
+	Broker driver.Broker
 	// Destination is what events are addressed to.
 	Destination string
 	// Open returns a client, as one more process of the same consumer has it. The suite
@@ -108,13 +108,13 @@ func (s *Source) send(t testing.TB, events ...wire.Event) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var out []relay.Event
+	var out []driver.Event
 	for _, e := range events {
 		m, err := enc.Encode(&e)
 		if err != nil {
 			t.Fatal(err)
 		}
-		out = append(out, relay.Event{
+		out = append(out, driver.Event{
 			Identity: e.Identity, DedupID: e.Identity, Database: e.Database, Topic: e.Topic, Key: e.Key, Type: e.Type,
 			Destination: s.Destination, ContentType: m.ContentType, Payload: m.Payload, Headers: m.Headers, Created: e.Created, Due: e.Created,
 		})
@@ -123,13 +123,13 @@ func (s *Source) send(t testing.TB, events ...wire.Event) {
 }
 
 // publish sends until all is accepted, as a relay does.
-func (s *Source) publish(t testing.TB, events ...relay.Event) {
+func (s *Source) publish(t testing.TB, events ...driver.Event) {
 	t.Helper()
 	for deadline := time.Now().Add(patience); len(events) > 0; {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		errs := s.Broker.Publish(ctx, events)
 		cancel()
-		var rest []relay.Event
+		var rest []driver.Event
 		var why error
 		for i, err := range errs {
 			if err != nil {

@@ -21,7 +21,7 @@ import (
 	"github.com/postrider/postrider/consumer/kafka"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // source is a topic with a consumer group.
@@ -180,9 +180,9 @@ func (s *source) sendTo(t testing.TB, partition int, ids ...string) {
 
 func (s *source) publish(t testing.TB, destination, key string, ids []string) {
 	t.Helper()
-	var events []relay.Event
+	var events []driver.Event
 	for _, id := range ids {
-		events = append(events, relay.Event{
+		events = append(events, driver.Event{
 			Identity: id, DedupID: id, Topic: "t", Key: key, Destination: destination, ContentType: "text/plain", Payload: []byte(id),
 			Headers: map[string]string{"ce-specversion": "1.0", "ce-id": id, "ce-source": "test", "ce-type": "t", "ce-subject": key},
 		})
@@ -193,7 +193,7 @@ func (s *source) publish(t testing.TB, destination, key string, ids []string) {
 		if time.Now().After(end) {
 			t.Fatal(errors.Join(errs...))
 		}
-		events = slices.DeleteFunc(events, func(relay.Event) bool {
+		events = slices.DeleteFunc(events, func(driver.Event) bool {
 			err := errs[0]
 			errs = errs[1:]
 			return err == nil

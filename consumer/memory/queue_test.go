@@ -11,7 +11,7 @@ import (
 	"github.com/postrider/postrider/consumer/consumertest"
 	"github.com/postrider/postrider/consumer/memory"
 	"github.com/postrider/postrider/internal/test/leaktest"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -49,7 +49,7 @@ func (c *cold) Receive(ctx context.Context, limit int) ([]consumer.Delivery, err
 // sender is a broker that sends to a queue.
 type sender struct{ queue *memory.Queue }
 
-func (s sender) Publish(_ context.Context, events []relay.Event) []error {
+func (s sender) Publish(_ context.Context, events []driver.Event) []error {
 	for _, e := range events {
 		s.queue.Send(e.Destination, wire.Message{Headers: e.Headers, ContentType: e.ContentType, Payload: e.Payload})
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // metric is one of a consumer's, all with the label consumer.
@@ -16,7 +16,7 @@ type metric struct {
 	name, help string
 	kind       prometheus.ValueType // 0: a histogram
 	value      func(consumer.Status) float64
-	histogram  func(consumer.Status) relay.HistogramSnapshot
+	histogram  func(consumer.Status) driver.HistogramSnapshot
 }
 
 // metrics is the one list. "errors" that are zero in health: inbox_dead_total,
@@ -34,8 +34,8 @@ var metrics = []metric{
 	gauge("inbox_waiting_messages", "Buffered messages that failed and will be retried.", func(s consumer.Status) float64 { return float64(s.Waiting) }),
 	gauge("inbox_source_up", "1 while messages can be received.", func(s consumer.Status) float64 { return up(s.Source) }),
 	gauge("inbox_database_up", "1 while the database can be used.", func(s consumer.Status) float64 { return up(s.Database) }),
-	{name: "inbox_apply_seconds", help: "Duration of an applied event's transaction.", histogram: func(s consumer.Status) relay.HistogramSnapshot { return s.ApplySeconds }},
-	{name: "inbox_lag_seconds", help: "Time from an event's insert into the outbox to the consumer's commit.", histogram: func(s consumer.Status) relay.HistogramSnapshot { return s.LagSeconds }},
+	{name: "inbox_apply_seconds", help: "Duration of an applied event's transaction.", histogram: func(s consumer.Status) driver.HistogramSnapshot { return s.ApplySeconds }},
+	{name: "inbox_lag_seconds", help: "Time from an event's insert into the outbox to the consumer's commit.", histogram: func(s consumer.Status) driver.HistogramSnapshot { return s.LagSeconds }},
 }
 
 func total(name, help string, value func(consumer.Status) int64) metric {

@@ -7,8 +7,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/protocol/amqpqueue"
-	"github.com/postrider/postrider/relay"
 )
 
 // presence is what a client knows of its queue. One subscription uses it at a time.
@@ -43,7 +43,7 @@ func (s *subscription) ensure(cfg Config, queue *presence) error {
 	}
 	differs, err := amqpqueue.Differs(wanted, amqp.SingleActiveConsumerArg, declare)
 	if differs {
-		return relay.Hint(errors.New("it has no single active consumer, so several processes would break the order of keys"),
+		return errclass.Hint(errors.New("it has no single active consumer, so several processes would break the order of keys"),
 			"declare the queue again with x-single-active-consumer, or set Shared if order does not matter")
 	}
 	return err
@@ -63,7 +63,7 @@ func consume(ch *amqp.Channel, queue string, priority int32) (<-chan amqp.Delive
 	messages, err := ch.Consume(queue, "", false, false, false, false, amqp.Table{priorityArg: priority})
 	// The server names the queue's type last, where a long queue name cuts it off.
 	if refused, ok := errors.AsType[*amqp.Error](err); ok && strings.HasPrefix(refused.Reason, "PRECONDITION_FAILED - invalid arg '"+priorityArg+"'") {
-		return nil, relay.Hint(errors.New("it is a stream (x-queue-type: stream), so events published while the consumer is down would be skipped, and every process would get every event"),
+		return nil, errclass.Hint(errors.New("it is a stream (x-queue-type: stream), so events published while the consumer is down would be skipped, and every process would get every event"),
 			"use a quorum or classic queue")
 	}
 	return messages, err

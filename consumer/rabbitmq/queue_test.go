@@ -16,10 +16,11 @@ import (
 	broker "github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/rabbitmq"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/outage"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // patience is how long a test waits for what has to come.
@@ -60,7 +61,7 @@ func TestQueue_WithoutASingleActiveConsumerIsRefusedUnlessShared(t *testing.T) {
 		queue := newQueue(t, amqp.Table{amqp.QueueTypeArg: kind})
 		c := open(t, rabbitmq.Config{Queue: queue, Dial: dial(testenv.RabbitMQ(t).URL())})
 		_, err := c.Receive(t.Context(), 1)
-		if err == nil || !strings.Contains(err.Error(), "single active consumer") || relay.HintOf(err) == "" {
+		if err == nil || !strings.Contains(err.Error(), "single active consumer") || errclass.HintOf(err) == "" {
 			t.Errorf("%s: %v", kind, err)
 		}
 		closed(t, c)
@@ -193,7 +194,7 @@ func TestQueue_KeepsAMessageOverManyRestarts(t *testing.T) {
 			defer b.Close(t.Context())
 			// The second message is there to be received if the first one was dropped.
 			for _, id := range []string{"first", "second"} {
-				testutil.Must(t, b.Publish(t.Context(), []relay.Event{{Identity: id, Destination: queue, Payload: []byte(id)}})[0])
+				testutil.Must(t, b.Publish(t.Context(), []driver.Event{{Identity: id, Destination: queue, Payload: []byte(id)}})[0])
 			}
 			for restart := range defaultDeliveryLimit + 3 {
 				client := open(t, rabbitmq.Config{Queue: queue, Dial: dial(server.URL()), Prefetch: 1, Shared: c.shared})
@@ -343,7 +344,7 @@ func TestQueue_AStreamIsRefused(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			_, err := client.Receive(ctx, 1)
-			if err == nil || !strings.Contains(err.Error(), "it is a stream") || !strings.Contains(relay.HintOf(err), "quorum") {
+			if err == nil || !strings.Contains(err.Error(), "it is a stream") || !strings.Contains(errclass.HintOf(err), "quorum") {
 				t.Errorf("got %v, want a refusal that names the stream", err)
 			}
 		})

@@ -11,7 +11,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/postrider/postrider/internal/conn/failover"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 const (
@@ -115,7 +115,7 @@ func explain(err error) error {
 	if err == nil {
 		return nil
 	}
-	hint := relay.HintOf(err)
+	hint := errclass.HintOf(err)
 	if text := err.Error(); strings.Contains(text, "NOPERM") || strings.Contains(text, "ACL failure") {
 		hint = "allow the user these commands on the stream: " + privileges
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/postrider/postrider/consumer/webhook"
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Run(m)) }
@@ -149,21 +149,21 @@ func (f *farm) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // spool stands for the relay: it keeps events until they are accepted, and sends the next
 // of a key after the one before.
 type spool struct {
-	relay.Broker
+	driver.Broker
 	ctx     context.Context //nolint:containedctx // of the test
 	mu      sync.Mutex
-	keys    map[string][]relay.Event
+	keys    map[string][]driver.Event
 	running sync.WaitGroup
 }
 
-func newSpool(t testing.TB, b relay.Broker) *spool {
+func newSpool(t testing.TB, b driver.Broker) *spool {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	s := &spool{Broker: b, ctx: ctx, keys: map[string][]relay.Event{}}
+	s := &spool{Broker: b, ctx: ctx, keys: map[string][]driver.Event{}}
 	t.Cleanup(func() { cancel(); s.running.Wait() })
 	return s
 }
 
-func (s *spool) Publish(_ context.Context, events []relay.Event) []error {
+func (s *spool) Publish(_ context.Context, events []driver.Event) []error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range events {

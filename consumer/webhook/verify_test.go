@@ -15,9 +15,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer/webhook"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 const otherSecret = "whsec_C2FVsBQIhrscChlQIMV+b5sSYspob7oD"
@@ -138,18 +139,18 @@ func TestAnswers_AreUnderstoodByTheBroker(t *testing.T) {
 	t.Cleanup(server.Close)
 	b := newBroker(t, server.URL)
 	publish := func(payload string) error {
-		return b.Publish(t.Context(), []relay.Event{{Identity: "1", Topic: "t", Destination: "d", ContentType: "text/plain", Payload: []byte(payload)}})[0]
+		return b.Publish(t.Context(), []driver.Event{{Identity: "1", Topic: "t", Destination: "d", ContentType: "text/plain", Payload: []byte(payload)}})[0]
 	}
-	if err := publish("x"); !relay.IsUnavailable(err) {
+	if err := publish("x"); !errclass.IsUnavailable(err) {
 		t.Errorf("a wrong secret: %v", err)
 	}
-	if err := publish("more than ten bytes"); !relay.IsPermanent(err) {
+	if err := publish("more than ten bytes"); !errclass.IsPermanent(err) {
 		t.Errorf("too large: %v", err)
 	}
 	patient := httptest.NewServer(newClient(t, webhook.Config{Secret: secret, Wait: 10 * time.Millisecond}))
 	t.Cleanup(patient.Close)
 	b = newBroker(t, patient.URL)
-	if err := publish("x"); !relay.IsUnavailable(err) || relay.RetryDelay(err) != time.Second {
+	if err := publish("x"); !errclass.IsUnavailable(err) || errclass.RetryDelay(err) != time.Second {
 		t.Errorf("nobody receives: %v", err)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // # The last place
@@ -109,7 +109,7 @@ func (p *places) release(c *call) {
 	now := time.Now()
 	if c.hung || now.Sub(c.began) > quick {
 		p.streaks[c.kind] = streak{calls: p.streaks[c.kind].calls / 2} // an outlier must not end the proof
-	} else if !errors.Is(c.outcome, relay.ErrNotSent) {
+	} else if !errors.Is(c.outcome, errclass.ErrNotSent) {
 		p.streaks[c.kind] = streak{min(p.streaks[c.kind].calls+1, convincing), now}
 	}
 }

@@ -22,8 +22,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/failurepolicy"
-	"github.com/postrider/postrider/relay"
 )
 
 // KeepLate is how long an outcome waits for the relay's next try. By then, another relay or an
@@ -130,13 +130,13 @@ func (p *Pool) Adopt(name string) {
 	}
 }
 
-// End records the outcome of a call, and frees its place. [relay.ErrNotSent] says nothing about the
+// End records the outcome of a call, and frees its place. [errclass.ErrNotSent] says nothing about the
 // event, which then needs a new call. End reports false if no such call runs.
 func (p *Pool) End(name string, outcome error) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c := p.byName[name]
-	if c != nil && c.isAhead && errors.Is(outcome, relay.ErrNotSent) {
+	if c != nil && c.isAhead && errors.Is(outcome, errclass.ErrNotSent) {
 		p.abort(c)
 		return true
 	}
@@ -149,7 +149,7 @@ func (p *Pool) End(name string, outcome error) bool {
 		<-p.cfg.Slots
 	}
 	close(c.ended)
-	if errors.Is(c.outcome, relay.ErrNotSent) {
+	if errors.Is(c.outcome, errclass.ErrNotSent) {
 		p.forget(c)
 	} else if c.tries == 0 {
 		time.AfterFunc(KeepLate, func() {
@@ -158,7 +158,7 @@ func (p *Pool) End(name string, outcome error) bool {
 			p.forget(c)
 		})
 	}
-	if relay.RetryDelay(outcome) > 0 {
+	if errclass.RetryDelay(outcome) > 0 {
 		p.abortQueued(c.topic)
 	}
 	p.startQueued()
@@ -277,7 +277,7 @@ func (p *Pool) recall(c *call) {
 func (p *Pool) abort(c *call) {
 	p.dequeue(c)
 	p.forget(c)
-	c.outcome = relay.ErrNotSent
+	c.outcome = errclass.ErrNotSent
 	close(c.ended)
 	close(c.started)
 }

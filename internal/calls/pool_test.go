@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 var errHung = errors.New("hung")
@@ -135,8 +135,8 @@ func TestTimeouts_UseAnAttemptOnlyWhileOtherEventsPass(t *testing.T) {
 				if othersPass {
 					h.pass(orders, 1)
 				}
-				if err := h.call(name, reports, outcome); err == nil || relay.IsRejected(err) != othersPass {
-					h.t.Errorf("%s %d: %v, rejected: %t", name, i, err, relay.IsRejected(err))
+				if err := h.call(name, reports, outcome); err == nil || errclass.IsRejected(err) != othersPass {
+					h.t.Errorf("%s %d: %v, rejected: %t", name, i, err, errclass.IsRejected(err))
 				}
 			}
 		}
@@ -150,7 +150,7 @@ func TestTimeouts_OfATransactionNeedAnotherThatPasses(t *testing.T) {
 		h.inTx = false
 		h.pass(orders, 1)
 		h.End("slow", TimedOut(errors.New("cancelled")))
-		if err := <-result; !relay.IsUnavailable(err) {
+		if err := <-result; !errclass.IsUnavailable(err) {
 			t.Errorf("got %v", err)
 		}
 	})
@@ -161,7 +161,7 @@ func TestPool_RemembersLittleOfEndedCalls(t *testing.T) {
 	for i := range 10 * keptTimeouts {
 		name := strconv.Itoa(i)
 		err := p.Try(t.Context(), &Request{Name: name, Type: name, Launch: func(context.Context) { p.End(name, TimedOut(errHung)) }})
-		if !relay.IsUnavailable(err) {
+		if !errclass.IsUnavailable(err) {
 			t.Fatal(err)
 		}
 	}
@@ -175,7 +175,7 @@ func TestTimeouts_AnIgnoredEventIsNoEvidence(t *testing.T) {
 		result := h.try("slow", reports)
 		ignored := h.Try(h.t.Context(), &Request{Name: "viewed", Ignored: true, Launch: func(context.Context) { h.End("viewed", nil) }})
 		h.End("slow", TimedOut(errors.New("cancelled")))
-		if err := <-result; ignored != nil || !relay.IsUnavailable(err) {
+		if err := <-result; ignored != nil || !errclass.IsUnavailable(err) {
 			h.t.Errorf("got %v and %v", ignored, err)
 		}
 	})

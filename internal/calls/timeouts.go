@@ -3,7 +3,7 @@ package calls
 import (
 	"errors"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // # Calls that end with a timeout
@@ -14,7 +14,7 @@ import (
 // in a transaction, only another transaction is evidence.
 
 // TimedOut returns the outcome of a call in which a statement has run out of time.
-func TimedOut(cause error) error { return &timeout{cause, relay.Unavailable(cause)} }
+func TimedOut(cause error) error { return &timeout{cause, errclass.Unavailable(cause)} }
 
 // IsTimeout reports whether an outcome is one of [TimedOut] or [Pool.Obeyed].
 func IsTimeout(outcome error) bool {
@@ -24,7 +24,7 @@ func IsTimeout(outcome error) bool {
 
 // Obeyed returns the outcome of a call that has given up at the pool's timeout.
 func (p *Pool) Obeyed() error {
-	return &timeout{relay.Hint(errors.New("the handler ran out of time while other events passed"), p.cfg.TimeoutHint), relay.ErrNotSent}
+	return &timeout{errclass.Hint(errors.New("the handler ran out of time while other events passed"), p.cfg.TimeoutHint), errclass.ErrNotSent}
 }
 
 // Excused is the outcome of a call that has met an outage. It uses no attempt, even if the call has
@@ -80,7 +80,7 @@ func (t *timeouts) judge(c *call, outcome error) error {
 		passed = t.passedInTx
 	}
 	if passed > since {
-		return relay.Rejected(late.error)
+		return errclass.Rejected(late.error)
 	}
 	return late.uncounted
 }

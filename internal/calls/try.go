@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // defaultTimeout is for a caller that gives no request timeout.
@@ -18,30 +18,30 @@ var (
 	// ErrGone is the result of a call that was running when Config.Gone was closed.
 	ErrGone = errors.New("the application has ended")
 	// ErrClosed is the result of a try after [Pool.Close].
-	ErrClosed = relay.Unavailable(errors.New("the service is closed"))
+	ErrClosed = errclass.Unavailable(errors.New("the service is closed"))
 )
 
 // Try returns the outcome of an event's call, and begins that call unless it is known. ctx is that of
 // the relay's Publish.
 func (p *Pool) Try(ctx context.Context, r *Request) error {
 	if ability.Stopping(ctx) {
-		return relay.ErrNotSent
+		return errclass.ErrNotSent
 	}
 	c, wasHung := p.join(r, ability.AttemptOf(ctx).Drain)
 	if c == nil {
 		return ErrClosed
 	}
-	timeout := cmp.Or(relay.RequestTimeout(ctx), defaultTimeout)
+	timeout := cmp.Or(ability.RequestTimeout(ctx), defaultTimeout)
 	if !isClosed(c.started) {
 		p.awaitPlace(ctx, c, timeout)
 		if p.withdraw(c) {
-			return p.unlessHung(c, relay.ErrNotSent)
+			return p.unlessHung(c, errclass.ErrNotSent)
 		}
 	}
 	launches := r.Launch != nil && !isClosed(c.ended) && !c.launched.Swap(true)
 	if launches && !p.takeSlot(ctx, c, timeout) {
-		p.End(c.name, relay.ErrNotSent)
-		return relay.ErrNotSent
+		p.End(c.name, errclass.ErrNotSent)
+		return errclass.ErrNotSent
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -55,7 +55,7 @@ func (p *Pool) Try(ctx context.Context, r *Request) error {
 	case <-ctx.Done():
 	}
 	goesOn, outcome := p.leave(c)
-	obeyed := launches && ctx.Err() != nil && errors.Is(outcome, relay.ErrNotSent)
+	obeyed := launches && ctx.Err() != nil && errors.Is(outcome, errclass.ErrNotSent)
 	switch {
 	case !goesOn && !obeyed:
 		return outcome
@@ -155,7 +155,7 @@ func (p *Pool) leave(c *call) (goesOn bool, outcome error) {
 		p.forget(c)
 		return false, c.outcome
 	case c.isAhead: // the library has not answered the recall
-		return false, relay.ErrNotSent
+		return false, errclass.ErrNotSent
 	case !c.hung:
 		p.giveUp(c)
 		p.startQueued()
@@ -171,7 +171,7 @@ func (p *Pool) silence(ctx context.Context, timeout time.Duration) error {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return fmt.Errorf("no answer from the handler: %w", context.Cause(ctx))
 	}
-	return relay.Ambiguous(relay.Hint(fmt.Errorf("%w within %v: %w", ability.ErrOverdue, timeout, context.DeadlineExceeded), p.cfg.TimeoutHint))
+	return errclass.Ambiguous(errclass.Hint(fmt.Errorf("%w within %v: %w", ability.ErrOverdue, timeout, context.DeadlineExceeded), p.cfg.TimeoutHint))
 }
 
 // unlessHung returns err, or Config.Hung if no other event like this one could have passed.

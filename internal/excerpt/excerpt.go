@@ -9,7 +9,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/mask"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 const (
@@ -26,14 +28,14 @@ var word = regexp.MustCompile(`[\pL\pN]{4,}`)
 // An error page can quote single fields of the payload, the URL and the credentials, which the
 // relay's own masking does not find. So every word of the event and of private is masked too,
 // whatever its case and its escapes.
-func Of(body []byte, e *relay.Event, private map[string]string) string {
+func Of(body []byte, e *driver.Event, private map[string]string) string {
 	text := strings.ToValidUTF8(string(body), "")
 	if len(body)-len(text) >= utf8.UTFMax || strings.Contains(text, "\x00") { // reading may have cut the last character
 		return ""
 	}
-	text = relay.Conceal(errors.New(text), &relay.Event{Key: e.Key, Payload: e.Payload, Headers: private})
+	text = mask.Conceal(errors.New(text), &driver.Event{Key: e.Key, Payload: e.Payload, Headers: private})
 	payload := unescape(string(e.Payload))
-	text = relay.Conceal(errors.New(unescape(text)), &relay.Event{Payload: []byte(payload), Headers: private})
+	text = mask.Conceal(errors.New(unescape(text)), &driver.Event{Payload: []byte(payload), Headers: private})
 	sent := []string{e.Key, string(e.Payload), payload}
 	for _, values := range []map[string]string{private, e.Headers} {
 		for _, value := range values {
@@ -41,8 +43,8 @@ func Of(body []byte, e *relay.Event, private map[string]string) string {
 		}
 	}
 	known := strings.ToLower(strings.Join(sent, " "))
-	text = relay.CleanText(strings.Join(strings.Fields(text), " "), MaxBytes+2*opaqueBytes)
-	return relay.CleanText(word.ReplaceAllStringFunc(text, func(w string) string {
+	text = errclass.CleanText(strings.Join(strings.Fields(text), " "), MaxBytes+2*opaqueBytes)
+	return errclass.CleanText(word.ReplaceAllStringFunc(text, func(w string) string {
 		if len(w) >= opaqueBytes && strings.ContainsAny(w, "0123456789") || strings.Contains(known, strings.ToLower(w)) {
 			return "***"
 		}

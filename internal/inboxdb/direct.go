@@ -10,7 +10,7 @@ type Caller[D, E any] interface {
 }
 
 // Direct is what a consumer offers to a [Caller]. The error of an attempt is marked with
-// relay.Rejected, relay.Declined, relay.Unavailable or calls.TimedOut.
+// relay.Rejected, errclass.Declined, relay.Unavailable or calls.TimedOut.
 type Direct[D, E any] interface {
 	// Decode reads the event of a delivery.
 	Decode(d D) (E, error)

@@ -56,7 +56,7 @@ func (s ShortID) Matches(id string) bool {
 	return s.start && strings.HasPrefix(id, part) || s.end && strings.HasSuffix(id, part)
 }
 
-// KeyHash returns text as relay.HashKey prints it, and whether it has the form of such a hash.
+// KeyHash returns text as naming.HashKey prints it, and whether it has the form of such a hash.
 func KeyHash(text string) (string, bool) {
 	hash := strings.ToLower(Clean(text))
 	return hash, keyHash.MatchString(hash)

@@ -17,10 +17,11 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/calls"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/typetable"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -71,20 +72,20 @@ func (b *Broker[T]) Types() []selfreport.TypeRule { return b.handlers.Rules() }
 // Handles implements [ability.Handler].
 func (b *Broker[T]) Handles(eventType string) bool { return b.handlers.Handles(eventType) }
 
-// Concurrency implements [relay.Queuer].
+// Concurrency implements [driver.Queuer].
 func (b *Broker[T]) Concurrency() int { return b.concurrency }
 
-// Destination implements [relay.Destinationer], so that one topic's outage stops no other.
-func (b *Broker[T]) Destination(e relay.Event) string { return e.Destination }
+// Destination implements [driver.Destinationer], so that one topic's outage stops no other.
+func (b *Broker[T]) Destination(e driver.Event) string { return e.Destination }
 
 // Close waits for the handlers that still run, because the application closes its pool next.
 func (b *Broker[T]) Close(ctx context.Context) error { return b.runner.close(ctx) }
 
-// Publish implements [relay.Broker]. As a [relay.Queuer], it takes one event in each call.
-func (b *Broker[T]) Publish(ctx context.Context, events []relay.Event) []error {
+// Publish implements [driver.Broker]. As a [driver.Queuer], it takes one event in each call.
+func (b *Broker[T]) Publish(ctx context.Context, events []driver.Event) []error {
 	results := make([]error, len(events))
 	for i := range events {
-		results[i] = relay.ErrNotSent
+		results[i] = errclass.ErrNotSent
 		if i == 0 {
 			results[i] = b.deliver(ctx, &events[i])
 		}
@@ -92,22 +93,22 @@ func (b *Broker[T]) Publish(ctx context.Context, events []relay.Event) []error {
 	return results
 }
 
-var errTask = relay.Unavailable(relay.Hint(errors.New("the handler does not forward tasks or jobs"),
+var errTask = errclass.Unavailable(errclass.Hint(errors.New("the handler does not forward tasks or jobs"),
 	"route their topic to an application that does"))
 
-func (b *Broker[T]) deliver(ctx context.Context, sent *relay.Event) error {
+func (b *Broker[T]) deliver(ctx context.Context, sent *driver.Event) error {
 	// A handler may change or keep its payload, and the relay needs its own for a retry.
 	message := wire.Message{Headers: sent.Headers, ContentType: sent.ContentType, Payload: bytes.Clone(sent.Payload)}
 	e, err := b.direct.Decode(consumer.Delivery{Message: message, Topic: sent.Destination, Key: sent.Key})
 	if err != nil {
-		return relay.Rejected(err)
+		return errclass.Rejected(err)
 	}
 	if ability.IsTask(e.Type, e.ContentType) {
 		return errTask
 	}
 	entry, found := b.handlers.Find(e.Type)
 	if !found { // in a rolling update, a new instance writes the type while an old one still relays
-		return relay.Rejected(relay.Hint(fmt.Errorf("no handler for event type %q", e.Type), "register one, or ignore the type"))
+		return errclass.Rejected(errclass.Hint(fmt.Errorf("no handler for event type %q", e.Type), "register one, or ignore the type"))
 	}
 	attempt := ability.AttemptOf(ctx)
 	e.Attempt, e.LastAttempt = attempt.Used+1, attempt.Last

@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // acceptsAll is a consumer that reads one event from every delivery, and whose attempts all succeed.
@@ -42,8 +44,8 @@ func TestPublish_AcceptsOnlyWhatWasHandled(t *testing.T) {
 		direct.event.Type, direct.event.ContentType = c.eventType, c.contentType
 		b := NewBroker(&mux, 1, false)
 		b.Attach(direct)
-		results := b.Publish(relay.WithRequestTimeout(t.Context(), timeout), make([]relay.Event, 2))
-		if !errors.Is(results[0], c.want) || !errors.Is(results[1], relay.ErrNotSent) {
+		results := b.Publish(ability.WithRequestTimeout(t.Context(), timeout), make([]driver.Event, 2))
+		if !errors.Is(results[0], c.want) || !errors.Is(results[1], errclass.ErrNotSent) {
 			t.Errorf("%s: %v, want %v and an unsent event", name, results, c.want)
 		}
 	}

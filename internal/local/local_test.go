@@ -12,10 +12,12 @@ import (
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/calls"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 const timeout = 30 * time.Second
@@ -29,7 +31,7 @@ func testRunner(t *testing.T, concurrency int, slots chan struct{}) *runner {
 // offer gives an event to the calls as a relay does, and checks the result.
 func offer(t *testing.T, cs *runner, event string, inTx bool, handle func(context.Context) error, want error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(relay.WithRequestTimeout(t.Context(), timeout), timeout*3/2)
+	ctx, cancel := context.WithTimeout(ability.WithRequestTimeout(t.Context(), timeout), timeout*3/2)
 	defer cancel()
 	if err := cs.run(ctx, calls.Request{Name: event, InTx: inTx}, handle); !errors.Is(err, want) {
 		t.Errorf("event %s: got %v, want %v", event, err, want)
@@ -44,7 +46,7 @@ func takes(d time.Duration, result error) func(context.Context) error {
 	}
 }
 
-var errBug = relay.Rejected(errors.New("bug"))
+var errBug = errclass.Rejected(errors.New("bug"))
 
 func TestCalls_ALateOutcomeServesOneRepeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -69,12 +71,12 @@ func TestCalls_ACallThatItsContextEndedIsMadeAgain(t *testing.T) {
 		cs := testRunner(t, 1, nil)
 		offer(t, cs, "slow", false, func(ctx context.Context) error {
 			<-ctx.Done()
-			return relay.Unavailable(ctx.Err())
+			return errclass.Unavailable(ctx.Err())
 		}, ability.ErrOverdue)
 		synctest.Wait()
 		offer(t, cs, "slow", false, takes(0, nil), nil)
 
-		ctx, stop := context.WithCancel(relay.WithRequestTimeout(t.Context(), timeout))
+		ctx, stop := context.WithCancel(ability.WithRequestTimeout(t.Context(), timeout))
 		defer stop()
 		err := cs.run(ctx, calls.Request{Name: "stopped"}, func(context.Context) error {
 			stop()
@@ -94,7 +96,7 @@ func TestCalls_HungCallsKeepTheirPlaces(t *testing.T) {
 		cs := testRunner(t, 2, slots)
 		go offer(t, cs, "a", true, takes(time.Hour, nil), ability.ErrOverdue)
 		synctest.Wait()
-		offer(t, cs, "b", true, takes(0, nil), relay.ErrNotSent)
+		offer(t, cs, "b", true, takes(0, nil), errclass.ErrNotSent)
 		time.Sleep(timeout)
 		offer(t, cs, "b", true, takes(0, nil), errHung)
 		offer(t, cs, "c", false, takes(0, nil), nil)
@@ -142,26 +144,26 @@ func TestTurns_APauseEndsWithItsContext(t *testing.T) {
 }
 
 func TestCompleteRoutes(t *testing.T) {
-	own, long := relay.Retry{First: time.Minute}, relay.Retry{First: time.Second, Factor: 2, Longest: 15 * time.Minute}
+	own, long := spec.Retry{First: time.Minute}, spec.Retry{First: time.Second, Factor: 2, Longest: 15 * time.Minute}
 	for name, c := range map[string]struct {
-		route            relay.Route
+		route            spec.Route
 		option, attempts int
-		retry            relay.Retry
+		retry            spec.Retry
 	}{
-		"defaults":     {relay.Route{}, 0, 110, long},
-		"the option":   {relay.Route{}, 3, 3, long},
-		"no limit":     {relay.Route{}, -1, 0, long},
-		"own attempts": {relay.Route{MaxAttempts: 5}, 3, 5, long},
-		"own waits":    {relay.Route{Retry: own}, 0, 110, relay.Retry{First: time.Minute, Factor: 2, Longest: long.Longest}},
+		"defaults":     {spec.Route{}, 0, 110, long},
+		"the option":   {spec.Route{}, 3, 3, long},
+		"no limit":     {spec.Route{}, -1, 0, long},
+		"own attempts": {spec.Route{MaxAttempts: 5}, 3, 5, long},
+		"own waits":    {spec.Route{Retry: own}, 0, 110, spec.Retry{First: time.Minute, Factor: 2, Longest: long.Longest}},
 	} {
 		forked := c.route
-		forked.Branches = []relay.Branch{{Name: "here"}, {Name: "there", Route: relay.Route{Broker: "kafka"}}}
-		cfg := relay.Config{Routes: []relay.Route{c.route, forked}}
+		forked.Branches = []spec.Branch{{Name: "here"}, {Name: "there", Route: spec.Route{Broker: "kafka"}}}
+		cfg := spec.Config{Routes: []spec.Route{c.route, forked}}
 		if err := CompleteRoutes(&cfg, c.option); err != nil {
 			t.Fatal(err)
 		}
-		for _, r := range []relay.Route{cfg.Routes[0], cfg.Routes[1].Branches[0].Route} {
-			if r.Broker != BrokerName || r.OnFailure != relay.OnFailureDeadLetter || r.MaxAttempts != c.attempts || r.Retry != c.retry {
+		for _, r := range []spec.Route{cfg.Routes[0], cfg.Routes[1].Branches[0].Route} {
+			if r.Broker != BrokerName || r.OnFailure != spec.OnFailureDeadLetter || r.MaxAttempts != c.attempts || r.Retry != c.retry {
 				t.Errorf("%s: %+v", name, r)
 			}
 		}
@@ -182,15 +184,15 @@ type weekOfHistory struct {
 
 func (*weekOfHistory) HistoryRetention() time.Duration { return 7 * day }
 
-func (w *weekOfHistory) Report(context.Context) (relay.Report, error) {
+func (w *weekOfHistory) Report(context.Context) (driver.Report, error) {
 	switch w.reports.Add(1) {
 	case 1:
-		return relay.Report{}, errors.New("no answer")
+		return driver.Report{}, errors.New("no answer")
 	case 2:
-		return relay.Report{OldestPendingSeconds: (30 * day).Seconds()}, nil
+		return driver.Report{OldestPendingSeconds: (30 * day).Seconds()}, nil
 	}
 	w.stop()
-	return relay.Report{}, nil
+	return driver.Report{}, nil
 }
 
 func (w *weekOfHistory) PruneInbox(_ context.Context, _ outbox.Names, _ string, r inbox.Retention) (int64, error) {

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // Inbox is implemented by a postrider.Database that can prune its inbox.
@@ -30,7 +30,7 @@ const (
 // the outbox, however long the service was down, and then while the history can replay it.
 type Pruner struct {
 	Inbox    Inbox
-	Outbox   relay.Reporter
+	Outbox   storeapi.Reporter
 	Names    outbox.Names
 	Consumer string
 	Logger   *slog.Logger

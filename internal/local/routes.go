@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/internal/failurepolicy"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -17,13 +17,13 @@ const BrokerName = "local"
 // CompleteRoutes gives a handler's defaults to each route and branch that sends to the handlers.
 // Unless there is a broker "default", so do those that name no broker. maxAttempts is for the
 // routes that set none: 0 is the default schedule, and a negative number is no limit.
-func CompleteRoutes(cfg *relay.Config, maxAttempts int) error {
+func CompleteRoutes(cfg *spec.Config, maxAttempts int) error {
 	unnamed := "default"
 	if cfg.Brokers[unnamed] == nil {
 		unnamed = BrokerName
 	}
 	var errs []error
-	complete := func(r *relay.Route, around relay.Route) {
+	complete := func(r *spec.Route, around spec.Route) {
 		sends := !r.Drop && len(r.Branches) == 0
 		if sends && cmp.Or(r.Broker, around.Broker, unnamed) == BrokerName {
 			errs = append(errs, completeRoute(r, around, maxAttempts))
@@ -32,7 +32,7 @@ func CompleteRoutes(cfg *relay.Config, maxAttempts int) error {
 	cfg.Routes = slices.Clone(cfg.Routes) // they are the application's
 	for i := range cfg.Routes {
 		r := &cfg.Routes[i]
-		complete(r, relay.Route{})
+		complete(r, spec.Route{})
 		r.Branches = slices.Clone(r.Branches)
 		takers := 0
 		for j := range r.Branches {
@@ -53,7 +53,7 @@ func CompleteRoutes(cfg *relay.Config, maxAttempts int) error {
 }
 
 // completeRoute takes the enclosing route of a branch as around.
-func completeRoute(r *relay.Route, around relay.Route, maxAttempts int) error {
+func completeRoute(r *spec.Route, around spec.Route, maxAttempts int) error {
 	switch format := cmp.Or(r.Format, around.Format); format {
 	case "", wire.CloudEvents, wire.Structured:
 	default:
@@ -66,6 +66,6 @@ func completeRoute(r *relay.Route, around relay.Route, maxAttempts int) error {
 		Waits:       failurepolicy.Waits(cmp.Or(r.Retry, around.Retry)),
 		OnFailure:   cmp.Or(r.OnFailure, around.OnFailure),
 	})
-	r.MaxAttempts, r.MaxCrashes, r.Retry, r.OnFailure = p.MaxAttempts, p.MaxCrashes, relay.Retry(p.Waits), p.OnFailure
+	r.MaxAttempts, r.MaxCrashes, r.Retry, r.OnFailure = p.MaxAttempts, p.MaxCrashes, spec.Retry(p.Waits), p.OnFailure
 	return nil
 }

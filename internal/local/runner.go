@@ -8,13 +8,13 @@ import (
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/calls"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 var (
-	errHung = relay.Unavailable(relay.Hint(errors.New("too many calls of the handler have timed out and are still running"),
+	errHung = errclass.Unavailable(errclass.Hint(errors.New("too many calls of the handler have timed out and are still running"),
 		"restart the application, and pass the handler's context to whatever it waits for"))
-	errExited = relay.Rejected(errors.New("the handler ended its goroutine, as t.Fatal does"))
+	errExited = errclass.Rejected(errors.New("the handler ended its goroutine, as t.Fatal does"))
 )
 
 // idleLife is how long a goroutine waits for another call. A new one has to grow its stack several times.
@@ -51,7 +51,7 @@ func (r *runner) run(ctx context.Context, request calls.Request, handle func(con
 	err := r.pool.Try(ctx, &request)
 	if errors.Is(err, ability.ErrOverdue) && ability.AttemptOf(ctx).Drain {
 		// The wait outlasts the other calls of this pass, which would otherwise take turns.
-		return ability.LeftForLater{Err: err, Wait: max(2*relay.RequestTimeout(ctx), time.Second)}
+		return ability.LeftForLater{Err: err, Wait: max(2*ability.RequestTimeout(ctx), time.Second)}
 	}
 	return err
 }
@@ -61,7 +61,7 @@ func (r *runner) outcomeOf(ctx context.Context, err error) error {
 	case !cutShort(ctx, err):
 		return err
 	case errors.Is(ctx.Err(), context.Canceled):
-		return relay.ErrNotSent
+		return errclass.ErrNotSent
 	case excused:
 		return err
 	}
@@ -71,10 +71,10 @@ func (r *runner) outcomeOf(ctx context.Context, err error) error {
 // cutShort reports whether the end of a call's context explains its failure. A stop or a lost lease
 // explains any but a permanent one, so that a deployment never uses an attempt.
 func cutShort(ctx context.Context, err error) bool {
-	if err == nil || ctx.Err() == nil || relay.IsPermanent(err) {
+	if err == nil || ctx.Err() == nil || errclass.IsPermanent(err) {
 		return false
 	}
-	return relay.IsUnavailable(err) || calls.IsTimeout(err) || errors.Is(ctx.Err(), context.Canceled)
+	return errclass.IsUnavailable(err) || calls.IsTimeout(err) || errors.Is(ctx.Err(), context.Canceled)
 }
 
 func (r *runner) spawn(j job) {

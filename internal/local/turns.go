@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // SQLite has one write lock and no queue for it: a writer that finds it taken tries again, at last
@@ -29,7 +29,7 @@ func (t *turns) run(ctx context.Context, transaction func() error) error {
 		select {
 		case <-time.After(othersTurn - idle):
 		case <-ctx.Done():
-			return relay.Unavailable(context.Cause(ctx))
+			return errclass.Unavailable(context.Cause(ctx))
 		}
 		t.began = time.Now()
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // BlockerFinder is an optional interface of a [Backend] whose statements wait for locks.
@@ -55,5 +55,5 @@ func UnlessBlocked(ctx context.Context, backend any, writes bool, work func(cont
 }
 
 func blockedBy(session string) error {
-	return relay.Hint(fmt.Errorf("%w that is held by %s", ErrBlocked, session), "commit or roll back that transaction, or end its session")
+	return errclass.Hint(fmt.Errorf("%w that is held by %s", ErrBlocked, session), "commit or roll back that transaction, or end its session")
 }

@@ -8,14 +8,15 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
-	"github.com/postrider/postrider/relay"
 )
 
 // # Branches
 //
 // A relay replaces an event of a topic with branches by one copy for each branch. A copy is a row
-// of its own, with the event's id and a topic that [relay.CopyTopic] has made. A [Backend] takes
+// of its own, with the event's id and a topic that [naming.CopyTopic] has made. A [Backend] takes
 // and returns topics in that stored form. This package gives its callers the topic as it was
 // written, and the branch separately. So a filter without a branch selects an event and all its
 // copies, and only a row number names a single copy.
@@ -32,11 +33,11 @@ type Branch struct {
 type Branches []Branch
 
 // BranchesOf returns the branches that the records and pauses of an outbox name.
-func BranchesOf(controls []relay.Control) (all Branches) {
+func BranchesOf(controls []storeapi.Control) (all Branches) {
 	for _, c := range controls {
-		topic, name := relay.CutBranch(c.Name)
+		topic, name := naming.CutBranch(c.Name)
 		switch {
-		case c.Kind == relay.ControlBranches:
+		case c.Kind == storeapi.ControlBranches:
 			for _, name := range branchrecord.Names(c.Reason) {
 				all = append(all, Branch{c.Name, name, true})
 			}
@@ -58,7 +59,7 @@ func (all Branches) Recorded(topic string) []string {
 // Known returns the sorted branches of the topics that match a pattern, or of all topics for "".
 func (all Branches) Known(pattern string) []string {
 	return all.names(func(b Branch) bool {
-		return pattern == "" || relay.MatchTopic(pattern, b.Topic) || !b.Recorded && relay.MatchTopic(b.Topic, pattern)
+		return pattern == "" || naming.MatchTopic(pattern, b.Topic) || !b.Recorded && naming.MatchTopic(b.Topic, pattern)
 	})
 }
 
@@ -125,7 +126,7 @@ func StoredTopic(topic, branch string) string {
 	if branch == "" {
 		return topic
 	}
-	return relay.CopyTopic(topic, branch)
+	return naming.CopyTopic(topic, branch)
 }
 
 // StoredTopic returns the topic of the event's row, within which its key is ordered.
@@ -136,9 +137,9 @@ func (e Event) StoredTopic() string { return StoredTopic(e.Topic, e.Branch) }
 func (f Filter) StoredTopics() (exact, prefix, suffix string) {
 	switch topic := f.ExactTopic(); {
 	case topic != "" && f.Branch != "":
-		return relay.CopyTopic(topic, f.Branch), "", ""
+		return naming.CopyTopic(topic, f.Branch), "", ""
 	case topic != "":
-		return topic, relay.CopyTopic(topic, ""), ""
+		return topic, naming.CopyTopic(topic, ""), ""
 	}
 	return "", "", StoredTopic("", f.Branch)
 }

@@ -10,37 +10,39 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 var twoBranches = []string{"search", "stream"}
 
 func (w *world) setBranches(topic string, branches ...string) {
 	w.t.Helper()
-	w.equal("branches in the way", ok(w.open().(relay.Splitter).SetBranches(w.t.Context(), topic, branches))(w), "[]")
+	w.equal("branches in the way", ok(w.open().(storeapi.Splitter).SetBranches(w.t.Context(), topic, branches))(w), "[]")
 }
 
 // split replaces the pending events of a topic by a copy for each branch, and returns those events.
-func (w *world) split(topic string, branches ...string) []relay.Row {
+func (w *world) split(topic string, branches ...string) []storeapi.Row {
 	w.t.Helper()
 	w.setBranches(topic, branches...)
-	s := relay.Split{Topic: topic, Branches: branches}
-	rows := slices.DeleteFunc(w.fetch(), func(r relay.Row) bool { return r.Topic != topic })
+	s := storeapi.Split{Topic: topic, Branches: branches}
+	rows := slices.DeleteFunc(w.fetch(), func(r storeapi.Row) bool { return r.Topic != topic })
 	for _, r := range rows {
-		s.Rows = append(s.Rows, relay.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: branches})
+		s.Rows = append(s.Rows, storeapi.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: branches})
 	}
-	w.check(errors.Join(ok(w.open().(relay.Splitter).Split(w.t.Context(), s))(w)...))
+	w.check(errors.Join(ok(w.open().(storeapi.Splitter).Split(w.t.Context(), s))(w)...))
 	return rows
 }
 
 // waitingIn returns the references of the pending copies for a branch.
-func (w *world) waitingIn(branch string) (refs []relay.Ref) {
+func (w *world) waitingIn(branch string) (refs []storeapi.Ref) {
 	for _, r := range w.fetch() {
-		if _, of := relay.CutBranch(r.Topic); of == branch {
+		if _, of := naming.CutBranch(r.Topic); of == branch {
 			refs = append(refs, r.Ref)
 		}
 	}
@@ -61,8 +63,8 @@ func (w *world) places(state operate.State, f operate.Filter) (all []string) {
 // pausesAndGuards lists the controls of the kind topic and branch, each with its author.
 func (w *world) pausesAndGuards() (all []string) {
 	for _, c := range ok(w.Backend.Monitor().Controls(w.t.Context()))(w) {
-		if topic, branch := relay.CutBranch(c.Name); c.Kind != relay.ControlBranches {
-			all = append(all, fmt.Sprintf("%s:%s/%s=%s", c.Kind, topic, branch, strings.Replace(c.By, relay.GuardAuthor, "guard", 1)))
+		if topic, branch := naming.CutBranch(c.Name); c.Kind != storeapi.ControlBranches {
+			all = append(all, fmt.Sprintf("%s:%s/%s=%s", c.Kind, topic, branch, strings.Replace(c.By, storeapi.GuardAuthor, "guard", 1)))
 		}
 	}
 	slices.Sort(all)
@@ -104,8 +106,8 @@ func TestBranches_AFilterFindsEveryCopyAndNoOtherTopic(t *testing.T) {
 		w.equal("copies for a branch", len(w.places(operate.Pending, operate.Filter{Branch: "search"})), "4")
 
 		err := w.Select(w.t.Context(), &operate.Filter{Branch: "serach"}, nil)
-		if _, refused := errors.AsType[operate.Refusal](err); !refused || !strings.Contains(relay.HintOf(err), "se_rch, search") {
-			w.t.Errorf("a misspelt branch: %v, with the hint %q", err, relay.HintOf(err))
+		if _, refused := errors.AsType[operate.Refusal](err); !refused || !strings.Contains(errclass.HintOf(err), "se_rch, search") {
+			w.t.Errorf("a misspelt branch: %v, with the hint %q", err, errclass.HintOf(err))
 		}
 		if w.Select(w.t.Context(), &operate.Filter{Topic: "bills", Branch: "search"}, nil) == nil {
 			w.t.Error("the branch of another topic is accepted")
@@ -121,8 +123,8 @@ func TestBranches_WhyAndErasureCoverEveryCopy(t *testing.T) {
 		w.write("orders", "a1")
 		id := w.split("orders", branches...)[0].EventID
 		eu := w.waitingIn("eu")
-		w.check(w.settle(relay.Settlement{
-			Delivered: append(w.waitingIn("stream"), eu...), Dropped: eu, Dead: []relay.Death{{Ref: w.waitingIn("audit")[0], Class: "permanent", Cause: "no"}},
+		w.check(w.settle(storeapi.Settlement{
+			Delivered: append(w.waitingIn("stream"), eu...), Dropped: eu, Dead: []storeapi.Death{{Ref: w.waitingIn("audit")[0], Class: "permanent", Cause: "no"}},
 		}).History)
 		ok(w.Pause(ctx, operate.TopicTarget("", "search"), ann))(w)
 		ok(w.Pause(ctx, operate.TopicTarget("orders", "stream"), ann))(w)
@@ -143,7 +145,7 @@ func TestBranches_WhyAndErasureCoverEveryCopy(t *testing.T) {
 		}
 		var dropped []bool
 		for _, d := range ok(w.Deliveries(ctx, time.Now().Add(-time.Hour), w.later(), 10))(w) {
-			dropped = append(dropped, d.Dropped == (d.Topic == relay.CopyTopic("orders", "eu")))
+			dropped = append(dropped, d.Dropped == (d.Topic == naming.CopyTopic("orders", "eu")))
 		}
 		w.equal("deliveries that are told from drops", dropped, "[true true]")
 
@@ -221,7 +223,7 @@ func TestBranches_ACopyReturnsToItsBranch(t *testing.T) {
 	on(t, backends, func(w *world) {
 		w.write("orders", "a1")
 		w.split("orders", twoBranches...)
-		w.check(w.settle(relay.Settlement{Delivered: w.waitingIn("stream")}).History)
+		w.check(w.settle(storeapi.Settlement{Delivered: w.waitingIn("stream")}).History)
 		w.bury()
 		w.removeControls()
 		w.Configure("", exits(twoBranches...))
@@ -270,7 +272,7 @@ func TestBranches_EachHasItsOwnFailedEvent(t *testing.T) {
 		w.write("orders", "a1")
 		w.split("orders", twoBranches...)
 		for _, r := range w.fetch() {
-			w.settle(relay.Settlement{Marks: []relay.Mark{{Ref: r.Ref, Held: relay.HeldBlocked, Attempts: 1, Error: "no"}}})
+			w.settle(storeapi.Settlement{Marks: []storeapi.Mark{{Ref: r.Ref, Held: storeapi.HeldBlocked, Attempts: 1, Error: "no"}}})
 		}
 		w.refuses(operate.Skip, keyA, "2 places")
 		w.equal("held in the topic", w.list(operate.Held, operate.Filter{Topic: "orders", Key: "a"}), "[a1 a1]")
@@ -302,8 +304,8 @@ func TestBranches_AGuardIsNoPause(t *testing.T) {
 		ctx, orders, search := w.t.Context(), operate.TopicTarget("orders", ""), operate.TopicTarget("orders", "search")
 		w.setBranches("orders", "search")
 		w.equal("written guards", w.pausesAndGuards(), "[]")
-		for _, guard := range relay.BranchGuards("orders", []string{"search"}) { // as the fifth release stores them
-			w.check(w.open().(relay.Pauser).SetPaused(ctx, guard))
+		for _, guard := range storeapi.BranchGuards("orders", []string{"search"}) { // as the fifth release stores them
+			w.check(w.open().(storeapi.Pauser).SetPaused(ctx, guard))
 		}
 		const guards = "topic:orders/=guard topic:orders/search=guard"
 		w.equal("pauses", ok(inspect.Outbox{Backend: w.Backend}.Paused(ctx))(w), "[]")
@@ -317,8 +319,8 @@ func TestBranches_AGuardIsNoPause(t *testing.T) {
 		w.setBranches("orders")
 		w.equal("resumed without branches", fmt.Sprint(ok(w.Resume(ctx, orders, ann))(w), w.pausesAndGuards()), "true []")
 
-		_, stored := w.Pause(ctx, operate.TopicTarget(relay.CopyTopic("orders", "search"), ""), ann)
-		_, posing := w.Pause(ctx, orders, operate.Actor{Name: relay.GuardAuthor})
+		_, stored := w.Pause(ctx, operate.TopicTarget(naming.CopyTopic("orders", "search"), ""), ann)
+		_, posing := w.Pause(ctx, orders, operate.Actor{Name: storeapi.GuardAuthor})
 		if !errors.As(stored, new(operate.Refusal)) || !errors.As(posing, new(operate.Refusal)) {
 			w.t.Errorf("a stored topic: %v; the guards' author: %v", stored, posing)
 		}

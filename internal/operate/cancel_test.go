@@ -8,9 +8,11 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/adopted"
 )
 
@@ -55,8 +57,8 @@ func cancelEveryState(w *world) {
 		w.exec("UPDATE outbox SET available_at = " + w.spell("'2100-01-01'", "'2100-01-01'", "4102444800000") + " WHERE type = 't4'")
 	}
 	rows := w.fetch()
-	w.settle(relay.Settlement{Marks: []relay.Mark{
-		{Ref: rows[0].Ref, Held: relay.HeldBlocked, Error: "too large"}, {Ref: rows[1].Ref, Held: relay.HeldBehind, Keep: true},
+	w.settle(storeapi.Settlement{Marks: []storeapi.Mark{
+		{Ref: rows[0].Ref, Held: storeapi.HeldBlocked, Error: "too large"}, {Ref: rows[1].Ref, Held: storeapi.HeldBehind, Keep: true},
 	}})
 	for state, want := range map[operate.State]string{"": "4 1", operate.Pending: "3 1", operate.Held: "2 0", operate.Scheduled: "1 0"} {
 		p := ok(w.Plan(w.t.Context(), operate.Cancel, operate.Filter{Key: "a", Only: state}))(w)
@@ -69,7 +71,7 @@ func cancelEveryState(w *world) {
 	w.equal("sent", payloads(w.deliver()), "[b1]")
 
 	w.do(operate.RetryDead, all, 4)
-	w.equal("missed by a late settle", w.settle(relay.Settlement{Delivered: []relay.Ref{rows[2].Ref}}).Missed, "1")
+	w.equal("missed by a late settle", w.settle(storeapi.Settlement{Delivered: []storeapi.Ref{rows[2].Ref}}).Missed, "1")
 	w.equal("sent after the retry", payloads(w.deliver()), "[a1 a2 a3]")
 	w.equal("still scheduled", w.list(operate.Scheduled, all), "[a4]")
 	if w.mapping != nil {
@@ -84,7 +86,7 @@ func TestCancel_FollowsAnEventThatFailsAndMissesADeliveredOne(t *testing.T) {
 	on(t, "memory mongodb sqlite sqlite-adopted", func(w *world) {
 		w.write("orders", "a1 a2")
 		rows, id := w.fetch(), w.start(operate.Cancel, all)
-		w.settle(relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}, Marks: []relay.Mark{{Ref: rows[1].Ref, Held: relay.HeldRetry, Attempts: 1}}})
+		w.settle(storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}, Marks: []storeapi.Mark{{Ref: rows[1].Ref, Held: storeapi.HeldRetry, Attempts: 1}}})
 		w.equal("account", w.run(id), "total=2 done=1 missed=1 left=0")
 		w.equal("dead", w.list(operate.Dead, all), "[a2]")
 	})
@@ -93,7 +95,7 @@ func TestCancel_FollowsAnEventThatFailsAndMissesADeliveredOne(t *testing.T) {
 func TestCancel_KeepsAKeyBlockedUntilItsLastBatch(t *testing.T) {
 	on(t, "memory mongodb sqlite", func(w *world) {
 		w.write("orders", strings.Repeat("a1 ", 250))
-		w.settle(relay.Settlement{Marks: []relay.Mark{{Ref: w.fetch()[0].Ref, Held: relay.HeldBlocked}}})
+		w.settle(storeapi.Settlement{Marks: []storeapi.Mark{{Ref: w.fetch()[0].Ref, Held: storeapi.HeldBlocked}}})
 		var sendable []int
 		ok(w.Run(w.t.Context(), w.start(operate.Cancel, all), ann, operate.Pace{Progress: func(operate.Operation) {
 			sendable = append(sendable, len(w.fetch()))
@@ -109,13 +111,13 @@ func TestCancel_WaitsForAClaimAndCountsWhatItDelivered(t *testing.T) {
 		var op operate.Operation
 		var err error
 		var operator sync.WaitGroup
-		ok(w.open().(relay.Claimer).Compete(w.t.Context(), 2, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+		ok(w.open().(storeapi.Claimer).Compete(w.t.Context(), 2, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			operator.Go(func() { op, err = w.Run(w.t.Context(), id, ann, operate.Pace{}) })
 			w.await("1", func() (waiting any) {
 				w.check(w.DB.QueryRow("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'").Scan(&waiting))
 				return waiting
 			})
-			return relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}}
+			return storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}}
 		}))(w)
 		operator.Wait()
 		w.equal("account", ok(op, err)(w).Account(), "total=2 done=1 missed=1 left=0")
@@ -133,7 +135,7 @@ func TestCancel_RacingWithSettlesLosesNothing(t *testing.T) {
 		var operator sync.WaitGroup
 		operator.Go(func() { op, err = w.Run(w.t.Context(), id, ann, operate.Pace{}) })
 		for _, r := range rows {
-			w.settle(relay.Settlement{Delivered: []relay.Ref{r.Ref}})
+			w.settle(storeapi.Settlement{Delivered: []storeapi.Ref{r.Ref}})
 		}
 		operator.Wait()
 		w.check(err)
@@ -145,9 +147,9 @@ func TestCancel_BesideACompetingRelayInAnOutage(t *testing.T) {
 	tier.Full(t)
 	onEachMark(t, ownTables, func(w *world) {
 		w.Outbox = operate.New(w.Backend, true)
-		w.sink.answers.Store("a1", relay.Unavailable(errors.New("connection refused")))
+		w.sink.answers.Store("a1", errclass.Unavailable(errors.New("connection refused")))
 		w.write("orders", "b1 a1 a2 a3")
-		w.relayWith(relay.ClaimCompeting)
+		w.relayWith(spec.ClaimCompeting)
 		w.await("[b1]", func() any { return w.sink.of("b") })
 		w.do(operate.Cancel, operate.Filter{Key: "a", Type: "t1"}, 1)
 		w.awaitPending("[]")
@@ -168,7 +170,7 @@ func TestDeadLetter_OfARestoredRowReplacesTheEarlierOne(t *testing.T) {
 		w.write("orders", "a1")
 		w.bury()
 		restore()
-		w.equal("missed", w.settle(relay.Settlement{Dead: []relay.Death{{Ref: w.fetch()[0].Ref, Class: "expired"}}}).Missed, "0")
+		w.equal("missed", w.settle(storeapi.Settlement{Dead: []storeapi.Death{{Ref: w.fetch()[0].Ref, Class: "expired"}}}).Missed, "0")
 		w.equal("dead again", w.list(operate.Dead, operate.Filter{Cause: "expired"}), "[a1]")
 		restore()
 		w.do(operate.Cancel, keyA, 1)

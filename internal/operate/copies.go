@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // An operation freezes rows, but an operator means events, and the copies of an event come and go
@@ -162,7 +162,7 @@ func (o Outbox) CheckErased(ctx context.Context, op Operation) error {
 		}
 		err = o.everywhere(ctx, Filter{EventIDs: ids}, func(e Event) bool {
 			if !e.Omitted {
-				left = relay.Hint(fmt.Errorf("event %s still has its payload in %s, where it is %s", e.Identity, DescribeTopic(e.Topic, e.Branch), e.State),
+				left = errclass.Hint(fmt.Errorf("event %s still has its payload in %s, where it is %s", e.Identity, DescribeTopic(e.Topic, e.Branch), e.State),
 					advice.CancelToErase(advice.Event{ID: e.Identity, Branch: e.Branch}))
 			}
 			return left == nil

@@ -9,9 +9,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestDeadLetters_OldOnesHideNoNewOne(t *testing.T) {
@@ -23,8 +24,8 @@ func TestDeadLetters_OldOnesHideNoNewOne(t *testing.T) {
 		w.later()
 		w.write("payments", "p1")
 		w.bury()
-		report := ok(w.open().(relay.Reporter).Report(w.t.Context()))(w)
-		if !report.Estimated || !slices.Contains(report.Topics, relay.TopicReport{Topic: "payments", DeadEvents: 1}) {
+		report := ok(w.open().(storeapi.Reporter).Report(w.t.Context()))(w)
+		if !report.Estimated || !slices.Contains(report.Topics, driver.TopicReport{Topic: "payments", DeadEvents: 1}) {
 			w.t.Errorf("report: %+v", report)
 		}
 		causes, more, err := w.Causes(w.t.Context(), 100)

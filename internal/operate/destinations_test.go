@@ -6,11 +6,14 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/adopted"
 )
 
@@ -23,7 +26,7 @@ const (
 
 var (
 	storedA = destination.OfEventURL(urlA)
-	nameA   = relay.HashKey(storedA)
+	nameA   = naming.HashKey(storedA)
 
 	currentRelay = selfreport.Announcement{Addresses: []selfreport.Address{
 		{Topic: "hooks", Branches: []string{""}, Broker: "customers", EventURL: "{header.endpoint}"},
@@ -34,8 +37,8 @@ var (
 
 // join adds the lease of a relay.
 func (w *world) join(says selfreport.Announcement) {
-	ctx, leaser := w.t.Context(), w.open().(relay.Leaser)
-	fence := ok(leaser.Join(ctx, relay.Member{Fence: relay.Fence{Instance: "1"}, Claim: relay.ClaimLanes}))(w)
+	ctx, leaser := w.t.Context(), w.open().(storeapi.Leaser)
+	fence := ok(leaser.Join(ctx, driver.Member{Fence: driver.Fence{Instance: "1"}, Claim: spec.ClaimLanes}))(w)
 	ok(leaser.Renew(ctx, fence, selfreport.Report{Fleet: &says}.Attach(nil)))(w)
 }
 
@@ -167,8 +170,8 @@ func TestEvents_ByTypePatternAndBlockedState(t *testing.T) {
 		w.write("orders", "a1 a12 b2 c3")
 		w.equal("by a pattern", w.list(operate.Pending, operate.Filter{Type: "t1*"}), "[a1 a12]")
 		rows := w.fetch()
-		w.settle(relay.Settlement{Marks: []relay.Mark{
-			{Ref: rows[0].Ref, Held: relay.HeldBlocked}, {Ref: rows[1].Ref, Held: relay.HeldBehind}, {Ref: rows[2].Ref, Held: relay.HeldRetry},
+		w.settle(storeapi.Settlement{Marks: []storeapi.Mark{
+			{Ref: rows[0].Ref, Held: storeapi.HeldBlocked}, {Ref: rows[1].Ref, Held: storeapi.HeldBehind}, {Ref: rows[2].Ref, Held: storeapi.HeldRetry},
 		}})
 		w.equal("blocked", w.list(operate.Blocked, all), "[a1]")
 		w.do(operate.Retry, operate.Filter{Only: operate.Blocked}, 1)

@@ -13,9 +13,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // State says where an event is.
@@ -44,10 +45,10 @@ type Event struct {
 	Topic  string `json:"topic"`
 	Branch string `json:"branch,omitempty"`
 	// Key is in plain text; who shows it decides whether to hash it.
-	Key   string     `json:"key"`
-	Type  string     `json:"type,omitempty"`
-	State State      `json:"state"`
-	Held  relay.Held `json:"held,omitempty"`
+	Key   string        `json:"key"`
+	Type  string        `json:"type,omitempty"`
+	State State         `json:"state"`
+	Held  storeapi.Held `json:"held,omitempty"`
 	// At is when it was delivered, when it died, or else when it was queued.
 	At      time.Time `json:"at,omitzero"`
 	Created time.Time `json:"created_at,omitzero"`
@@ -72,14 +73,14 @@ type Event struct {
 }
 
 // Failed reports whether the event is held for a failure of its own.
-func (e Event) Failed() bool { return e.Held == relay.HeldRetry || e.Held == relay.HeldBlocked }
+func (e Event) Failed() bool { return e.Held == storeapi.HeldRetry || e.Held == storeapi.HeldBlocked }
 
 // Ref names a row as it was found. It is what frozen sets and cursors are made of.
 type Ref struct {
-	State      State       `json:"s"`
-	ID         relay.RowID `json:"i"`
-	EventID    outbox.ID   `json:"e"`
-	Generation int         `json:"g,omitempty"`
+	State      State          `json:"s"`
+	ID         storeapi.RowID `json:"i"`
+	EventID    outbox.ID      `json:"e"`
+	Generation int            `json:"g,omitempty"`
 	// At and Created are the event's, in microseconds since 1970.
 	At      int64 `json:"a"`
 	Created int64 `json:"c,omitempty"`
@@ -244,7 +245,7 @@ func (r Reader) walk(ctx context.Context, s Search, visit func(Event) bool) (err
 
 // wants checks all of a search but the destination.
 func (s Search) wants(e Event) bool {
-	if s.blocked && e.Held != relay.HeldBlocked {
+	if s.blocked && e.Held != storeapi.HeldBlocked {
 		return false
 	}
 	return s.State.includes(e.State) && s.selectsRow(e)
@@ -275,8 +276,8 @@ func (r Reader) page(ctx context.Context, s Search) ([]Event, error) {
 	for i := range events {
 		e := &events[i]
 		e.At, e.Created, e.Due = Expressible(e.At), Expressible(e.Created), Expressible(e.Due)
-		e.Topic, e.Branch = relay.CutBranch(e.Topic)
-		if e.State == Delivered && e.Cause == relay.DroppedNote {
+		e.Topic, e.Branch = naming.CutBranch(e.Topic)
+		if e.State == Delivered && e.Cause == storeapi.DroppedNote {
 			e.State = Dropped
 		}
 	}
@@ -385,7 +386,7 @@ func (r Reader) FailedEvents(ctx context.Context, limit int) (events []Event, mo
 // CountBlocked counts the selected events that wait for an operator, each at the head of its key.
 func (r Reader) CountBlocked(ctx context.Context, wanted func(Event) bool) (n int64, err error) {
 	err = r.walk(ctx, Search{State: Held, Heads: true, Limit: pageRows}, func(e Event) bool {
-		if e.Held == relay.HeldBlocked && wanted(e) {
+		if e.Held == storeapi.HeldBlocked && wanted(e) {
 			n++
 		}
 		return true

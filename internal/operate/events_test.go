@@ -7,10 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
 )
 
@@ -72,7 +73,7 @@ func TestParseTime_RefusesAbsurdDates(t *testing.T) {
 		t.Errorf("30d: %s, %v", got, err)
 	}
 	for _, text := range []string{"", "d", "-1d", "60000d", "213504d", "-1h", "2000000h", "9999999999h", "0001-01-01", "1970-01-01", "9999-12-31", "2026-02-30", "yesterday"} {
-		if got, err := operate.ParseTime(text, now); relay.HintOf(err) == "" {
+		if got, err := operate.ParseTime(text, now); errclass.HintOf(err) == "" {
 			t.Errorf("%q: %s, %v", text, got, err)
 		}
 	}
@@ -123,7 +124,7 @@ func TestAdopted_EachKindOfIDAndMark(t *testing.T) {
 				w.write("orders", fmt.Sprint("a", i))
 				w.later()
 			}
-			w.settle(relay.Settlement{Marks: []relay.Mark{{Ref: w.fetch()[0].Ref, Held: relay.HeldBlocked, Attempts: 1}}})
+			w.settle(storeapi.Settlement{Marks: []storeapi.Mark{{Ref: w.fetch()[0].Ref, Held: storeapi.HeldBlocked, Attempts: 1}}})
 			w.do(operate.Retry, all, 1)
 			w.do(operate.Skip, operate.Filter{Key: "a"}, 1)
 			w.bury()
@@ -160,7 +161,7 @@ func TestAdopted_ADeadLetterStaysWhereATriggerKeepsTheMark(t *testing.T) {
 		w.write("orders", "a1")
 		w.bury()
 		w.exec("CREATE TRIGGER keep BEFORE UPDATE ON theirs BEGIN SELECT RAISE(IGNORE); END")
-		if _, err := w.Run(w.t.Context(), w.start(operate.RetryDead, all), ann, operate.Pace{}); !strings.Contains(relay.HintOf(err), "triggers") {
+		if _, err := w.Run(w.t.Context(), w.start(operate.RetryDead, all), ann, operate.Pace{}); !strings.Contains(errclass.HintOf(err), "triggers") {
 			w.t.Errorf("retry: %v", err)
 		}
 		w.equal("dead", w.list(operate.Dead, all), "[a1]")
@@ -171,7 +172,7 @@ func TestDiscard_AClassIsNotLookedForInTheErrorsOfOtherClasses(t *testing.T) {
 	on(t, "memory sqlite", func(w *world) {
 		w.write("orders", "a1 b1")
 		rows := w.fetch()
-		w.settle(relay.Settlement{Dead: []relay.Death{
+		w.settle(storeapi.Settlement{Dead: []storeapi.Death{
 			{Ref: rows[0].Ref, Class: "rejected", Cause: "no such queue"},
 			{Ref: rows[1].Ref, Class: "permanent", Cause: "rejected as too large"},
 		}})

@@ -11,8 +11,8 @@ import (
 
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // Filter selects the events that meet all of its fields. A zero field selects all.
@@ -161,10 +161,10 @@ func (f Filter) selectsRow(e Event) bool {
 		slices.Contains(f.Texts, e.Row) || slices.Contains(f.Texts, e.Identity)) &&
 		(f.FromRow == 0 || numbered && row >= f.FromRow) &&
 		(f.ToRow == 0 || numbered && row <= f.ToRow) &&
-		(f.Topic == "" || relay.MatchTopic(f.Topic, e.Topic)) &&
+		(f.Topic == "" || naming.MatchTopic(f.Topic, e.Topic)) &&
 		(f.Branch == "" || f.Branch == e.Branch) &&
 		(f.Key == "" || f.Key == e.Key) &&
-		(f.Type == "" || relay.MatchTopic(f.Type, e.Type)) &&
+		(f.Type == "" || naming.MatchTopic(f.Type, e.Type)) &&
 		f.selectsCause(e) &&
 		(f.Since.IsZero() || !e.At.Before(f.Since)) &&
 		(f.Until.IsZero() || !e.At.IsZero() && e.At.Before(f.Until))
@@ -203,7 +203,7 @@ func (f Filter) String() string {
 	add(f.Only != "", "state=%s", f.Only)
 	add(f.Topic != "", "topic=%q", f.Topic)
 	add(f.Branch != "", "branch=%q", f.Branch)
-	add(f.Key != "", "key=%s", relay.HashKey(f.Key))
+	add(f.Key != "", "key=%s", naming.HashKey(f.Key))
 	add(f.Type != "", "type=%q", f.Type)
 	add(f.Destination != "", "destination=%q", destination.Printable(f.Destination))
 	add(f.Cause != "", "cause=%q", f.Cause)

@@ -15,7 +15,7 @@ import (
 type Checkpoints interface {
 	// Checkpoints returns the stored texts by the names of their brokers.
 	Checkpoints(ctx context.Context) (map[string]string, error)
-	// UpdateCheckpoint is Update of a relay.Archive.
+	// UpdateCheckpoint is Update of a storeapi.Archive.
 	UpdateCheckpoint(ctx context.Context, broker string, change func(text string, now time.Time) string) error
 }
 

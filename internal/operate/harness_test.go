@@ -16,17 +16,18 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/mongooutbox"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 	"github.com/postrider/postrider/store/adopted"
 	"github.com/postrider/postrider/store/mongodb"
@@ -56,7 +57,7 @@ type world struct {
 	role    string
 	mapping *adopted.Mapping // of the table theirs; nil for our own outbox
 	history string
-	store   relay.Store
+	store   storeapi.Store
 	sink    sink
 }
 
@@ -167,7 +168,7 @@ func (w *world) adoptSerial() {
 	w.adopt(w.serial()+", sent "+w.spell("timestamptz", "datetime(6)", "text"), "", adopted.Mapping{Sent: adopted.Sent{Column: "sent"}})
 }
 
-func (w *world) newStore() (store relay.Store) {
+func (w *world) newStore() (store storeapi.Store) {
 	if w.memory != nil {
 		return w.memory.Connect()
 	}
@@ -195,7 +196,7 @@ func (w *world) newStore() (store relay.Store) {
 }
 
 // open returns the store by which a test plays the relay, step by step.
-func (w *world) open() relay.Store {
+func (w *world) open() storeapi.Store {
 	if w.store == nil {
 		w.store = w.newStore()
 		ok(w.store.Open(w.t.Context()))(w)
@@ -233,8 +234,8 @@ const (
 func (w *world) insert(events ...outbox.Event) {
 	if w.memory != nil {
 		for _, e := range events {
-			w.memory.Insert(relay.Row{
-				Key: relay.Key{Topic: e.Topic, Key: e.Key}, Type: e.Type, Payload: e.Payload, ContentType: e.ContentType,
+			w.memory.Insert(storeapi.Row{
+				Key: storeapi.Key{Topic: e.Topic, Key: e.Key}, Type: e.Type, Payload: e.Payload, ContentType: e.ContentType,
 				Headers: e.Headers, SchemaVersion: e.SchemaVersion, SubjectVersion: e.SubjectVersion, Available: e.AvailableAt,
 			})
 		}
@@ -283,20 +284,20 @@ func (w *world) write(topic, payloads string) {
 	w.exec("INSERT INTO " + table + " (topic, key, type, payload) VALUES " + strings.Join(values, ", "))
 }
 
-func (w *world) fetch() []relay.Row {
+func (w *world) fetch() []storeapi.Row {
 	w.t.Helper()
-	return ok(w.open().Fetch(w.t.Context(), relay.FetchQuery{Rows: 1000, Bytes: 1 << 30}))(w).Rows
+	return ok(w.open().Fetch(w.t.Context(), storeapi.FetchQuery{Rows: 1000, Bytes: 1 << 30}))(w).Rows
 }
 
-func (w *world) settle(s relay.Settlement) relay.Settled {
+func (w *world) settle(s storeapi.Settlement) storeapi.Settled {
 	w.t.Helper()
 	return ok(w.open().Settle(w.t.Context(), s))(w)
 }
 
 // deliver settles what is pending as delivered, and returns it.
-func (w *world) deliver() []relay.Row {
+func (w *world) deliver() []storeapi.Row {
 	w.t.Helper()
-	var s relay.Settlement
+	var s storeapi.Settlement
 	rows := w.fetch()
 	for _, r := range rows {
 		s.Delivered = append(s.Delivered, r.Ref)
@@ -306,18 +307,18 @@ func (w *world) deliver() []relay.Row {
 }
 
 // bury settles what is pending as dead, and returns it.
-func (w *world) bury() []relay.Row {
+func (w *world) bury() []storeapi.Row {
 	w.t.Helper()
-	var s relay.Settlement
+	var s storeapi.Settlement
 	rows := w.fetch()
 	for _, r := range slices.Backward(rows) {
-		s.Dead = append(s.Dead, relay.Death{Ref: r.Ref, Attempts: 3, Class: "permanent", Cause: "too large for " + r.Key.Key})
+		s.Dead = append(s.Dead, storeapi.Death{Ref: r.Ref, Attempts: 3, Class: "permanent", Cause: "too large for " + r.Key.Key})
 	}
 	w.settle(s)
 	return rows
 }
 
-func payloads(rows []relay.Row) (all []string) {
+func payloads(rows []storeapi.Row) (all []string) {
 	for _, r := range rows {
 		all = append(all, string(r.Payload))
 	}
@@ -361,7 +362,7 @@ func (w *world) do(a operate.Action, f operate.Filter, n int) {
 func (w *world) refuses(a operate.Action, f operate.Filter, want string) {
 	w.t.Helper()
 	_, err := w.Plan(w.t.Context(), a, f)
-	if _, refused := errors.AsType[operate.Refusal](err); !refused || relay.HintOf(err) == "" || !strings.Contains(err.Error(), want) {
+	if _, refused := errors.AsType[operate.Refusal](err); !refused || errclass.HintOf(err) == "" || !strings.Contains(err.Error(), want) {
 		w.t.Errorf("%s of %s: %v, want a refusal with %q and a hint", a, f, err, want)
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/stored/historygap"
-	"github.com/postrider/postrider/relay"
 )
 
 // GapReader is an optional interface of a [HistoryReader] whose history can miss events.
@@ -107,6 +107,6 @@ func (p *Plan) Incomplete() error {
 		return nil
 	}
 	all := HistoryGap{p.HistoryGaps[0].From, p.HistoryGaps[len(p.HistoryGaps)-1].Until}
-	return relay.Hint(fmt.Errorf("the replay may be incomplete: %s", all),
+	return errclass.Hint(fmt.Errorf("the replay may be incomplete: %s", all),
 		"repeating it cannot send those events; if a consumer needs them, write them again from your own data")
 }

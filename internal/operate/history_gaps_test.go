@@ -10,10 +10,11 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
 )
 
@@ -32,7 +33,7 @@ func (w *world) refuseInserts(table string) {
 		trigger+"BEGIN SELECT RAISE(ABORT, 'full'); END"))
 }
 
-func allDelivered(_ context.Context, rows []relay.Row) (s relay.Settlement) {
+func allDelivered(_ context.Context, rows []storeapi.Row) (s storeapi.Settlement) {
 	for _, r := range rows {
 		s.Delivered = append(s.Delivered, r.Ref)
 	}
@@ -43,14 +44,14 @@ func allDelivered(_ context.Context, rows []relay.Row) (s relay.Settlement) {
 func (w *world) lose() {
 	w.t.Helper()
 	w.write("t", "b1")
-	w.equal("unkept", errors.Is(w.settle(allDelivered(w.t.Context(), w.fetch())).History, relay.ErrNoHistory), "true")
+	w.equal("unkept", errors.Is(w.settle(allDelivered(w.t.Context(), w.fetch())).History, errclass.ErrNoHistory), "true")
 	w.equal("left", len(w.fetch()), "0")
 }
 
 func (w *world) claimAndLose() {
 	w.t.Helper()
 	w.write("t", "b1")
-	w.equal("claimed", ok(w.open().(relay.Claimer).Compete(w.t.Context(), 10, nil, allDelivered))(w), "1")
+	w.equal("claimed", ok(w.open().(storeapi.Claimer).Compete(w.t.Context(), 10, nil, allDelivered))(w), "1")
 	w.equal("left", w.list(operate.Pending, all), "[]")
 }
 
@@ -88,8 +89,8 @@ func checkGapsAreRecorded(w *world) {
 	w.equal("at its end", len(w.gaps(operate.Filter{Since: gap.Until.Add(-time.Millisecond)})), "1")
 	w.equal("for an event that is there", w.gaps(operate.Filter{Rows: []int64{kept}}), "[]")
 	w.equal("for an event that is not", len(w.gaps(operate.Filter{EventIDs: []outbox.ID{{1}}})), "1")
-	q := relay.RecallQuery{Since: gap.From, Until: gap.Until, Topic: func(string) bool { return true }}
-	w.equal("a recall", ok(w.open().(relay.Archiver).Archive().Recall(ctx, q, func(relay.Row) error { return nil }))(w), gap.String())
+	q := storeapi.RecallQuery{Since: gap.From, Until: gap.Until, Topic: func(string) bool { return true }}
+	w.equal("a recall", ok(w.open().(storeapi.Archiver).Archive().Recall(ctx, q, func(storeapi.Row) error { return nil }))(w), gap.String())
 	if w.mongo != nil {
 		return
 	}
@@ -219,7 +220,7 @@ func TestPrune_GoesOnWithoutTheJournalOnAFullDisk(t *testing.T) {
 			w.equal("another error", w.PruneLacksSpace(p, context.Canceled), "false")
 			return w.PruneOnFullDisk(ctx, p, ann, 0, time.Hour)
 		}
-		if _, err := prune(operate.Filter{Key: "c"}); !strings.Contains(relay.HintOf(err), "--until alone") {
+		if _, err := prune(operate.Filter{Key: "c"}); !strings.Contains(errclass.HintOf(err), "--until alone") {
 			w.t.Errorf("an erasure without a record: %v", err)
 		}
 		w.equal("account", ok(prune(operate.Filter{Topic: "many"}))(w), "{450 true}")

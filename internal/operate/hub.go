@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // HubOf returns the schema of an outbox's hub, or "" if it has none. It asks the database if
@@ -28,8 +29,8 @@ func CheckResumed(ctx context.Context, o Outbox, hub string, t Target) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s may still be paused for all schemas, in the hub %q: %w", shown, hub, err)
-	case slices.ContainsFunc(Pauses(controls), func(p relay.Control) bool { return t.means(TargetOf(p)) }):
-		return relay.Hint(fmt.Errorf("%s is still paused for all schemas", shown), "resume it in the hub: --schema "+hub)
+	case slices.ContainsFunc(Pauses(controls), func(p storeapi.Control) bool { return t.means(TargetOf(p)) }):
+		return errclass.Hint(fmt.Errorf("%s is still paused for all schemas", shown), "resume it in the hub: --schema "+hub)
 	}
 	return nil
 }

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // Stage says how far an operation is; the package comment has the diagram.
@@ -82,7 +84,7 @@ func (j Journal) admit(ctx context.Context, by Actor) error {
 	if by.Name == "" {
 		return Refuse("say who you are with --by", "the audit needs a name")
 	}
-	if by.Name == relay.GuardAuthor {
+	if by.Name == storeapi.GuardAuthor {
 		return Refuse("say who you are with --by", "the name %q is reserved for relays", by.Name)
 	}
 	if err := errors.Join(checkText("name", by.Name, 255), checkText("reason", by.Reason, 500)); err != nil {
@@ -134,7 +136,7 @@ func operationIn(ctx context.Context, tx Tx, id int64, lock bool) (Operation, er
 
 func explainMissing(id int64, err error) error {
 	if errors.Is(err, ErrNotFound) {
-		return relay.Hint(fmt.Errorf("there is no operation %d", id), `see "postrider operations list"`)
+		return errclass.Hint(fmt.Errorf("there is no operation %d", id), `see "postrider operations list"`)
 	}
 	return err
 }
@@ -192,7 +194,7 @@ type Item struct {
 // Decoded returns an item of a [Backend] with its Branch. The stored identity carries the branch
 // as a stored topic does.
 func (it Item) Decoded() Item {
-	it.Identity, it.Branch = relay.CutBranch(it.Identity)
+	it.Identity, it.Branch = naming.CutBranch(it.Identity)
 	return it
 }
 
@@ -206,7 +208,7 @@ func (j Journal) Items(ctx context.Context, op Operation, after, limit int64) ([
 		return nil, fmt.Errorf("set of operation %d: %w", op.ID, err)
 	}
 	if int64(len(items)) != upTo-after {
-		return nil, relay.Hint(fmt.Errorf("operation %d has no list of its events", op.ID), "a prune without --key has none; the others' are kept for 7 days after their end")
+		return nil, errclass.Hint(fmt.Errorf("operation %d has no list of its events", op.ID), "a prune without --key has none; the others' are kept for 7 days after their end")
 	}
 	for i := range items {
 		items[i] = items[i].Decoded()

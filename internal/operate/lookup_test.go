@@ -8,12 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // idMadeAt is a UUID of version 7 from a writer whose clock shows the given time.
@@ -121,7 +121,7 @@ func TestLookUp_FindsTheHeldEventsOfAKeyByTheirIndex(t *testing.T) {
 		text := w.PageQuery(operate.Search{State: operate.Held, Filter: operate.Filter{Topic: "t", Key: "k"}, Limit: 50})
 		var unused int
 		var step string
-		w.check(w.DB.QueryRowContext(w.t.Context(), "EXPLAIN QUERY PLAN "+text, "t", relay.CopyTopic("t", "%"), "k").Scan(&unused, &unused, &unused, &step))
+		w.check(w.DB.QueryRowContext(w.t.Context(), "EXPLAIN QUERY PLAN "+text, "t", naming.CopyTopic("t", "%"), "k").Scan(&unused, &unused, &unused, &step))
 		if !strings.Contains(step, "outbox_held (topic=? AND key=?)") {
 			w.t.Error(step)
 		}

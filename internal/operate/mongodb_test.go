@@ -10,10 +10,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // onMongoDB runs what the suite checks only with SQL, and what only MongoDB has.
@@ -36,7 +36,7 @@ func TestMongoDB_ACancelRacingWithSettlesLosesNothing(t *testing.T) {
 		}()
 		missed := 0
 		for _, r := range rows {
-			missed += w.settle(relay.Settlement{Delivered: []relay.Ref{r.Ref}}).Missed
+			missed += w.settle(storeapi.Settlement{Delivered: []storeapi.Ref{r.Ref}}).Missed
 		}
 		op := <-done
 		w.equal("dead letters, and settles that missed", fmt.Sprint(len(w.list(operate.Dead, all)), missed), fmt.Sprint(op.Done, op.Done))
@@ -66,7 +66,7 @@ func TestMongoDB_TheHealthViewCountsEachState(t *testing.T) {
 		w.write("bills", "d1")
 		w.bury()
 		w.write("orders", "a1 b1")
-		w.settle(relay.Settlement{Marks: []relay.Mark{{Ref: w.fetch()[0].Ref, Held: relay.HeldBlocked}}})
+		w.settle(storeapi.Settlement{Marks: []storeapi.Mark{{Ref: w.fetch()[0].Ref, Held: storeapi.HeldBlocked}}})
 		w.insert(outbox.Event{Topic: "later", AvailableAt: time.Now().Add(time.Hour)}, outbox.Event{Topic: "orders", AvailableAt: time.Unix(0, 0)})
 		var got []string
 		for _, r := range ok(w.Backend.Monitor().Health(w.t.Context()))(w).Topics {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
 )
 
 // # Names
@@ -112,7 +112,7 @@ func (n *Names) Of(topic string) Routing {
 func (n *Names) inSchema(schema, topic string) Routing {
 	recorded := n.stored.Recorded(topic)
 	takes := func(r selfreport.RouteNames) bool {
-		return relay.MatchTopic(r.Topic, topic) && relay.MatchTopic(cmp.Or(r.Schema, "*"), schema)
+		return naming.MatchTopic(r.Topic, topic) && naming.MatchTopic(cmp.Or(r.Schema, "*"), schema)
 	}
 	if i := slices.IndexFunc(n.live, takes); i >= 0 {
 		return Routing{n.live[i].Exits, FromRelay, recorded}
@@ -137,14 +137,14 @@ func (n *Names) Any(pattern string, such func(Routing) bool) bool {
 	pattern = cmp.Or(pattern, "*")
 	for _, r := range slices.Concat(n.live, n.configured) {
 		topic := pattern
-		if relay.MatchTopic(pattern, r.Topic) {
+		if naming.MatchTopic(pattern, r.Topic) {
 			topic = r.Topic
 		}
 		if such(n.inSchema(cmp.Or(n.schema, r.Schema), topic)) {
 			return true
 		}
 	}
-	return slices.ContainsFunc(n.stored, func(b Branch) bool { return relay.MatchTopic(pattern, b.Topic) && such(n.Of(b.Topic)) })
+	return slices.ContainsFunc(n.stored, func(b Branch) bool { return naming.MatchTopic(pattern, b.Topic) && such(n.Of(b.Topic)) })
 }
 
 // Branches returns every name that a record, a pause or a route has, the former ones too.

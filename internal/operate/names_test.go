@@ -8,9 +8,11 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // exits returns one route for all topics. An exit is written as NAME, or as NAME<FORMER.
@@ -25,8 +27,8 @@ func exits(specs ...string) []selfreport.RouteNames {
 
 // announce adds the lease of a relay with these names.
 func (w *world) announce(instance string, names []selfreport.RouteNames, unreachable ...string) {
-	ctx, leaser := w.t.Context(), w.open().(relay.Leaser)
-	fence := ok(leaser.Join(ctx, relay.Member{Fence: relay.Fence{Instance: instance}, Claim: relay.ClaimLanes}))(w)
+	ctx, leaser := w.t.Context(), w.open().(storeapi.Leaser)
+	fence := ok(leaser.Join(ctx, driver.Member{Fence: driver.Fence{Instance: instance}, Claim: spec.ClaimLanes}))(w)
 	ok(leaser.Renew(ctx, fence, selfreport.Report{Fleet: &selfreport.Announcement{Names: names}}.Attach(unreachable)))(w)
 }
 
@@ -59,9 +61,9 @@ func TestNames_AReplayAfterAMoveKeepsTheOrderAndLeavesNothingWaiting(t *testing.
 		write("a3") // its row is lower than those of the copies of a2
 		branches := []string{"new", "old"}
 		w.setBranches(topic, branches...)
-		split := relay.Split{Topic: topic, Branches: branches, Rows: []relay.SplitRow{{Ref: w.fetch()[0].Ref, Key: "a", Branches: branches}}}
-		w.check(errors.Join(ok(w.open().(relay.Splitter).Split(w.t.Context(), split))(w)...))
-		w.check(w.settle(relay.Settlement{Delivered: append(w.waitingIn("new"), w.waitingIn("old")...)}).History)
+		split := storeapi.Split{Topic: topic, Branches: branches, Rows: []storeapi.SplitRow{{Ref: w.fetch()[0].Ref, Key: "a", Branches: branches}}}
+		w.check(errors.Join(ok(w.open().(storeapi.Splitter).Split(w.t.Context(), split))(w)...))
+		w.check(w.settle(storeapi.Settlement{Delivered: append(w.waitingIn("new"), w.waitingIn("old")...)}).History)
 		w.setBranches(topic)
 		w.later()
 		w.deliver()

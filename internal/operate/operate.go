@@ -33,8 +33,8 @@ package operate
 import (
 	"fmt"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
 )
 
 // Outbox is everything that operators can do to one outbox. Safe for concurrent use.
@@ -74,5 +74,5 @@ func (r Refusal) Unwrap() error { return r.error }
 
 // Refuse makes a [Refusal] with a hint.
 func Refuse(hint, format string, args ...any) error {
-	return Refusal{relay.Hint(fmt.Errorf(format, args...), hint)}
+	return Refusal{errclass.Hint(fmt.Errorf(format, args...), hint)}
 }

@@ -12,10 +12,11 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"
 )
 
@@ -40,7 +41,7 @@ func TestReplay_AbortedLeavesAnExactAccountAndGoesOnFromThere(t *testing.T) {
 	on(t, allTables, func(w *world) {
 		w.write("orders", "a1 a2 a3 a4 a5 a6")
 		rows := w.fetch()
-		w.settle(relay.Settlement{Delivered: []relay.Ref{rows[5].Ref}}) // the history's order is not the key's
+		w.settle(storeapi.Settlement{Delivered: []storeapi.Ref{rows[5].Ref}}) // the history's order is not the key's
 		w.deliver()
 		id := w.start(operate.Replay, all)
 		w.write("orders", "a7") // not of the frozen set
@@ -99,13 +100,13 @@ func TestReplay_DoesNotTakeWhatAnotherHasJustSent(t *testing.T) {
 		w.write("orders", "a1 a2 b1")
 		w.deliver()
 		overlaps := func(p *operate.Plan) {
-			if _, err := w.Start(w.t.Context(), p, bob); !errors.Is(err, operate.ErrOverlap) || relay.HintOf(err) == "" {
+			if _, err := w.Start(w.t.Context(), p, bob); !errors.Is(err, operate.ErrOverlap) || errclass.HintOf(err) == "" {
 				w.t.Fatalf("second replay: %v", err)
 			}
 		}
 		keyA := operate.Filter{Key: "a"}
 		var second *operate.Plan
-		var first relay.Row
+		var first storeapi.Row
 		ok(w.Run(w.t.Context(), w.start(operate.Replay, keyA), ann, operate.Pace{Rate: 19, Progress: func(op operate.Operation) {
 			if op.Done == 1 {
 				first = w.deliver()[0]
@@ -140,7 +141,7 @@ func (d dyingWriter) Transact(ctx context.Context, f func(context.Context, opera
 
 func (d dyingTx) Apply(ctx context.Context, op operate.Operation, refs []operate.Ref) ([]operate.Ref, error) {
 	_, err := d.Tx.Apply(ctx, op, refs)
-	return nil, relay.Hint(errors.Join(err, errors.New("killed")), "none")
+	return nil, errclass.Hint(errors.Join(err, errors.New("killed")), "none")
 }
 
 func TestS16_S17_WhatIsInFlightIsLeftAloneAndLateSettlesMiss(t *testing.T) {
@@ -150,9 +151,9 @@ func TestS16_S17_WhatIsInFlightIsLeftAloneAndLateSettlesMiss(t *testing.T) {
 		for _, a := range []operate.Action{operate.Replay, operate.Retry, operate.Skip, operate.RetryDead, operate.Discard} {
 			w.equal(string(a)+" of what is in flight", ok(w.Plan(w.t.Context(), a, operate.Filter{Rows: []int64{w.row(1), w.row(2), w.row(3)}}))(w).Total, "0")
 		}
-		w.settle(relay.Settlement{Marks: []relay.Mark{{Ref: rows[1].Ref, Held: relay.HeldRetry, Attempts: 1}}})
+		w.settle(storeapi.Settlement{Marks: []storeapi.Mark{{Ref: rows[1].Ref, Held: storeapi.HeldRetry, Attempts: 1}}})
 		skip := w.start(operate.Skip, operate.Filter{Key: "b"})
-		w.settle(relay.Settlement{Delivered: []relay.Ref{rows[0].Ref, rows[1].Ref, rows[2].Ref}})
+		w.settle(storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref, rows[1].Ref, rows[2].Ref}})
 		w.equal("skip of what got through meanwhile", w.run(skip), "total=1 done=0 missed=1 left=0")
 
 		id := w.start(operate.Replay, all)
@@ -163,10 +164,10 @@ func TestS16_S17_WhatIsInFlightIsLeftAloneAndLateSettlesMiss(t *testing.T) {
 		w.equal("after a death within a batch", []any{w.outcomes(id), w.fetch()}, "[[left left left] []]")
 		w.run(id)
 
-		late := w.settle(relay.Settlement{
-			Delivered: []relay.Ref{rows[0].Ref},
-			Marks:     []relay.Mark{{Ref: rows[1].Ref, Held: relay.HeldBlocked}},
-			Dead:      []relay.Death{{Ref: rows[2].Ref, Class: "permanent"}},
+		late := w.settle(storeapi.Settlement{
+			Delivered: []storeapi.Ref{rows[0].Ref},
+			Marks:     []storeapi.Mark{{Ref: rows[1].Ref, Held: storeapi.HeldBlocked}},
+			Dead:      []storeapi.Death{{Ref: rows[2].Ref, Class: "permanent"}},
 		})
 		w.equal("late settles that missed", late.Missed, "3")
 		w.equal("pending", payloads(w.fetch()), "[a1 b1 c1]")
@@ -177,10 +178,10 @@ func TestS17_RetryLeavesTheClaimsOfSQLiteAlone(t *testing.T) {
 	on(t, "sqlite", func(w *world) {
 		w.Outbox = operate.New(w.Backend, true)
 		w.write("orders", "a1")
-		claimed := ok(w.open().(relay.Claimer).Compete(w.t.Context(), 1, nil, func(context.Context, []relay.Row) relay.Settlement {
+		claimed := ok(w.open().(storeapi.Claimer).Compete(w.t.Context(), 1, nil, func(context.Context, []storeapi.Row) storeapi.Settlement {
 			w.equal("claimed", w.list(operate.Held, all), "[a1]")
 			w.equal("to retry", ok(w.Plan(w.t.Context(), operate.Retry, all))(w).Total, "0")
-			return relay.Settlement{}
+			return storeapi.Settlement{}
 		}))(w)
 		w.equal("claimed", claimed, "1")
 	})
@@ -196,7 +197,7 @@ func TestS19_AnEventComesBackAsItWasWritten(t *testing.T) {
 			outbox.Event{Topic: "orders", Key: "empty", Payload: []byte{}},
 			outbox.Event{Topic: "orders", Key: "tombstone"})
 		written := w.bury()
-		same := func(rows []relay.Row, generation int) {
+		same := func(rows []storeapi.Row, generation int) {
 			w.equal("events", len(rows), "3")
 			for i, want := range written {
 				want.ID, want.Queued, want.Generation = rows[i].ID, rows[i].Queued, generation
@@ -219,7 +220,7 @@ func TestS19_AnEventComesBackAsItWasWritten(t *testing.T) {
 		rows := w.fetch()
 		same(rows, 2)
 		for _, r := range rows {
-			w.settle(relay.Settlement{Marks: []relay.Mark{{Ref: r.Ref, Held: relay.HeldBlocked}}})
+			w.settle(storeapi.Settlement{Marks: []storeapi.Mark{{Ref: r.Ref, Held: storeapi.HeldBlocked}}})
 			w.do(operate.Skip, operate.Filter{Key: r.Key.Key}, 1)
 		}
 		w.later()
@@ -234,7 +235,7 @@ func TestErase_AnEventWithoutItsPayloadIsNeverSentAsATombstone(t *testing.T) {
 		named := operate.Filter{EventIDs: []outbox.ID{w.deliver()[0].EventID}}
 		w.write("orders", "b1")
 		named.EventIDs = append(named.EventIDs, w.fetch()[0].EventID)
-		if _, err := w.Plan(w.t.Context(), operate.Erase, named); relay.HintOf(err) == "" {
+		if _, err := w.Plan(w.t.Context(), operate.Erase, named); errclass.HintOf(err) == "" {
 			w.t.Errorf("erasure of a pending event: %v", err)
 		}
 		w.bury()
@@ -243,7 +244,7 @@ func TestErase_AnEventWithoutItsPayloadIsNeverSentAsATombstone(t *testing.T) {
 		var left int
 		switch {
 		case w.memory != nil:
-			for _, r := range []relay.Row{w.memory.Delivered()[0].Row, w.memory.Delivered()[1].Row, w.memory.Dead()[0].Row} {
+			for _, r := range []storeapi.Row{w.memory.Delivered()[0].Row, w.memory.Delivered()[1].Row, w.memory.Dead()[0].Row} {
 				left += min(len(r.Payload), 1)
 			}
 		case w.mongo != nil:
@@ -283,7 +284,7 @@ func TestReplay_KeepsItsRateAndItsOrderOverManyBatchesAndOldSetsGo(t *testing.T)
 		if took := time.Since(began); took < 400*time.Millisecond {
 			w.t.Errorf("210 events at 500 a second in %s", took)
 		}
-		if _, err := w.Items(w.t.Context(), ok(w.Operation(w.t.Context(), id))(w), 0, 1); relay.HintOf(err) == "" {
+		if _, err := w.Items(w.t.Context(), ok(w.Operation(w.t.Context(), id))(w), 0, 1); errclass.HintOf(err) == "" {
 			w.t.Errorf("an old set: %v", err)
 		}
 	})
@@ -294,9 +295,9 @@ func TestS17_SkipLeavesAClaimedEventThatNeverFailedAlone(t *testing.T) {
 		w.Outbox = operate.New(w.Backend, true)
 		w.write("orders", "a1")
 		keyA := operate.Filter{Key: "a"}
-		ok(w.open().(relay.Claimer).Compete(w.t.Context(), 1, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+		ok(w.open().(storeapi.Claimer).Compete(w.t.Context(), 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			w.equal("to skip", ok(w.Plan(w.t.Context(), operate.Skip, keyA))(w).Total, "0")
-			return relay.Settlement{Marks: []relay.Mark{{Ref: rows[0].Ref, Held: relay.HeldRetry, Error: "no answer"}}}
+			return storeapi.Settlement{Marks: []storeapi.Mark{{Ref: rows[0].Ref, Held: storeapi.HeldRetry, Error: "no answer"}}}
 		}))(w)
 		w.do(operate.Skip, keyA, 1)
 	})
@@ -397,10 +398,10 @@ func TestRun_WaitsForNoOpenWriter(t *testing.T) {
 		w.do(operate.RetryDead, all, 18)
 		w.do(operate.Cancel, all, 18)
 		w.do(operate.RetryDead, all, 18)
-		var failed relay.Settlement
+		var failed storeapi.Settlement
 		var named operate.Filter
 		for _, r := range w.fetch() {
-			failed.Marks = append(failed.Marks, relay.Mark{Ref: r.Ref, Held: relay.HeldBlocked, Attempts: 1})
+			failed.Marks = append(failed.Marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldBlocked, Attempts: 1})
 			named.Rows = append(named.Rows, r.ID.Int())
 		}
 		w.settle(failed)

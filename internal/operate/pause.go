@@ -7,7 +7,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/escape"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // Target is what can be paused.
@@ -25,14 +26,14 @@ func TopicTarget(topic, branch string) Target {
 	if branch == "" {
 		return Target{Kind: "topic", Name: topic}
 	}
-	return Target{Kind: relay.ControlBranch, Name: topic, Branch: branch}
+	return Target{Kind: storeapi.ControlBranch, Name: topic, Branch: branch}
 }
 
 // TargetOf returns what a control pauses.
-func TargetOf(c relay.Control) Target {
+func TargetOf(c storeapi.Control) Target {
 	t := Target{Kind: c.Kind, Name: c.Name}
-	if c.Kind == relay.ControlBranch {
-		t.Name, t.Branch = relay.CutBranch(c.Name)
+	if c.Kind == storeapi.ControlBranch {
+		t.Name, t.Branch = naming.CutBranch(c.Name)
 	}
 	return t
 }
@@ -68,8 +69,8 @@ func (t Target) Flags() string {
 
 // Validate returns a [Refusal] for what no relay would obey.
 func (t Target) Validate() error {
-	_, marked := relay.CutBranch(t.Name)
-	ofBranch := t.Kind == relay.ControlBranch
+	_, marked := naming.CutBranch(t.Name)
+	ofBranch := t.Kind == storeapi.ControlBranch
 	switch {
 	case ofBranch != (t.Branch != ""), !ofBranch && (t.Kind != "topic" && t.Kind != "destination" || t.Name == ""):
 		return Refuse(`"postrider status" lists the topics, and what is paused`, "needs --topic or --destination, one of them, or --branch")
@@ -82,8 +83,8 @@ func (t Target) Validate() error {
 }
 
 // Pauses returns the controls that pause something for the current release.
-func Pauses(controls []relay.Control) []relay.Control {
-	return slices.DeleteFunc(slices.Clone(controls), relay.Control.IsGuard)
+func Pauses(controls []storeapi.Control) []storeapi.Control {
+	return slices.DeleteFunc(slices.Clone(controls), storeapi.Control.IsGuard)
 }
 
 // Pause makes every relay leave the events of a target waiting, from its next fetch on, which

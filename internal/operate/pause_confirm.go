@@ -9,8 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // # Confirming a pause
@@ -68,7 +71,7 @@ func (c Confirmation) Await(ctx context.Context, t Target) (Evidence, error) {
 		case len(silent) == 0:
 			return e, nil
 		case waited >= limit:
-			return e, relay.Hint(fmt.Errorf("the pause of %s is stored, but its events may still be sent: no confirmation within %v from %s",
+			return e, errclass.Hint(fmt.Errorf("the pause of %s is stored, but its events may still be sent: no confirmation within %v from %s",
 				t, limit, strings.Join(silent, ", ")), `see "postrider status", and pause again to wait longer`)
 		}
 		select {
@@ -113,7 +116,7 @@ func (c Confirmation) delivering(ctx context.Context) ([]Lease, error) {
 	leases, err := monitor.Leases(ctx)
 	active := slices.Collect(maps.Values(owners))
 	leases = slices.DeleteFunc(leases, func(l Lease) bool {
-		return l.expired(c.Lease) || !slices.Contains(active, l.Instance) && !strings.HasPrefix(l.Claim, relay.ClaimCompeting)
+		return l.expired(c.Lease) || !slices.Contains(active, l.Instance) && !strings.HasPrefix(l.Claim, spec.ClaimCompeting)
 	})
 	// A competing relay that yields to a rival reads nothing. Without a rival, it may have taken over.
 	yields := func(l Lease) bool {
@@ -133,11 +136,11 @@ func (c Confirmation) names(ctx context.Context, t Target) (names []selfreport.P
 		return nil, err
 	}
 	pauses := Pauses(controls)
-	at := slices.IndexFunc(pauses, func(p relay.Control) bool { return TargetOf(p) == t })
+	at := slices.IndexFunc(pauses, func(p storeapi.Control) bool { return TargetOf(p) == t })
 	if at < 0 {
-		return nil, relay.Hint(errResumed, `"postrider audit" shows who resumed it`)
+		return nil, errclass.Hint(errResumed, `"postrider audit" shows who resumed it`)
 	}
-	for _, prefix := range []string{"", relay.EverySchema, relay.SchemaPrefix(c.Outbox.Backend.Traits().Schema)} {
+	for _, prefix := range []string{"", naming.EverySchema, naming.SchemaPrefix(c.Outbox.Backend.Traits().Schema)} {
 		names = append(names, selfreport.Pause{Kind: t.Kind, Name: prefix + pauses[at].Name, Since: pauses[at].Since.UnixMicro()})
 	}
 	return names, nil

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
 )
 
 // NameCheck finds pauses that probably hold nothing. Relays confirm those like any other.
@@ -61,7 +61,7 @@ func (n NameCheck) lacksBranch(ctx context.Context, t Target) bool {
 func (n NameCheck) unknown(ctx context.Context, topic string) bool {
 	patterns, err := n.patterns(ctx)
 	specific := slices.DeleteFunc(slices.Clone(patterns), func(p string) bool { return strings.Trim(p, "*") == "" })
-	if err != nil || slices.ContainsFunc(specific, func(p string) bool { return relay.MatchTopic(p, topic) }) {
+	if err != nil || slices.ContainsFunc(specific, func(p string) bool { return naming.MatchTopic(p, topic) }) {
 		return false
 	}
 	mayBeRouted := len(patterns) == 0 || len(specific) < len(patterns)

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 func (w *world) doubts(topic string, routes ...string) bool {
@@ -34,7 +34,7 @@ func TestNameCheck_DoesNotGuessAtEventsThatItLeavesUnread(t *testing.T) {
 		w.write("orders", "a1")
 		w.deliver()
 		w.write("rare", "b1")
-		w.memory.Insert(slices.Repeat([]relay.Row{{Key: relay.Key{Topic: "orders"}}}, 10_001)...)
+		w.memory.Insert(slices.Repeat([]storeapi.Row{{Key: storeapi.Key{Topic: "orders"}}}, 10_001)...)
 		w.equal("beside a route for all", fmt.Sprint(w.doubts("rare", "*"), w.doubts("ordres", "*")), "false false")
 		w.equal("without a route", w.doubts("ordres", "orders", "rare"), "true")
 	})

@@ -13,8 +13,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/waitnote"
-	"github.com/postrider/postrider/relay"
 )
 
 // Action is what an operation does to each of its events.
@@ -72,11 +73,11 @@ func (a Action) takes(e Event, claimsHold bool) bool {
 		return !e.Omitted
 	case a == Cancel:
 		// An adopted table also holds rows that were sent and refuse their mark.
-		return e.Held == "" || e.Held == relay.HeldBehind || e.Failed()
+		return e.Held == "" || e.Held == storeapi.HeldBehind || e.Failed()
 	case a == Retry && claimsHold:
 		// A claim looks like a retry there: making it due would send its rows twice.
-		return e.Held == relay.HeldBlocked
-	case a == Skip && e.Held == relay.HeldRetry:
+		return e.Held == storeapi.HeldBlocked
+	case a == Skip && e.Held == storeapi.HeldRetry:
 		// On SQLite an event that is merely claimed is held in this way too.
 		return e.Attempts > 0 || e.Cause != ""
 	case a == Retry, a == Skip:
@@ -318,7 +319,7 @@ func (pl Planner) refuseUndelivered(ctx context.Context, f Filter) error {
 			if e.Branch != "" {
 				standing += fmt.Sprintf(" in branch %q", e.Branch)
 			}
-			return relay.Hint(fmt.Errorf("event %s is %s: without its payload it would be sent as a tombstone", e.Identity, standing),
+			return errclass.Hint(fmt.Errorf("event %s is %s: without its payload it would be sent as a tombstone", e.Identity, standing),
 				advice.CancelToErase(advice.Event{ID: e.Identity, Branch: e.Branch}))
 		}
 	}
@@ -371,27 +372,27 @@ type cancellation struct {
 	planner   Planner
 	plan      *Plan
 	scheduled map[Ref]bool
-	blockedAt map[relay.Key]int64 // the place of a key's blocked event
+	blockedAt map[storeapi.Key]int64 // the place of a key's blocked event
 }
 
 func newCancellation(pl Planner, p *Plan) *cancellation {
-	return &cancellation{planner: pl, plan: p, scheduled: map[Ref]bool{}, blockedAt: map[relay.Key]int64{}}
+	return &cancellation{planner: pl, plan: p, scheduled: map[Ref]bool{}, blockedAt: map[storeapi.Key]int64{}}
 }
 
 func (c *cancellation) add(e Event) {
 	if e.Ref = Cancel.RefOf(e); c.scheduled[e.Ref] { // it fell due during the search
 		return
 	}
-	p, key := c.plan, relay.Key{Topic: e.StoredTopic(), Key: e.Key}
+	p, key := c.plan, storeapi.Key{Topic: e.StoredTopic(), Key: e.Key}
 	p.add(e)
 	// Removing a failed event releases its key, and a relay would send the events of later batches.
 	p.set[len(p.set)-1].last = c.planner.Takes(Skip, e)
 	switch head, blocked := c.blockedAt[key]; {
 	case e.State == Scheduled:
 		c.scheduled[e.Ref] = true
-	case e.Held == relay.HeldBlocked:
+	case e.Held == storeapi.HeldBlocked:
 		c.blockedAt[key] = e.Place
-	case e.Held == relay.HeldBehind && blocked && head <= e.Place && !c.planner.competing:
+	case e.Held == storeapi.HeldBehind && blocked && head <= e.Place && !c.planner.competing:
 	default:
 		if p.InFlight++; len(p.InFlightIDs) < mostIDs && !slices.Contains(p.InFlightIDs, e.Identity) {
 			p.InFlightIDs = append(p.InFlightIDs, e.Identity)

@@ -11,39 +11,43 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // sink is a broker that drops repeats by their dedup id, as JetStream does: a settle that
 // is repeated on a slow machine is no second replay.
 type sink struct {
 	mu      sync.Mutex
-	events  []relay.Event
+	events  []driver.Event
 	answers sync.Map // payload → error
 }
 
-func (s *sink) Publish(_ context.Context, events []relay.Event) []error {
+func (s *sink) Publish(_ context.Context, events []driver.Event) []error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	errs, failed := make([]error, len(events)), map[string]bool{}
 	for i, e := range events {
 		switch answer, refused := s.answers.Load(string(e.Payload)); {
 		case failed[e.Key]:
-			errs[i] = relay.ErrHeld
+			errs[i] = errclass.ErrHeld
 		case refused:
 			errs[i], failed[e.Key] = answer.(error), true
-		case !slices.ContainsFunc(s.events, func(o relay.Event) bool { return o.DedupID == e.DedupID }):
-			s.events = append(s.events, relay.Event{DedupID: e.DedupID, Key: e.Key, Payload: slices.Clone(e.Payload)})
+		case !slices.ContainsFunc(s.events, func(o driver.Event) bool { return o.DedupID == e.DedupID }):
+			s.events = append(s.events, driver.Event{DedupID: e.DedupID, Key: e.Key, Payload: slices.Clone(e.Payload)})
 		}
 	}
 	return errs
 }
 
-func (*sink) Close(context.Context) error      { return nil }
-func (*sink) Destination(e relay.Event) string { return e.Destination }
+func (*sink) Close(context.Context) error       { return nil }
+func (*sink) Destination(e driver.Event) string { return e.Destination }
 
 func (s *sink) of(key string) (got []string) {
 	s.mu.Lock()
@@ -59,10 +63,10 @@ func (s *sink) of(key string) (got []string) {
 func (w *world) relay() (stop func()) { return w.relayWith("") }
 
 func (w *world) relayWith(claim string) (stop func()) {
-	r := ok(relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "shop", Store: w.newStore(), Claim: claim, PollInterval: 100 * time.Millisecond, SweepInterval: 200 * time.Millisecond}},
-		Brokers:   map[string]relay.Broker{"default": &w.sink},
-		Routes:    []relay.Route{{}},
+	r := ok(relay.New(spec.Config{
+		Databases: []spec.Database{{Name: "shop", Store: w.newStore(), Claim: claim, PollInterval: 100 * time.Millisecond, SweepInterval: 200 * time.Millisecond}},
+		Brokers:   map[string]driver.Broker{"default": &w.sink},
+		Routes:    []spec.Route{{}},
 	}))(w)
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var running sync.WaitGroup
@@ -93,7 +97,7 @@ func (w *world) awaitPending(want string) {
 func TestS18_ABlockedKeyIsListedAndFlowsAfterRetryOrSkip(t *testing.T) {
 	on(t, allTables, func(w *world) {
 		for _, poison := range []string{"a1", "b1"} {
-			w.sink.answers.Store(poison, relay.Permanent(errors.New("too large")))
+			w.sink.answers.Store(poison, errclass.Permanent(errors.New("too large")))
 		}
 		w.write("orders", "a1 b1 a2 b2 a3 b3 c1")
 		w.relay()
@@ -156,7 +160,7 @@ func TestPause_HoldsUntilResumeAlsoARelaysOwn(t *testing.T) {
 		orders := operate.Target{Kind: "topic", Name: "orders"}
 		w.equal("paused", ok(w.Pause(w.t.Context(), orders, ann))(w), "true")
 		w.equal("paused again", ok(w.Pause(w.t.Context(), orders, bob))(w), "false")
-		w.sink.answers.Store("h1", relay.Paused(errors.New("410 Gone")))
+		w.sink.answers.Store("h1", errclass.Paused(errors.New("410 Gone")))
 		w.write("orders", "a1")
 		w.write("hooks", "h1")
 		stop := w.relay()
@@ -200,7 +204,7 @@ func TestUpgrade_ARelayRunsOnTheSchemaBeforeAndAfter(t *testing.T) {
 		w.write("orders", "a1")
 		w.awaitPending("[]")
 		w.exec(auditDown)
-		if _, err := w.Start(w.t.Context(), ok(w.Plan(w.t.Context(), operate.Replay, all))(w), ann); !strings.Contains(relay.HintOf(err), "migrate up") {
+		if _, err := w.Start(w.t.Context(), ok(w.Plan(w.t.Context(), operate.Replay, all))(w), ann); !strings.Contains(errclass.HintOf(err), "migrate up") {
 			w.t.Errorf("a replay without an audit: %v", err)
 		}
 		w.exec(auditUp)
@@ -231,12 +235,12 @@ func TestWhy_S18_NamesTheHeadInOurTablesAndInAdoptedOnes(t *testing.T) {
 		ctx, o := w.t.Context(), inspect.Outbox{Backend: w.Backend}
 		w.write("orders", "a1 a2 a3 a4 b1")
 		rows := w.fetch()
-		w.settle(relay.Settlement{
-			Delivered: []relay.Ref{rows[0].Ref},
-			Dead:      []relay.Death{{Ref: rows[1].Ref, Class: "permanent"}},
-			Marks:     []relay.Mark{{Ref: rows[2].Ref, Held: relay.HeldBlocked, Error: "too large"}},
+		w.settle(storeapi.Settlement{
+			Delivered: []storeapi.Ref{rows[0].Ref},
+			Dead:      []storeapi.Death{{Ref: rows[1].Ref, Class: "permanent"}},
+			Marks:     []storeapi.Mark{{Ref: rows[2].Ref, Held: storeapi.HeldBlocked, Error: "too large"}},
 		})
-		ok(w.open().(relay.Leaser).Join(ctx, relay.Member{Fence: relay.Fence{Instance: "one"}}))(w)
+		ok(w.open().(storeapi.Leaser).Join(ctx, driver.Member{Fence: driver.Fence{Instance: "one"}}))(w)
 		for i, want := range []string{"delivered", "dead letter", "it blocks the key", "before it blocks the key", "owned by no relay"} {
 			found := ok(o.Find(ctx, fmt.Sprint(w.row(i+1))))(w)
 			w.equal("found", len(found), "1")

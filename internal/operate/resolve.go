@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/input"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
 )
 
 // Lists and logs show keys as hashes, and the web page shortens ids. The functions here find
@@ -89,7 +89,7 @@ func (r Reader) FullKey(ctx context.Context, f Filter) (string, error) {
 	}
 	f.Key = ""
 	err := r.everywhere(ctx, f, func(e Event) bool {
-		if found = relay.HashKey(e.Key) == hash; found {
+		if found = naming.HashKey(e.Key) == hash; found {
 			key = e.Key
 		}
 		return !found

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // RecordWriter is an optional interface of a [Writer] whose outbox can have branches.
@@ -19,7 +19,7 @@ type RecordWriter interface {
 	ChangeOverruled(ctx context.Context, topic string, change func(list string) string) error
 }
 
-var errRecordChanged = relay.Hint(errors.New("a relay has changed the topic's branches meanwhile"), "repeat the command")
+var errRecordChanged = errclass.Hint(errors.New("a relay has changed the topic's branches meanwhile"), "repeat the command")
 
 // recordTries bounds the tries for one topic. A relay rewrites a record only a few times after a
 // deploy or an earlier command.

@@ -8,8 +8,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // sending collects the events of a replay or of a retry of dead letters.
@@ -25,10 +26,10 @@ type sending struct {
 
 	// whole has the last delivery of each key from before its topic's branches, and mixed says that
 	// a copy follows such a delivery.
-	whole map[relay.Key]time.Time
+	whole map[storeapi.Key]time.Time
 	mixed bool
 	// unbranched has the keys whose copies return to a plain route, and whether an event has followed them.
-	unbranched map[relay.Key]bool
+	unbranched map[storeapi.Key]bool
 	// leftOut has the stored topic of each event's copy that is left out, and copied the topics of those that are not.
 	leftOut map[outbox.ID]string
 	copied  map[string]bool
@@ -41,7 +42,7 @@ func (pl Planner) findSendable(ctx context.Context, p *Plan) error {
 		return err
 	}
 	s := &sending{
-		plan: p, names: names, whole: map[relay.Key]time.Time{}, unbranched: map[relay.Key]bool{},
+		plan: p, names: names, whole: map[storeapi.Key]time.Time{}, unbranched: map[storeapi.Key]bool{},
 		leftOut: map[outbox.ID]string{}, copied: map[string]bool{},
 	}
 	search, wanted := p.filter, p.wanted
@@ -71,7 +72,7 @@ func (s *sending) add(e Event) {
 		s.addWhole(e)
 		return
 	}
-	p, routing, key := s.plan, s.names.Of(e.Topic), relay.Key{Topic: e.Topic, Key: e.Key}
+	p, routing, key := s.plan, s.names.Of(e.Topic), storeapi.Key{Topic: e.Topic, Key: e.Key}
 	exit, routed := routing.Resolve(e.Branch)
 	switch {
 	case routed && hasTakenOver(routing, exit.Name, e.Branch):
@@ -94,7 +95,7 @@ func (s *sending) add(e Event) {
 }
 
 func (s *sending) addWhole(e Event) {
-	p, key := s.plan, relay.Key{Topic: e.Topic, Key: e.Key}
+	p, key := s.plan, storeapi.Key{Topic: e.Topic, Key: e.Key}
 	p.add(e)
 	// A copy gets its row at the split, so it can have a higher number than a later event that was waiting then.
 	if _, follows := s.unbranched[key]; follows {
@@ -123,7 +124,7 @@ func (s *sending) refuseUnsent() error {
 		delete(s.leftOut, m.ref.EventID)
 	}
 	for _, stored := range slices.Compact(slices.Sorted(maps.Values(s.leftOut))) {
-		switch topic, branch := relay.CutBranch(stored); {
+		switch topic, branch := naming.CutBranch(stored); {
 		case s.copied[topic]:
 		case s.names.Of(topic).Source == FromRecord:
 			return Refuse(advice.UnknownSuccessor,

@@ -10,8 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // # Ending a wait
@@ -79,7 +80,7 @@ func (w Waits) find(ctx context.Context, t Target) (waits map[waitID]selfreport.
 	}
 	waits, active := map[waitID]selfreport.Outage{}, slices.Collect(maps.Values(owners))
 	for _, l := range leases {
-		if w.Lease > 0 && l.Silent > w.Lease || !slices.Contains(active, l.Instance) && !strings.HasPrefix(l.Claim, relay.ClaimCompeting) {
+		if w.Lease > 0 && l.Silent > w.Lease || !slices.Contains(active, l.Instance) && !strings.HasPrefix(l.Claim, spec.ClaimCompeting) {
 			continue
 		}
 		for _, o := range l.report().Outages {
@@ -123,7 +124,7 @@ func (w Waits) request(ctx context.Context, t Target, by Actor, waits map[waitID
 	var again error
 	for deadline := time.Now().Add(confirmWithin); len(waits) > 0; {
 		if time.Now().After(deadline) {
-			return relay.Hint(fmt.Errorf("not every relay has confirmed within %v that the wait of %s is over", confirmWithin, t),
+			return errclass.Hint(fmt.Errorf("not every relay has confirmed within %v that the wait of %s is over", confirmWithin, t),
 				`see "postrider status", and try again`)
 		}
 		select {
@@ -153,7 +154,7 @@ func removeEnded(waits map[waitID]selfreport.Outage, l Lease, t Target) (again e
 		}
 		if delete(waits, id); at >= 0 && report.Outages[at].RetrySeconds > 0 {
 			o := report.Outages[at]
-			again = relay.Hint(fmt.Errorf("%s was tried and is still down: %s", t, o.Cause),
+			again = errclass.Hint(fmt.Errorf("%s was tried and is still down: %s", t, o.Cause),
 				fmt.Sprintf("the next try is in %v", time.Duration(o.RetrySeconds)*time.Second))
 		}
 	}

@@ -5,14 +5,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 var orders = operate.Target{Kind: "destination", Name: "orders"}
 
-func (w *world) controls() []relay.Control {
-	return ok(w.open().Fetch(w.t.Context(), relay.FetchQuery{Peek: true, Rows: 1, Bytes: 1}))(w).Paused
+func (w *world) controls() []storeapi.Control {
+	return ok(w.open().Fetch(w.t.Context(), storeapi.FetchQuery{Peek: true, Rows: 1, Bytes: 1}))(w).Paused
 }
 
 func TestWaits_EndTheWaitOfARunningRelay(t *testing.T) {
@@ -24,7 +25,7 @@ func TestWaits_EndTheWaitOfARunningRelay(t *testing.T) {
 		w.equal("ended without a wait", ok(waits.End(ctx, orders, ann))(w), "false")
 		w.equal("requests", len(w.controls()), "0")
 
-		w.sink.answers.Store("a1", relay.RetryAfter(errors.New("maintenance"), time.Hour))
+		w.sink.answers.Store("a1", errclass.RetryAfter(errors.New("maintenance"), time.Hour))
 		w.write("orders", "a1 a2")
 		w.relay()
 		w.await("true", func() any { return ok(waits.Exist(ctx, orders))(w) })

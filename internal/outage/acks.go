@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 const (
@@ -42,7 +42,7 @@ func (a *Acks) Record(log *slog.Logger, lost <-chan struct{}, err error) {
 	case a.first.IsZero():
 		a.first = a.last
 	case a.cause == "" && a.last.Sub(a.first) >= ackPatience:
-		a.cause = "acknowledge a message: " + relay.CleanText(err.Error(), 1000)
+		a.cause = "acknowledge a message: " + errclass.CleanText(err.Error(), 1000)
 		log.Warn("the broker refuses acknowledgements: messages come again, and can hold up others", "error", a.cause)
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // A client has neither a logger nor a status of its own. It reaches those of its consumer through
@@ -29,7 +29,7 @@ func Partial(ctx context.Context, err error) {
 	}
 	cause := ""
 	if err != nil {
-		cause = relay.CleanText(err.Error(), 1000)
+		cause = errclass.CleanText(err.Error(), 1000)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // Tracker logs one line when an outage begins and one when it ends, however many messages
@@ -37,11 +37,11 @@ func (t *Tracker) Fail(began time.Time, err error) time.Duration {
 	if began.Before(t.good) { // another attempt has succeeded since
 		return Jitter(100 * time.Millisecond)
 	}
-	t.cause = relay.CleanText(err.Error(), 1000)
+	t.cause = errclass.CleanText(err.Error(), 1000)
 	if t.since.IsZero() {
 		t.since = time.Now()
 		attrs := []any{"error", t.cause}
-		if hint := relay.HintOf(err); hint != "" {
+		if hint := errclass.HintOf(err); hint != "" {
 			attrs = append(attrs, "hint", hint)
 		}
 		t.Log.Warn(t.What+" cannot be used: waiting for it", attrs...)

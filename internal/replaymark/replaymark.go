@@ -6,12 +6,12 @@ import (
 	"maps"
 	"strconv"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )
 
 // Needed reports whether an event is a replay, and its format does not say so.
-func Needed(e *relay.Event) bool {
+func Needed(e *driver.Event) bool {
 	if e.Generation == 0 || e.Headers[wire.GenerationHeader] == strconv.Itoa(e.Generation) {
 		return false
 	}
@@ -20,7 +20,7 @@ func Needed(e *relay.Event) bool {
 }
 
 // Headers returns an event's headers, or a copy with [wire.GenerationHeader] if that is needed.
-func Headers(e *relay.Event) map[string]string {
+func Headers(e *driver.Event) map[string]string {
 	if !Needed(e) {
 		return e.Headers
 	}

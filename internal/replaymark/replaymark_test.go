@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -19,7 +19,7 @@ func TestNeeded_OnlyInTheFormatRaw(t *testing.T) {
 				ContentType: "application/cloudevents+json", Payload: []byte(`{"specversion":"1.0","id":"own","source":"/a","type":"t"}`),
 			})
 			testutil.Must(t, err)
-			e := relay.Event{Generation: generation, Headers: m.Headers, ContentType: m.ContentType, Payload: m.Payload}
+			e := driver.Event{Generation: generation, Headers: m.Headers, ContentType: m.ContentType, Payload: m.Payload}
 			if got := Needed(&e); got != (format == wire.Raw && generation > 0) {
 				t.Errorf("%s, generation %d: %t", format, generation, got)
 			}

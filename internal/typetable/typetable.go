@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
 )
 
 // Entry is a registered handler.
@@ -59,7 +59,7 @@ func (t *Table[H]) Find(eventType string) (_ Entry[H], found bool) {
 		return entry, true
 	}
 	for _, pattern := range t.patterns {
-		if relay.MatchTopic(pattern, eventType) {
+		if naming.MatchTopic(pattern, eventType) {
 			return t.entries[pattern], true
 		}
 	}

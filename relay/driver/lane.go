@@ -1,27 +1,11 @@
 package driver
 
 import (
-	"crypto/sha256"
 	"math/bits"
-
-	"github.com/postrider/postrider/outbox"
 )
-
-// LaneOf returns the lane of an event: the first byte of SHA-256 of the key's
-// UTF-8 bytes, or of the event id's 16 bytes where the key is empty. Frozen for
-// ever: relays of different versions and the stores' SQL agree on it.
-func LaneOf(key string, id outbox.ID) uint8 {
-	if key == "" {
-		return sha256.Sum256(id[:])[0]
-	}
-	return sha256.Sum256([]byte(key))[0]
-}
 
 // Lanes is a set of lanes. The zero value is empty.
 type Lanes [4]uint64
-
-// AllLanes is the set of all 256 lanes.
-var AllLanes = Lanes{^uint64(0), ^uint64(0), ^uint64(0), ^uint64(0)}
 
 // Has reports whether lane is in the set.
 func (l Lanes) Has(lane uint8) bool { return l[lane>>6]&(1<<(lane&63)) != 0 }

@@ -3,7 +3,7 @@ package driver
 import (
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/naming"
+	"github.com/postrider/postrider/internal/naming"
 )
 
 // Report is the state of one outbox, as status, metrics and health views show
@@ -52,7 +52,7 @@ type TopicReport struct {
 	HeldUpSeconds float64 `json:"held_up_seconds,omitempty"`
 }
 
-// Add counts the report of one schema into that of a [MultiSchema].
+// Add counts the report of one schema into that of a storeapi.MultiSchema.
 func (r *Report) Add(schema string, one Report) {
 	r.PendingEvents += one.PendingEvents
 	r.OldestPendingSeconds = max(r.OldestPendingSeconds, one.OldestPendingSeconds)
@@ -71,7 +71,7 @@ func (r *Report) Add(schema string, one Report) {
 }
 
 // WithBranches returns the report with each topic as it was written. A store lists the copies of a
-// branch under their relay.CopyTopic.
+// branch under their naming.CopyTopic.
 func (r Report) WithBranches() Report {
 	r.Topics = slices.Clone(r.Topics)
 	for i, t := range r.Topics {
@@ -80,4 +80,13 @@ func (r Report) WithBranches() Report {
 		}
 	}
 	return r
+}
+
+// SchemaTrouble is what is wrong with one schema of a storeapi.MultiSchema.
+type SchemaTrouble struct {
+	Schema  string `json:"schema"`
+	Problem string `json:"problem"`
+	Hint    string `json:"hint,omitempty"`
+	// Served says that its events leave all the same.
+	Served bool `json:"served"`
 }

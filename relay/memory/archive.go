@@ -7,13 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
-var _ relay.Archiver = (*Store)(nil)
+var _ storeapi.Archiver = (*Store)(nil)
 
-// Archive implements [relay.Archiver].
-func (s *Store) Archive() relay.Archive { return archive{s} }
+// Archive implements [storeapi.Archiver].
+func (s *Store) Archive() storeapi.Archive { return archive{s} }
 
 type archive struct{ s *Store }
 
@@ -28,16 +28,16 @@ func (a archive) Update(ctx context.Context, broker string, change func(string, 
 	return err
 }
 
-func (archive) Position(relay.Ref) int64 { return 0 }
+func (archive) Position(storeapi.Ref) int64 { return 0 }
 
-func (a archive) Recall(ctx context.Context, q relay.RecallQuery, each func(relay.Row) error) (missing string, _ error) {
-	rows, err := call(ctx, a.s, "Recall", func() (rows []relay.Row, _ error) {
+func (a archive) Recall(ctx context.Context, q storeapi.RecallQuery, each func(storeapi.Row) error) (missing string, _ error) {
+	rows, err := call(ctx, a.s, "Recall", func() (rows []storeapi.Row, _ error) {
 		if kept := a.s.cfg.Retention; kept > 0 && time.Since(q.Since) > kept {
 			missing = "they are older than the retention"
 		}
 		for _, d := range a.s.tables.delivered {
 			switch {
-			case d.At.Before(q.Since) || d.At.After(q.Until) || d.LastError == relay.DroppedNote || !q.Topic(d.Topic):
+			case d.At.Before(q.Since) || d.At.After(q.Until) || d.LastError == storeapi.DroppedNote || !q.Topic(d.Topic):
 			case slices.Contains(a.s.tables.erased, d.Ref):
 				missing = "the history does not have their payloads"
 			default:
@@ -46,7 +46,7 @@ func (a archive) Recall(ctx context.Context, q relay.RecallQuery, each func(rela
 		}
 		return rows, nil
 	})
-	slices.SortFunc(rows, func(a, b relay.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
+	slices.SortFunc(rows, func(a, b storeapi.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
 	for i := 0; err == nil && i < len(rows); i++ {
 		err = each(rows[i])
 	}

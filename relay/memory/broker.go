@@ -9,7 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // ServerConfig configures a [Server]. The zero value accepts everything at once
@@ -21,12 +22,12 @@ type ServerConfig struct {
 	// Verdict decides about each event before it is kept; an error refuses it
 	// and is its result. It is called without a lock held and may be called
 	// from several goroutines. Default: everything is accepted.
-	Verdict func(relay.Event) error
+	Verdict func(driver.Event) error
 	// PerCall and PerEvent are how long a call takes, and each event in it.
 	PerCall, PerEvent time.Duration
-	// Destination names what fails as one, see [relay.Destinationer]. Default:
+	// Destination names what fails as one, see [driver.Destinationer]. Default:
 	// the whole server.
-	Destination func(relay.Event) string
+	Destination func(driver.Event) string
 	// Mixes says that a call may hold events of several destinations.
 	Mixes bool
 	// Escape makes a token of an address safe. Default: as it is.
@@ -46,7 +47,7 @@ type Server struct {
 
 // Accepted is an event that the server took.
 type Accepted struct {
-	relay.Event
+	driver.Event
 	At time.Time
 	// Client is the number of the [Broker] it came from, from 1.
 	Client int
@@ -66,11 +67,11 @@ type Broker struct {
 type branchKey struct{ Topic, Branch, Key string }
 
 var (
-	_ relay.Broker        = (*Broker)(nil)
-	_ relay.Destinationer = (*Broker)(nil)
-	_ relay.Mixer         = (*Broker)(nil)
-	_ relay.Addresser     = (*Broker)(nil)
-	_ relay.Checker       = (*Broker)(nil)
+	_ driver.Broker        = (*Broker)(nil)
+	_ driver.Destinationer = (*Broker)(nil)
+	_ driver.Mixer         = (*Broker)(nil)
+	_ driver.Addresser     = (*Broker)(nil)
+	_ driver.Checker       = (*Broker)(nil)
 )
 
 // NewBroker makes an empty server and returns a client of it.
@@ -94,9 +95,9 @@ func (s *Server) Configure(change func(*ServerConfig)) {
 	change(&s.cfg)
 }
 
-// Publish implements [relay.Broker]. It also checks what a relay owes to a
+// Publish implements [driver.Broker]. It also checks what a relay owes to a
 // broker, see [Server.Violations].
-func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
+func (b *Broker) Publish(ctx context.Context, events []driver.Event) []error {
 	cfg := b.config()
 	b.enter(cfg, events)
 	defer b.leave(events)
@@ -113,7 +114,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	for i, e := range events {
 		switch {
 		case e.Key != "" && failed[e.Key]:
-			results[i] = relay.ErrHeld
+			results[i] = errclass.ErrHeld
 			continue
 		case err == nil:
 			err = pause(ctx, cfg.PerEvent)
@@ -127,7 +128,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 }
 
 // take lets the server decide about one event.
-func (b *Broker) take(cfg ServerConfig, e relay.Event) error {
+func (b *Broker) take(cfg ServerConfig, e driver.Event) error {
 	if err := b.isClosed(); err != nil {
 		return err
 	}
@@ -153,7 +154,7 @@ func (b *Broker) isClosed() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
-		return relay.Unavailable(errors.New("memory broker is closed"))
+		return errclass.Unavailable(errors.New("memory broker is closed"))
 	}
 	return nil
 }
@@ -172,7 +173,7 @@ func pause(ctx context.Context, d time.Duration) error {
 	return nil
 }
 
-// Close implements [relay.Broker].
+// Close implements [driver.Broker].
 func (b *Broker) Close(context.Context) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -180,18 +181,18 @@ func (b *Broker) Close(context.Context) error {
 	return nil
 }
 
-// Destination implements [relay.Destinationer].
-func (b *Broker) Destination(e relay.Event) string {
+// Destination implements [driver.Destinationer].
+func (b *Broker) Destination(e driver.Event) string {
 	if f := b.config().Destination; f != nil {
 		return f(e)
 	}
 	return ""
 }
 
-// MixesDestinations implements [relay.Mixer].
+// MixesDestinations implements [driver.Mixer].
 func (b *Broker) MixesDestinations() bool { return b.config().Mixes }
 
-// EscapeToken implements [relay.Addresser].
+// EscapeToken implements [driver.Addresser].
 func (b *Broker) EscapeToken(token string) string {
 	if f := b.config().Escape; f != nil {
 		return f(token)
@@ -199,9 +200,9 @@ func (b *Broker) EscapeToken(token string) string {
 	return token
 }
 
-// Check implements [relay.Checker].
-func (b *Broker) Check(context.Context) ([]relay.Finding, error) {
-	return []relay.Finding{{Problem: "events are kept in memory only", Hint: "use this broker in tests"}}, nil
+// Check implements [driver.Checker].
+func (b *Broker) Check(context.Context) ([]driver.Finding, error) {
+	return []driver.Finding{{Problem: "events are kept in memory only", Hint: "use this broker in tests"}}, nil
 }
 
 func (s *Server) config() ServerConfig {
@@ -248,7 +249,7 @@ func (s *Server) Violations() []string {
 }
 
 // enter notes the keys of a call and records what is wrong with it.
-func (b *Broker) enter(cfg ServerConfig, events []relay.Event) {
+func (b *Broker) enter(cfg ServerConfig, events []driver.Event) {
 	var wrong []string
 	note := func(format string, args ...any) {
 		wrong = append(wrong, fmt.Sprintf("client %d: ", b.client)+fmt.Sprintf(format, args...))
@@ -290,7 +291,7 @@ func (b *Broker) enter(cfg ServerConfig, events []relay.Event) {
 	b.violations = append(b.violations, wrong...)
 }
 
-func (b *Broker) leave(events []relay.Event) {
+func (b *Broker) leave(events []driver.Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	keys := map[branchKey]bool{}

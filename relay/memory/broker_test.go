@@ -6,25 +6,26 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
-func message(id, key string) relay.Event {
-	return relay.Event{Identity: id, DedupID: id, Topic: "t", Key: key}
+func message(id, key string) driver.Event {
+	return driver.Event{Identity: id, DedupID: id, Topic: "t", Key: key}
 }
 
 func TestBroker_AFailedEventHoldsItsKeyOnly(t *testing.T) {
 	t.Parallel()
-	refused := relay.Rejected(errors.New("no"))
-	b := memory.NewBroker(memory.ServerConfig{Verdict: func(e relay.Event) error {
+	refused := errclass.Rejected(errors.New("no"))
+	b := memory.NewBroker(memory.ServerConfig{Verdict: func(e driver.Event) error {
 		if e.Identity == "1" || e.Identity == "4" {
 			return refused
 		}
 		return nil
 	}})
-	got := b.Publish(t.Context(), []relay.Event{message("1", "k"), message("2", "k"), message("3", "l"), message("4", ""), message("5", "")})
-	want := []error{refused, relay.ErrHeld, nil, refused, nil}
+	got := b.Publish(t.Context(), []driver.Event{message("1", "k"), message("2", "k"), message("3", "l"), message("4", ""), message("5", "")})
+	want := []error{refused, errclass.ErrHeld, nil, refused, nil}
 	for i := range want {
 		if !errors.Is(got[i], want[i]) {
 			t.Errorf("result %d: %v, want %v", i, got[i], want[i])
@@ -41,7 +42,7 @@ func TestBroker_DedupForgetsAfterItsWindow(t *testing.T) {
 		b := memory.NewBroker(memory.ServerConfig{Dedup: time.Minute})
 		for _, wait := range []time.Duration{0, 0, 2 * time.Minute} {
 			time.Sleep(wait)
-			if err := b.Publish(t.Context(), []relay.Event{message("1", "k")})[0]; err != nil {
+			if err := b.Publish(t.Context(), []driver.Event{message("1", "k")})[0]; err != nil {
 				t.Error(err)
 			}
 		}
@@ -56,9 +57,9 @@ func TestBroker_SeesAKeyInTwoCallsAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := memory.NewBroker(memory.ServerConfig{PerCall: time.Second})
 		other := b.Server.Connect()
-		go b.Publish(t.Context(), []relay.Event{message("1", "k")})
-		go b.Publish(t.Context(), []relay.Event{message("2", "k"), message("3", "l")})
-		other.Publish(t.Context(), []relay.Event{message("4", "l")})
+		go b.Publish(t.Context(), []driver.Event{message("1", "k")})
+		go b.Publish(t.Context(), []driver.Event{message("2", "k"), message("3", "l")})
+		other.Publish(t.Context(), []driver.Event{message("4", "l")})
 		if v := b.Violations(); len(v) != 1 {
 			t.Errorf("violations %v", v)
 		}
@@ -73,7 +74,7 @@ func TestBroker_ClosedIsUnavailable(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if err := b.Publish(t.Context(), []relay.Event{message("1", "k")})[0]; !relay.IsUnavailable(err) {
+	if err := b.Publish(t.Context(), []driver.Event{message("1", "k")})[0]; !errclass.IsUnavailable(err) {
 		t.Errorf("result %v", err)
 	}
 }

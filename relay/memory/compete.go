@@ -5,18 +5,18 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
-// Compete implements [relay.Claimer]. A claimed row is passed over by the
+// Compete implements [storeapi.Claimer]. A claimed row is passed over by the
 // others until its claim ends, like a locked one with SKIP LOCKED.
-func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (int, error) {
+func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (int, error) {
 	claimed, err := call(ctx, s, "Compete", func() ([]*record, error) {
 		var out []*record
-		v, room := viewOf(ctx), relay.ClaimBytes(ctx)
+		v, room := viewOf(ctx), storeapi.ClaimBytes(ctx)
 		for _, r := range s.tables.rows {
 			due := r.ready() || r.held != "" && !r.waits(v) || r.scheduled() && !r.Available.After(v.now)
-			if r.held == relay.HeldRetry && !relay.ClaimsRetries(ctx) {
+			if r.held == storeapi.HeldRetry && !storeapi.ClaimsRetries(ctx) {
 				continue
 			}
 			if len(out) < limit && due && !r.claimed && !slices.Contains(without, r.Topic) {
@@ -35,20 +35,20 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 		return 0, err
 	}
 	defer s.unclaim(claimed)
-	rows := make([]relay.Row, len(claimed))
+	rows := make([]storeapi.Row, len(claimed))
 	for i, r := range claimed {
 		rows[i] = r.load(viewOf(ctx))
 	}
 	settlement := publish(ctx, rows)
 	// What was accepted is settled also when ctx is done by now.
-	_, err = call(context.WithoutCancel(ctx), s, "Commit", func() (relay.Settled, error) {
+	_, err = call(context.WithoutCancel(ctx), s, "Commit", func() (storeapi.Settled, error) {
 		return s.tables.settle(settlement, time.Now()), nil
 	})
 	return len(claimed), err
 }
 
-// SetPaused implements [relay.Pauser].
-func (s *Store) SetPaused(ctx context.Context, c relay.Control) error {
+// SetPaused implements [storeapi.Pauser].
+func (s *Store) SetPaused(ctx context.Context, c storeapi.Control) error {
 	_, err := call(ctx, s, "SetPaused", func() (none, error) {
 		s.tables.addControls(c)
 		return none{}, nil

@@ -18,6 +18,6 @@
 //
 // The empty key has no order, so a held event without a key delays no other event. Reading
 // the empty key returns each of its held rows that is due. Marking an already held row
-// [relay.HeldBehind] changes nothing, so a late mark from another relay cannot unblock it.
+// [storeapi.HeldBehind] changes nothing, so a late mark from another relay cannot unblock it.
 // A dead letter whose fencing token is not live is skipped and counted as missed.
 package memory

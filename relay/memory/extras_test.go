@@ -7,7 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -15,18 +17,18 @@ func TestLease_IsTakenOverOnlyAsSeen(t *testing.T) {
 	t.Parallel()
 	s := memory.New(memory.Config{})
 	ctx := t.Context()
-	join := func(name string) relay.Fence {
-		f, err := s.Join(ctx, relay.Member{Fence: relay.Fence{Instance: name}, Claim: "lanes"})
+	join := func(name string) driver.Fence {
+		f, err := s.Join(ctx, driver.Member{Fence: driver.Fence{Instance: name}, Claim: "lanes"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return f
 	}
 	a, b := join("a"), join("b")
-	if took, err := s.Claim(ctx, a, relay.AllLanes); err != nil || took.Len() != 256 {
+	if took, err := s.Claim(ctx, a, storeapi.AllLanes); err != nil || took.Len() != 256 {
 		t.Fatalf("claimed %d: %v", took.Len(), err)
 	}
-	if took, _ := s.Claim(ctx, b, relay.AllLanes); took.Len() != 0 {
+	if took, _ := s.Claim(ctx, b, storeapi.AllLanes); took.Len() != 0 {
 		t.Errorf("claimed %d owned lanes", took.Len())
 	}
 	members, _ := s.Renew(ctx, b, nil)
@@ -41,16 +43,16 @@ func TestLease_IsTakenOverOnlyAsSeen(t *testing.T) {
 	if did, err := s.Evict(ctx, b, members[1]); !did || err != nil {
 		t.Errorf("not evicted: %v", err)
 	}
-	if _, err := s.Renew(ctx, a, nil); !errors.Is(err, relay.ErrLeaseLost) {
+	if _, err := s.Renew(ctx, a, nil); !errors.Is(err, errclass.ErrLeaseLost) {
 		t.Errorf("renewal of a lost lease: %v", err)
 	}
-	if took, err := s.Claim(ctx, a, relay.AllLanes); !errors.Is(err, relay.ErrLeaseLost) || took.Len() != 0 {
+	if took, err := s.Claim(ctx, a, storeapi.AllLanes); !errors.Is(err, errclass.ErrLeaseLost) || took.Len() != 0 {
 		t.Errorf("claim under a lost lease: %v", err)
 	}
 	if again := join("a"); again.Epoch <= b.Epoch {
 		t.Errorf("epoch %d after %d", again.Epoch, b.Epoch)
 	}
-	if _, err := s.Join(ctx, relay.Member{Fence: relay.Fence{Instance: "c"}, Claim: "competing"}); !errors.Is(err, relay.ErrClaimMode) {
+	if _, err := s.Join(ctx, driver.Member{Fence: driver.Fence{Instance: "c"}, Claim: "competing"}); !errors.Is(err, errclass.ErrClaimMode) {
 		t.Errorf("join with another claim: %v", err)
 	}
 }
@@ -68,10 +70,10 @@ func TestListen_RingsOnlyWhileArmed(t *testing.T) {
 		if rings != 0 {
 			t.Error("rang unarmed")
 		}
-		if fetch(t, s, relay.FetchQuery{Arm: time.Second}).Armed {
+		if fetch(t, s, storeapi.FetchQuery{Arm: time.Second}).Armed {
 			t.Error("armed although there was a row")
 		}
-		if !fetch(t, s, relay.FetchQuery{Arm: time.Second, Without: []string{"t"}}).Armed {
+		if !fetch(t, s, storeapi.FetchQuery{Arm: time.Second, Without: []string{"t"}}).Armed {
 			t.Error("not armed")
 		}
 		s.Insert(event("t", "k"))
@@ -92,14 +94,14 @@ func TestCompete_PassesOverClaimedRows(t *testing.T) {
 	s := memory.New(memory.Config{})
 	s.Insert(event("t", "a"), event("t", "b"), event("t", "c"))
 	ctx, cancel := context.WithCancel(t.Context())
-	n, err := s.Compete(ctx, 2, nil, func(ctx context.Context, rows []relay.Row) relay.Settlement {
+	n, err := s.Compete(ctx, 2, nil, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
 		equal(t, "claimed", ids(rows), 1, 2)
-		_, _ = s.Compete(ctx, 2, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+		_, _ = s.Compete(ctx, 2, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			equal(t, "claimed by another", ids(rows), 3)
-			return relay.Settlement{}
+			return storeapi.Settlement{}
 		})
 		cancel()
-		return relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}}
+		return storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}}
 	})
 	if n != 2 || err != nil {
 		t.Fatalf("claimed %d: %v", n, err)
@@ -112,9 +114,9 @@ func TestKeep_RemovesOnlyWhatIsOlderThanTheRetention(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := memory.New(memory.Config{Retention: time.Hour})
 		rows := s.Insert(event("t", "a"), event("t", "b"), event("t", "c"))
-		settle(t, s, relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}})
+		settle(t, s, storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}})
 		time.Sleep(50 * time.Minute)
-		settle(t, s, relay.Settlement{Delivered: []relay.Ref{rows[1].Ref}})
+		settle(t, s, storeapi.Settlement{Delivered: []storeapi.Ref{rows[1].Ref}})
 		time.Sleep(20 * time.Minute)
 		if got, err := s.Keep(t.Context()); err != nil || got.Removed != 1 {
 			t.Errorf("kept %+v: %v", got, err)

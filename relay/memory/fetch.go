@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // maxDue bounds the due keys of one fetch.
@@ -15,23 +15,23 @@ const maxDue = 256
 // fetch reads one snapshot: the candidates are the ready rows that the query
 // asks for, ranked within their topic; the bounds cut them in the order of
 // rank, so that no topic waits for another's backlog.
-func (d *Database) fetch(ctx context.Context, q relay.FetchQuery, v view) relay.Fetched {
+func (d *Database) fetch(ctx context.Context, q storeapi.FetchQuery, v view) storeapi.Fetched {
 	now := v.now
-	out := relay.Fetched{Server: d.identity, Now: now, Paused: d.tables.told(ctx)}
+	out := storeapi.Fetched{Server: d.identity, Now: now, Paused: d.tables.told(ctx)}
 	heads := d.tables.heads()
 	out.Probed = d.tables.probe(q.Probe)
 	if q.High.Hi != d.rewrites {
 		q.Floors = nil
 	}
 
-	skip := make(map[relay.RowID]bool, len(q.Skip))
+	skip := make(map[storeapi.RowID]bool, len(q.Skip))
 	for _, id := range q.Skip {
 		skip[id] = true
 	}
-	withoutKeys := map[relay.Key]bool{}
+	withoutKeys := map[storeapi.Key]bool{}
 	for topic, keys := range q.WithoutKeys {
 		for _, key := range keys {
-			withoutKeys[relay.Key{Topic: topic, Key: key}] = true
+			withoutKeys[storeapi.Key{Topic: topic, Key: key}] = true
 		}
 	}
 	type candidate struct {
@@ -61,7 +61,7 @@ func (d *Database) fetch(ctx context.Context, q relay.FetchQuery, v view) relay.
 			break
 		}
 		if heads[c.Row.Key] != nil {
-			out.Closed = append(out.Closed, relay.Row{Ref: c.Ref, Key: c.Row.Key})
+			out.Closed = append(out.Closed, storeapi.Row{Ref: c.Ref, Key: c.Row.Key})
 		} else {
 			out.Rows = append(out.Rows, c.load(v))
 		}
@@ -82,11 +82,11 @@ func (d *Database) fetch(ctx context.Context, q relay.FetchQuery, v view) relay.
 	return out
 }
 
-// probe returns [relay.Fetched].Probed.
-func (t *tables) probe(ids []relay.RowID) map[relay.RowID]relay.Ref {
-	probed := map[relay.RowID]relay.Ref{}
+// probe returns [storeapi.Fetched].Probed.
+func (t *tables) probe(ids []storeapi.RowID) map[storeapi.RowID]storeapi.Ref {
+	probed := map[storeapi.RowID]storeapi.Ref{}
 	for _, id := range ids {
-		probed[id] = relay.Ref{}
+		probed[id] = storeapi.Ref{}
 		if i, found := slices.BinarySearchFunc(t.rows, id, byID); found {
 			probed[id] = t.rows[i].Ref
 		}
@@ -95,7 +95,7 @@ func (t *tables) probe(ids []relay.RowID) map[relay.RowID]relay.Ref {
 }
 
 // belowFloor reports whether the caller knows that the row is not there.
-func belowFloor(q relay.FetchQuery, r *record) bool {
+func belowFloor(q storeapi.FetchQuery, r *record) bool {
 	floor, ok := q.Floors[r.Topic]
 	if !ok {
 		return q.Floors != nil && r.ID.Int() <= q.High.Int()
@@ -104,7 +104,7 @@ func belowFloor(q relay.FetchQuery, r *record) bool {
 }
 
 // wanted: of a lane and a topic that the query asks for.
-func wanted(q *relay.FetchQuery, r *record) bool {
+func wanted(q *storeapi.FetchQuery, r *record) bool {
 	if q.Lanes != nil && !q.Lanes.Has(r.lane) {
 		return false
 	}
@@ -113,14 +113,14 @@ func wanted(q *relay.FetchQuery, r *record) bool {
 
 // heads returns the lowest held row of each closed key. The empty key is never
 // closed.
-func (t *tables) heads() map[relay.Key]*record {
+func (t *tables) heads() map[storeapi.Key]*record {
 	failed := 0
 	for _, r := range t.rows {
-		if r.held == relay.HeldRetry {
+		if r.held == storeapi.HeldRetry {
 			failed++
 		}
 	}
-	heads := make(map[relay.Key]*record, failed) // growing it would cost more than filling it
+	heads := make(map[storeapi.Key]*record, failed) // growing it would cost more than filling it
 	for _, r := range t.rows {
 		if r.held != "" && r.Row.Key.Key != "" && heads[r.Row.Key] == nil {
 			heads[r.Row.Key] = r
@@ -131,10 +131,10 @@ func (t *tables) heads() map[relay.Key]*record {
 
 // due returns the keys whose turn has come, the earliest first, and how long until the next
 // one's. A key waits for the retry of its head, and the empty key for that of any row.
-func (t *tables) due(q relay.FetchQuery, heads map[relay.Key]*record, v view) (keys []relay.Key, next time.Duration) {
+func (t *tables) due(q storeapi.FetchQuery, heads map[storeapi.Key]*record, v view) (keys []storeapi.Key, next time.Duration) {
 	var rows []*record
 	for _, r := range t.rows {
-		if r.held != relay.HeldRetry || !wanted(&q, r) || r.Row.Key.Key != "" && heads[r.Row.Key] != r {
+		if r.held != storeapi.HeldRetry || !wanted(&q, r) || r.Row.Key.Key != "" && heads[r.Row.Key] != r {
 			continue
 		}
 		if wait := r.wait(v); wait > 0 {
@@ -163,56 +163,56 @@ func sooner(a, b time.Duration) time.Duration {
 	return min(a, b)
 }
 
-// Floors implements [relay.Floorer]. It believes the floors that it is given, unless the
+// Floors implements [storeapi.Floorer]. It believes the floors that it is given, unless the
 // table was rewritten since, so that a relay which passes wrong ones misses rows.
-func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (map[string]relay.RowID, relay.RowID, error) {
-	var upTo relay.RowID
-	floors := map[string]relay.RowID{}
+func (s *Store) Floors(ctx context.Context, q storeapi.FloorQuery) (map[string]storeapi.RowID, storeapi.RowID, error) {
+	var upTo storeapi.RowID
+	floors := map[string]storeapi.RowID{}
 	_, err := call(ctx, s, "Floors", func() (none, error) {
 		seen := s.tables.sequence
 		if q.High.Hi != s.rewrites {
-			q.Floors, q.High = nil, relay.RowID{}
+			q.Floors, q.High = nil, storeapi.RowID{}
 		}
-		given := relay.FetchQuery{Floors: q.Floors, High: q.High}
+		given := storeapi.FetchQuery{Floors: q.Floors, High: q.High}
 		if given.Floors == nil {
-			given.Floors = map[string]relay.RowID{} // High is believed all the same
+			given.Floors = map[string]storeapi.RowID{} // High is believed all the same
 		}
 		for tx := range s.open {
 			if len(tx.rows) > 0 {
 				return none{}, nil
 			}
 		}
-		upTo = relay.RowID{Hi: s.rewrites, Lo: uint64(seen)}
+		upTo = storeapi.RowID{Hi: s.rewrites, Lo: uint64(seen)}
 		for _, r := range s.tables.rows {
 			if !r.ready() {
 				continue
 			}
 			floor, known := floors[r.Topic]
 			if !known {
-				floor = relay.IntID(seen + 1)
+				floor = storeapi.IntID(seen + 1)
 			}
 			if belowFloor(given, r) {
 				floors[r.Topic] = floor
 				continue
 			}
 			if q.Lanes == nil || q.Lanes.Has(r.lane) {
-				floor = relay.IntID(min(floor.Int(), r.ID.Int()))
+				floor = storeapi.IntID(min(floor.Int(), r.ID.Int()))
 			}
 			floors[r.Topic] = floor
 		}
 		return none{}, nil
 	})
 	if err != nil {
-		return nil, relay.RowID{}, err
+		return nil, storeapi.RowID{}, err
 	}
 	return floors, upTo, nil
 }
 
-// Resolve implements [relay.Resolver]. The database is not locked while
+// Resolve implements [storeapi.Resolver]. The database is not locked while
 // Config.Resolve runs.
-func (s *Store) Resolve(ctx context.Context, query string, ids []relay.RowID, row func(relay.RowID, []byte) error) (string, error) {
+func (s *Store) Resolve(ctx context.Context, query string, ids []storeapi.RowID, row func(storeapi.RowID, []byte) error) (string, error) {
 	var server string
-	rows, err := call(ctx, s, "Resolve", func() (out []relay.Row, err error) {
+	rows, err := call(ctx, s, "Resolve", func() (out []storeapi.Row, err error) {
 		server = s.identity
 		for _, id := range ids {
 			if i, found := slices.BinarySearchFunc(s.tables.rows, id, byID); found {
@@ -235,7 +235,7 @@ func (s *Store) Resolve(ctx context.Context, query string, ids []relay.RowID, ro
 	return server, nil
 }
 
-// Probe implements [relay.Prober].
-func (s *Store) Probe(ctx context.Context, ids []relay.RowID) (map[relay.RowID]relay.Ref, error) {
-	return call(ctx, s, "Probe", func() (map[relay.RowID]relay.Ref, error) { return s.tables.probe(ids), nil })
+// Probe implements [storeapi.Prober].
+func (s *Store) Probe(ctx context.Context, ids []storeapi.RowID) (map[storeapi.RowID]storeapi.Ref, error) {
+	return call(ctx, s, "Probe", func() (map[storeapi.RowID]storeapi.Ref, error) { return s.tables.probe(ids), nil })
 }

@@ -6,14 +6,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // Pending returns the rows of the outbox, by id: held and scheduled ones too.
-func (d *Database) Pending() []relay.Row {
+func (d *Database) Pending() []storeapi.Row {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var out []relay.Row
+	var out []storeapi.Row
 	for _, r := range d.tables.rows {
 		out = append(out, r.copy())
 	}
@@ -48,7 +49,7 @@ func (d *Database) Dead() []Dead {
 }
 
 // Members returns the lease rows with their lanes, by instance.
-func (d *Database) Members() []relay.Member {
+func (d *Database) Members() []driver.Member {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.tables.list("")
@@ -56,7 +57,7 @@ func (d *Database) Members() []relay.Member {
 
 // Pause writes a row of the control table, as an operator's command does. A
 // second one of the same kind and name takes its place.
-func (d *Database) Pause(c relay.Control) {
+func (d *Database) Pause(c storeapi.Control) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.tables.setPause(c.Kind, c.Name, c)
@@ -70,7 +71,7 @@ func (d *Database) Resume(kind, name string) {
 }
 
 // Controls returns the rows of the control table.
-func (d *Database) Controls() []relay.Control {
+func (d *Database) Controls() []storeapi.Control {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.Clone(d.tables.controls)
@@ -99,14 +100,14 @@ func (d *Database) Restore(b Backup, identity string) {
 // Rewrite changes the ids of the outbox as an administrator does. Uncommitted rows keep theirs.
 // Each pending row gets the id that renumber returns for it, or is removed if that is 0. The
 // next id to be drawn is the one after sequence.
-func (d *Database) Rewrite(sequence int64, renumber func(relay.Row) int64) {
+func (d *Database) Rewrite(sequence int64, renumber func(storeapi.Row) int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	rows := d.tables.rows
 	d.tables.rows, d.tables.sequence = nil, sequence
 	for _, r := range rows {
 		if id := renumber(r.Row); id != 0 {
-			r.ID = relay.IntID(id)
+			r.ID = storeapi.IntID(id)
 			d.tables.add(r)
 		}
 	}
@@ -142,16 +143,16 @@ func (t *tables) clone() tables {
 	return out
 }
 
-// Report implements [relay.Reporter]. It counts everything.
-func (s *Store) Report(ctx context.Context) (relay.Report, error) {
-	return call(ctx, s, "Report", func() (relay.Report, error) { return s.tables.report(time.Now()), nil })
+// Report implements [storeapi.Reporter]. It counts everything.
+func (s *Store) Report(ctx context.Context) (driver.Report, error) {
+	return call(ctx, s, "Report", func() (driver.Report, error) { return s.tables.report(time.Now()), nil })
 }
 
-func (t *tables) report(now time.Time) (out relay.Report) {
-	topics := map[string]*relay.TopicReport{}
-	of := func(topic string) *relay.TopicReport {
+func (t *tables) report(now time.Time) (out driver.Report) {
+	topics := map[string]*driver.TopicReport{}
+	of := func(topic string) *driver.TopicReport {
 		if topics[topic] == nil {
-			topics[topic] = &relay.TopicReport{Topic: topic}
+			topics[topic] = &driver.TopicReport{Topic: topic}
 		}
 		return topics[topic]
 	}
@@ -177,7 +178,7 @@ func (t *tables) report(now time.Time) (out relay.Report) {
 		}
 	}
 	for _, r := range t.heads() {
-		if r.held == relay.HeldBlocked {
+		if r.held == storeapi.HeldBlocked {
 			out.BlockedKeys++
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // readBytes bounds the payloads of one ReadKeys.
@@ -16,7 +16,7 @@ type budget struct {
 	rows int
 }
 
-func (b *budget) fits(r relay.Row) bool {
+func (b *budget) fits(r storeapi.Row) bool {
 	if b.rows > 0 && b.used+len(r.Payload) > readBytes {
 		return false
 	}
@@ -26,9 +26,9 @@ func (b *budget) fits(r relay.Row) bool {
 }
 
 // readKeys reads closed keys from one snapshot.
-func (t *tables) readKeys(keys []relay.Key, limit int, v view) []relay.KeyRead {
-	out := make([]relay.KeyRead, len(keys))
-	rows := make(map[relay.Key][]*record, len(keys))
+func (t *tables) readKeys(keys []storeapi.Key, limit int, v view) []storeapi.KeyRead {
+	out := make([]storeapi.KeyRead, len(keys))
+	rows := make(map[storeapi.Key][]*record, len(keys))
 	for _, k := range keys {
 		rows[k] = nil
 	}
@@ -54,8 +54,8 @@ func (t *tables) readKeys(keys []relay.Key, limit int, v view) []relay.KeyRead {
 //     must be marked and read first;
 //   - before a later row that waits by itself: a transaction with lower ids
 //     committed after that row had failed.
-func readKey(k relay.Key, rows []*record, limit int, v view, b *budget) relay.KeyRead {
-	out := relay.KeyRead{Key: k, Open: true}
+func readKey(k storeapi.Key, rows []*record, limit int, v view, b *budget) storeapi.KeyRead {
+	out := storeapi.KeyRead{Key: k, Open: true}
 	cut := false
 	for _, r := range rows {
 		if r.ready() {
@@ -69,7 +69,7 @@ func readKey(k relay.Key, rows []*record, limit int, v view, b *budget) relay.Ke
 		switch {
 		case r.waits(v):
 			if first {
-				out.Blocked, out.Wait = r.held == relay.HeldBlocked, r.wait(v)
+				out.Blocked, out.Wait = r.held == storeapi.HeldBlocked, r.wait(v)
 			}
 			return out
 		case cut || len(out.Rows) >= limit || !b.fits(r.within(v)):
@@ -83,19 +83,19 @@ func readKey(k relay.Key, rows []*record, limit int, v view, b *budget) relay.Ke
 
 // readKeyless reads the held rows without a key, each on its own: those whose
 // turn has come.
-func readKeyless(k relay.Key, rows []*record, limit int, v view, b *budget) relay.KeyRead {
-	out := relay.KeyRead{Key: k, Open: true, Blocked: true}
+func readKeyless(k storeapi.Key, rows []*record, limit int, v view, b *budget) storeapi.KeyRead {
+	out := storeapi.KeyRead{Key: k, Open: true, Blocked: true}
 	for _, r := range rows {
 		if r.held == "" {
 			continue
 		}
 		out.Open = false
-		if r.held != relay.HeldBlocked {
+		if r.held != storeapi.HeldBlocked {
 			out.Blocked = false
 		}
 		switch {
 		case r.waits(v):
-			if r.held != relay.HeldBlocked {
+			if r.held != storeapi.HeldBlocked {
 				out.Wait = sooner(out.Wait, r.wait(v))
 			}
 		case len(out.Rows) >= limit || !b.fits(r.within(v)):
@@ -115,8 +115,8 @@ func readKeyless(k relay.Key, rows []*record, limit int, v view, b *budget) rela
 
 // orphans looks at up to limit closed keys after the given one. It returns those
 // that could be read now, and the last that it looked at if there are more.
-func (t *tables) orphans(after relay.Key, limit int, v view) (keys []relay.Key, next relay.Key) {
-	found := map[relay.Key]bool{}
+func (t *tables) orphans(after storeapi.Key, limit int, v view) (keys []storeapi.Key, next storeapi.Key) {
+	found := map[storeapi.Key]bool{}
 	for k, r := range t.heads() {
 		found[k] = !r.waits(v)
 	}
@@ -125,7 +125,7 @@ func (t *tables) orphans(after relay.Key, limit int, v view) (keys []relay.Key, 
 			found[r.Row.Key] = found[r.Row.Key] || !r.waits(v)
 		}
 	}
-	maps.DeleteFunc(found, func(k relay.Key, _ bool) bool { return compareKeys(k, after) <= 0 })
+	maps.DeleteFunc(found, func(k storeapi.Key, _ bool) bool { return compareKeys(k, after) <= 0 })
 	looked := slices.SortedFunc(maps.Keys(found), compareKeys)
 	if len(looked) > limit {
 		looked = looked[:limit]

@@ -8,12 +8,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // member is a lease row. The lanes stand in the lane table.
 type member struct {
-	relay.Member
+	driver.Member
 	joinedAt time.Time
 	beatAt   time.Time
 	session  *Store // with which it attends, if it does
@@ -28,14 +29,14 @@ type lane struct {
 // none is the reply of a method that has none.
 type none = struct{}
 
-func (t *tables) live(f relay.Fence) bool {
+func (t *tables) live(f driver.Fence) bool {
 	m := t.members[f.Instance]
 	return m != nil && m.Epoch == f.Epoch
 }
 
-func (t *tables) check(f relay.Fence) error {
+func (t *tables) check(f driver.Fence) error {
 	if !t.live(f) {
-		return fmt.Errorf("relay %q, epoch %d: %w", f.Instance, f.Epoch, relay.ErrLeaseLost)
+		return fmt.Errorf("relay %q, epoch %d: %w", f.Instance, f.Epoch, errclass.ErrLeaseLost)
 	}
 	return nil
 }
@@ -50,27 +51,27 @@ func (t *tables) end(instance string) {
 	}
 }
 
-// Join implements [relay.Leaser]. A relay that joins again under the same
+// Join implements [storeapi.Leaser]. A relay that joins again under the same
 // instance starts from nothing: its former lease ends.
-func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
-	return call(ctx, s, "Join", func() (relay.Fence, error) {
+func (s *Store) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
+	return call(ctx, s, "Join", func() (driver.Fence, error) {
 		t := &s.tables
 		for _, other := range t.members {
 			if other.Instance != m.Instance && other.Claim != m.Claim {
-				return relay.Fence{}, fmt.Errorf("claim %q, relay %q has %q: %w", m.Claim, other.Instance, other.Claim, relay.ErrClaimMode)
+				return driver.Fence{}, fmt.Errorf("claim %q, relay %q has %q: %w", m.Claim, other.Instance, other.Claim, errclass.ErrClaimMode)
 			}
 		}
 		t.end(m.Instance)
 		t.epochs++
-		m.Epoch, m.Beat, m.Lanes, m.Unreachable = t.epochs, 0, relay.Lanes{}, nil
+		m.Epoch, m.Beat, m.Lanes, m.Unreachable = t.epochs, 0, driver.Lanes{}, nil
 		t.members[m.Instance] = &member{Member: m, joinedAt: time.Now(), beatAt: time.Now()}
 		return m.Fence, nil
 	})
 }
 
-// Renew implements [relay.Leaser].
-func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) ([]relay.Member, error) {
-	return call(ctx, s, "Renew", func() ([]relay.Member, error) {
+// Renew implements [storeapi.Leaser].
+func (s *Store) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
+	return call(ctx, s, "Renew", func() ([]driver.Member, error) {
 		t := &s.tables
 		if err := t.check(f); err != nil {
 			return nil, err
@@ -82,8 +83,8 @@ func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) 
 	})
 }
 
-// Attend implements [relay.Attender], if Config.Sessions is set.
-func (s *Store) Attend(ctx context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
+// Attend implements [storeapi.Attender], if Config.Sessions is set.
+func (s *Store) Attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
 	if !s.cfg.Sessions {
 		return nil, errors.ErrUnsupported
 	}
@@ -102,8 +103,8 @@ func (s *Store) Attend(ctx context.Context, f relay.Fence, others []relay.Member
 
 // list returns the members with their lanes: the first one given, then the
 // others by name.
-func (t *tables) list(first string) []relay.Member {
-	var out []relay.Member
+func (t *tables) list(first string) []driver.Member {
+	var out []driver.Member
 	for _, m := range t.members {
 		row := m.Member
 		row.Silent = time.Since(m.beatAt)
@@ -114,20 +115,20 @@ func (t *tables) list(first string) []relay.Member {
 		}
 		out = append(out, row)
 	}
-	rank := func(m relay.Member) int {
+	rank := func(m driver.Member) int {
 		if m.Instance == first {
 			return 0
 		}
 		return 1
 	}
-	slices.SortFunc(out, func(a, b relay.Member) int {
+	slices.SortFunc(out, func(a, b driver.Member) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Instance, b.Instance))
 	})
 	return out
 }
 
-// Evict implements [relay.Leaser].
-func (s *Store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (bool, error) {
+// Evict implements [storeapi.Leaser].
+func (s *Store) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
 	return call(ctx, s, "Evict", func() (bool, error) {
 		t := &s.tables
 		if err := t.check(f); err != nil {
@@ -142,9 +143,9 @@ func (s *Store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (bo
 	})
 }
 
-// Claim implements [relay.Leaser].
-func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (relay.Lanes, error) {
-	return call(ctx, s, "Claim", func() (took relay.Lanes, err error) {
+// Claim implements [storeapi.Leaser].
+func (s *Store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
+	return call(ctx, s, "Claim", func() (took driver.Lanes, err error) {
 		t := &s.tables
 		if err := t.check(f); err != nil {
 			return took, err
@@ -159,8 +160,8 @@ func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (re
 	})
 }
 
-// Release implements [relay.Leaser].
-func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) error {
+// Release implements [storeapi.Leaser].
+func (s *Store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
 	_, err := call(ctx, s, "Release", func() (none, error) {
 		t := &s.tables
 		if err := t.check(f); err != nil {
@@ -176,8 +177,8 @@ func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) e
 	return err
 }
 
-// Leave implements [relay.Leaser]. Leaving a lease that has ended is no error.
-func (s *Store) Leave(ctx context.Context, f relay.Fence) error {
+// Leave implements [storeapi.Leaser]. Leaving a lease that has ended is no error.
+func (s *Store) Leave(ctx context.Context, f driver.Fence) error {
 	_, err := call(ctx, s, "Leave", func() (none, error) {
 		if s.tables.live(f) {
 			s.tables.end(f.Instance)

@@ -5,12 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // settle is one transaction. A row is touched only if it is as named in full.
-func (t *tables) settle(b relay.Settlement, now time.Time) (out relay.Settled) {
-	dropped := make(map[relay.RowID]bool, len(b.Dropped))
+func (t *tables) settle(b storeapi.Settlement, now time.Time) (out storeapi.Settled) {
+	dropped := make(map[storeapi.RowID]bool, len(b.Dropped))
 	for _, ref := range b.Dropped {
 		dropped[ref.ID] = true
 	}
@@ -21,7 +22,7 @@ func (t *tables) settle(b relay.Settlement, now time.Time) (out relay.Settled) {
 			continue
 		}
 		if t.remove(r); dropped[ref.ID] {
-			r.LastError = relay.DroppedNote
+			r.LastError = storeapi.DroppedNote
 		}
 		t.delivered = append(t.delivered, Delivered{r.Row, now})
 	}
@@ -33,7 +34,7 @@ func (t *tables) settle(b relay.Settlement, now time.Time) (out relay.Settled) {
 		}
 		r.mark(m, now)
 	}
-	fenced := b.Fence == (relay.Fence{}) || t.live(b.Fence)
+	fenced := b.Fence == (driver.Fence{}) || t.live(b.Fence)
 	for _, death := range b.Dead {
 		r := t.find(death.Ref)
 		if r == nil || !fenced {
@@ -47,16 +48,16 @@ func (t *tables) settle(b relay.Settlement, now time.Time) (out relay.Settled) {
 	return out
 }
 
-func (r *record) mark(m relay.Mark, now time.Time) {
+func (r *record) mark(m storeapi.Mark, now time.Time) {
 	if !m.Keep {
 		r.Attempts, r.LastError = m.Attempts, m.Error
 	}
 	switch m.Held {
-	case relay.HeldRetry:
+	case storeapi.HeldRetry:
 		r.held, r.retryAt = m.Held, now.Add(m.After)
-	case relay.HeldBlocked:
+	case storeapi.HeldBlocked:
 		r.held, r.retryAt = m.Held, time.Time{}
-	case relay.HeldBehind:
+	case storeapi.HeldBehind:
 		if r.held == "" {
 			r.held = m.Held
 		}
@@ -82,7 +83,7 @@ func (t *tables) promote(limit int, now time.Time) int {
 }
 
 // requeue makes a delivered or dead row pending, in its next generation.
-func (t *tables) requeue(row relay.Row, now time.Time) {
+func (t *tables) requeue(row storeapi.Row, now time.Time) {
 	row.ID, row.Queued, row.Attempts, row.LastError = t.draw(), now, 0, ""
 	row.Generation++
 	t.add(&record{Row: row})
@@ -91,14 +92,14 @@ func (t *tables) requeue(row relay.Row, now time.Time) {
 // Replay puts delivered events and dead letters back into the outbox, in the
 // order of their old ids: a new id, the same event id, the next generation. It
 // returns how many of those named it found.
-func (d *Database) Replay(refs ...relay.Ref) int {
+func (d *Database) Replay(refs ...storeapi.Ref) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	t, now := &d.tables, time.Now()
 	defer d.logAbove(t.sequence)
-	slices.SortFunc(refs, func(a, b relay.Ref) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
+	slices.SortFunc(refs, func(a, b storeapi.Ref) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
 	n := 0
-	again := func(row relay.Row) {
+	again := func(row storeapi.Row) {
 		t.requeue(row, now)
 		n++
 	}
@@ -126,21 +127,21 @@ const (
 )
 
 // keep removes the oldest rows that are past their retention.
-func (d *Database) keep(now time.Time) (out relay.Kept) {
+func (d *Database) keep(now time.Time) (out storeapi.Kept) {
 	t := &d.tables
 	old := func(at time.Time, retention time.Duration) bool {
 		return retention > 0 && now.Sub(at) > retention
 	}
 	for len(t.delivered) > 0 && old(t.delivered[0].At, d.cfg.Retention) {
 		if out.Removed == keepRows {
-			return relay.Kept{Removed: keepRows, More: true}
+			return storeapi.Kept{Removed: keepRows, More: true}
 		}
 		t.delivered = t.delivered[1:]
 		out.Removed++
 	}
 	for len(t.dead) > 0 && old(t.dead[0].At, d.cfg.DeadRetention) {
 		if out.Removed == keepRows {
-			return relay.Kept{Removed: keepRows, More: true}
+			return storeapi.Kept{Removed: keepRows, More: true}
 		}
 		t.dead = t.dead[1:]
 		out.Removed++

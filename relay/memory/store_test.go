@@ -6,15 +6,16 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
-func event(topic, key string) relay.Row {
-	return relay.Row{Key: relay.Key{Topic: topic, Key: key}, Payload: []byte(key)}
+func event(topic, key string) storeapi.Row {
+	return storeapi.Row{Key: storeapi.Key{Topic: topic, Key: key}, Payload: []byte(key)}
 }
 
-func ids(rows []relay.Row) (out []int64) {
+func ids(rows []storeapi.Row) (out []int64) {
 	for _, r := range rows {
 		out = append(out, r.ID.Int())
 	}
@@ -33,7 +34,7 @@ func equal(t *testing.T, what string, got []int64, want ...int64) {
 	}
 }
 
-func fetch(t *testing.T, s *memory.Store, q relay.FetchQuery) relay.Fetched {
+func fetch(t *testing.T, s *memory.Store, q storeapi.FetchQuery) storeapi.Fetched {
 	t.Helper()
 	if q.Rows == 0 {
 		q.Rows = 100
@@ -45,7 +46,7 @@ func fetch(t *testing.T, s *memory.Store, q relay.FetchQuery) relay.Fetched {
 	return out
 }
 
-func settle(t *testing.T, s *memory.Store, b relay.Settlement) relay.Settled {
+func settle(t *testing.T, s *memory.Store, b storeapi.Settlement) storeapi.Settled {
 	t.Helper()
 	out, err := s.Settle(t.Context(), b)
 	if err != nil {
@@ -54,9 +55,9 @@ func settle(t *testing.T, s *memory.Store, b relay.Settlement) relay.Settled {
 	return out
 }
 
-func mark(t *testing.T, s *memory.Store, r relay.Row, held relay.Held, after time.Duration) {
+func mark(t *testing.T, s *memory.Store, r storeapi.Row, held storeapi.Held, after time.Duration) {
 	t.Helper()
-	settle(t, s, relay.Settlement{Marks: []relay.Mark{{Ref: r.Ref, Held: held, After: after, Keep: true}}})
+	settle(t, s, storeapi.Settlement{Marks: []storeapi.Mark{{Ref: r.Ref, Held: held, After: after, Keep: true}}})
 }
 
 func TestTx_IdsAreDrawnAtInsertAndVisibleAtCommit(t *testing.T) {
@@ -68,9 +69,9 @@ func TestTx_IdsAreDrawnAtInsertAndVisibleAtCommit(t *testing.T) {
 	c.Insert(event("t", "k"))
 	_ = b.Commit()
 	c.Rollback()
-	equal(t, "before the lower id commits", ids(fetch(t, s, relay.FetchQuery{}).Rows), 2)
+	equal(t, "before the lower id commits", ids(fetch(t, s, storeapi.FetchQuery{}).Rows), 2)
 	_ = a.Commit()
-	equal(t, "after", ids(fetch(t, s, relay.FetchQuery{}).Rows), 1, 2)
+	equal(t, "after", ids(fetch(t, s, storeapi.FetchQuery{}).Rows), 1, 2)
 	if err := a.Commit(); !errors.Is(err, memory.ErrTxDone) {
 		t.Errorf("second commit: %v", err)
 	}
@@ -81,18 +82,18 @@ func TestFetch_BoundsSkipAndFairness(t *testing.T) {
 	t.Parallel()
 	s := memory.New(memory.Config{})
 	s.Insert(event("a", "1"), event("a", "2"), event("a", "3"), event("b", "4"))
-	got := fetch(t, s, relay.FetchQuery{Rows: 2})
+	got := fetch(t, s, storeapi.FetchQuery{Rows: 2})
 	equal(t, "fair", ids(got.Rows), 1, 4)
 	if !got.More {
 		t.Error("More is not set")
 	}
-	skip := []relay.RowID{relay.IntID(1), relay.IntID(4)}
-	equal(t, "skip", ids(fetch(t, s, relay.FetchQuery{Skip: skip}).Rows), 2, 3)
-	equal(t, "without", ids(fetch(t, s, relay.FetchQuery{Without: []string{"a"}}).Rows), 4)
-	equal(t, "at least one row", ids(fetch(t, s, relay.FetchQuery{Bytes: 1}).Rows), 1)
-	var lanes relay.Lanes
-	lanes.Add(relay.LaneOf("2", [16]byte{}))
-	equal(t, "lanes", ids(fetch(t, s, relay.FetchQuery{Lanes: &lanes}).Rows), 2)
+	skip := []storeapi.RowID{storeapi.IntID(1), storeapi.IntID(4)}
+	equal(t, "skip", ids(fetch(t, s, storeapi.FetchQuery{Skip: skip}).Rows), 2, 3)
+	equal(t, "without", ids(fetch(t, s, storeapi.FetchQuery{Without: []string{"a"}}).Rows), 4)
+	equal(t, "at least one row", ids(fetch(t, s, storeapi.FetchQuery{Bytes: 1}).Rows), 1)
+	var lanes driver.Lanes
+	lanes.Add(storeapi.LaneOf("2", [16]byte{}))
+	equal(t, "lanes", ids(fetch(t, s, storeapi.FetchQuery{Lanes: &lanes}).Rows), 2)
 }
 
 func TestClosedKey_IsReadByItself(t *testing.T) {
@@ -102,20 +103,20 @@ func TestClosedKey_IsReadByItself(t *testing.T) {
 		late := s.Begin()
 		early := late.Insert(event("t", "k"))[0]
 		rows := s.Insert(event("t", "k"), event("t", "k"), event("t", "other"))
-		mark(t, s, rows[0], relay.HeldRetry, time.Minute)
+		mark(t, s, rows[0], storeapi.HeldRetry, time.Minute)
 
-		got := fetch(t, s, relay.FetchQuery{})
+		got := fetch(t, s, storeapi.FetchQuery{})
 		equal(t, "rows", ids(got.Rows), 4)
 		equal(t, "closed", ids(got.Closed), 3)
 		if got.Next != time.Minute || len(got.Due) != 0 {
 			t.Errorf("next %v, due %v", got.Next, got.Due)
 		}
-		mark(t, s, rows[1], relay.HeldBehind, 0)
-		equal(t, "marked once", ids(fetch(t, s, relay.FetchQuery{}).Closed))
+		mark(t, s, rows[1], storeapi.HeldBehind, 0)
+		equal(t, "marked once", ids(fetch(t, s, storeapi.FetchQuery{}).Closed))
 
-		k := relay.Key{Topic: "t", Key: "k"}
-		read := func() relay.KeyRead {
-			out, err := s.ReadKeys(t.Context(), []relay.Key{k}, 10)
+		k := storeapi.Key{Topic: "t", Key: "k"}
+		read := func() storeapi.KeyRead {
+			out, err := s.ReadKeys(t.Context(), []storeapi.Key{k}, 10)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -126,24 +127,24 @@ func TestClosedKey_IsReadByItself(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		equal(t, "in its turn", ids(read().Rows), 2, 3)
-		if due := fetch(t, s, relay.FetchQuery{}).Due; len(due) != 1 || due[0] != k {
+		if due := fetch(t, s, storeapi.FetchQuery{}).Due; len(due) != 1 || due[0] != k {
 			t.Errorf("due %v", due)
 		}
 		_ = late.Commit()
 		if r := read(); len(r.Rows) != 0 || !r.More {
 			t.Errorf("a lower row that is not held stops the read: %+v", r)
 		}
-		mark(t, s, early, relay.HeldBehind, 0)
+		mark(t, s, early, storeapi.HeldBehind, 0)
 		equal(t, "the lower row first", ids(read().Rows), 1, 2, 3)
-		mark(t, s, rows[0], relay.HeldBlocked, 0)
+		mark(t, s, rows[0], storeapi.HeldBlocked, 0)
 		equal(t, "up to a blocked row", ids(read().Rows), 1)
-		mark(t, s, rows[0], relay.HeldBehind, 0)
+		mark(t, s, rows[0], storeapi.HeldBehind, 0)
 		equal(t, "a late mark does not un-block", ids(read().Rows), 1)
-		settle(t, s, relay.Settlement{Delivered: []relay.Ref{early.Ref}})
+		settle(t, s, storeapi.Settlement{Delivered: []storeapi.Ref{early.Ref}})
 		if r := read(); !r.Blocked || len(r.Rows) != 0 {
 			t.Errorf("a blocked head: %+v", r)
 		}
-		settle(t, s, relay.Settlement{Delivered: []relay.Ref{rows[0].Ref, rows[1].Ref}})
+		settle(t, s, storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref, rows[1].Ref}})
 		if !read().Open {
 			t.Error("a key without held rows is not open")
 		}
@@ -157,10 +158,10 @@ func TestSettle_NamesARowInFull(t *testing.T) {
 	lost := s.Insert(event("t", "k"))[0]
 	s.Restore(backup, "another")
 	s.Insert(event("t", "k"))
-	if got := settle(t, s, relay.Settlement{Delivered: []relay.Ref{lost.Ref}}); got.Missed != 1 {
+	if got := settle(t, s, storeapi.Settlement{Delivered: []storeapi.Ref{lost.Ref}}); got.Missed != 1 {
 		t.Errorf("missed %d", got.Missed)
 	}
-	got := fetch(t, s, relay.FetchQuery{})
+	got := fetch(t, s, storeapi.FetchQuery{})
 	equal(t, "the event that took the id", ids(got.Rows), 1)
 	if got.Server != "another" {
 		t.Errorf("server %q", got.Server)
@@ -170,9 +171,9 @@ func TestSettle_NamesARowInFull(t *testing.T) {
 func TestSettle_DeadLettersOnlyUnderALiveFence(t *testing.T) {
 	t.Parallel()
 	s := memory.New(memory.Config{})
-	f, _ := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}})
+	f, _ := s.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "a"}})
 	rows := s.Insert(event("t", "k"), event("t", "l"))
-	death := relay.Settlement{Fence: relay.Fence{Instance: "a", Epoch: f.Epoch - 1}, Dead: []relay.Death{{Ref: rows[0].Ref}}, Delivered: []relay.Ref{rows[1].Ref}}
+	death := storeapi.Settlement{Fence: driver.Fence{Instance: "a", Epoch: f.Epoch - 1}, Dead: []storeapi.Death{{Ref: rows[0].Ref}}, Delivered: []storeapi.Ref{rows[1].Ref}}
 	if got := settle(t, s, death); got.Missed != 1 || len(s.Pending()) != 1 || len(s.Dead()) != 0 {
 		t.Errorf("stale fence: %+v", got)
 	}
@@ -195,18 +196,18 @@ func TestPromote_TakesAPlaceInTheOrder(t *testing.T) {
 		later := event("t", "k")
 		later.Available = time.Now().Add(time.Hour)
 		s.Insert(later, event("t", "k"))
-		got := fetch(t, s, relay.FetchQuery{})
+		got := fetch(t, s, storeapi.FetchQuery{})
 		equal(t, "a scheduled row holds nobody", ids(got.Rows), 2)
 		if got.Scheduled || got.Next != time.Hour {
 			t.Errorf("scheduled %v, next %v", got.Scheduled, got.Next)
 		}
 		time.Sleep(time.Hour)
-		if !fetch(t, s, relay.FetchQuery{}).Scheduled {
+		if !fetch(t, s, storeapi.FetchQuery{}).Scheduled {
 			t.Error("Scheduled is not set")
 		}
 		if n, _ := s.Promote(t.Context(), 10); n != 1 {
 			t.Errorf("promoted %d", n)
 		}
-		equal(t, "promoted", ids(fetch(t, s, relay.FetchQuery{}).Rows), 2, 3)
+		equal(t, "promoted", ids(fetch(t, s, storeapi.FetchQuery{}).Rows), 2, 3)
 	})
 }

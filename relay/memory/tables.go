@@ -9,9 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // tables is the content of a database: everything that a backup would hold.
@@ -20,21 +19,21 @@ type tables struct {
 	rows      []*record // committed and pending, by id
 	delivered []Delivered
 	dead      []Dead
-	controls  []relay.Control
+	controls  []storeapi.Control
 	members   map[string]*member
 	lanes     [256]lane
-	epochs    int64       // the last epoch given out
-	erased    []relay.Ref // the delivered and dead rows that have lost their content
+	epochs    int64          // the last epoch given out
+	erased    []storeapi.Ref // the delivered and dead rows that have lost their content
 	journal   journal
 
-	conditions  map[string]ability.Conditions // of branches, by topic
-	checkpoints map[string]string             // by broker; replaced, never changed
+	conditions  map[string]storeapi.Conditions // of branches, by topic
+	checkpoints map[string]string              // by broker; replaced, never changed
 }
 
 // record is a row of the outbox.
 type record struct {
-	relay.Row
-	held    relay.Held
+	storeapi.Row
+	held    storeapi.Held
 	retryAt time.Time
 	claimed bool  // by a Compete that is under way
 	lane    uint8 // set when the row enters the table
@@ -42,27 +41,27 @@ type record struct {
 
 // Delivered is a row of the history.
 type Delivered struct {
-	relay.Row
+	storeapi.Row
 	At time.Time
 }
 
 // Dead is a dead letter.
 type Dead struct {
-	relay.Row
+	storeapi.Row
 	Class, Cause string
 	At           time.Time
 }
 
 // Held is a held row.
 type Held struct {
-	relay.Row
-	State   relay.Held
-	RetryAt time.Time // zero unless State is relay.HeldRetry
+	storeapi.Row
+	State   storeapi.Held
+	RetryAt time.Time // zero unless State is storeapi.HeldRetry
 }
 
-func (t *tables) draw() relay.RowID {
+func (t *tables) draw() storeapi.RowID {
 	t.sequence++
-	return relay.IntID(t.sequence)
+	return storeapi.IntID(t.sequence)
 }
 
 // eventID makes an event id that is the same in each run. It is not part of the
@@ -82,7 +81,7 @@ func (r *record) scheduled() bool { return r.held == "" && r.Available.After(r.Q
 func (r *record) ready() bool { return r.held == "" && !r.scheduled() }
 
 // waits: held until a later moment, or until an operator acts.
-func (r *record) waits(v view) bool { return r.held == relay.HeldBlocked || r.wait(v) > 0 }
+func (r *record) waits(v view) bool { return r.held == storeapi.HeldBlocked || r.wait(v) > 0 }
 
 // wait is how long until the row's retry. One that lies too far ahead counts as due, as in a
 // store whose clock can be set back.
@@ -95,23 +94,23 @@ func (r *record) wait(v view) time.Duration {
 
 // view is the time and the limits of one call.
 type view struct {
-	relay.Limits
+	storeapi.Limits
 	now time.Time
 }
 
-func viewOf(ctx context.Context) view { return view{relay.LimitsOf(ctx), time.Now()} }
+func viewOf(ctx context.Context) view { return view{storeapi.LimitsOf(ctx), time.Now()} }
 
 // headerBytes bounds the headers of a row, as in the other stores.
 const headerBytes = 1 << 20
 
 // load returns the row as the relay gets it. It shares nothing with r.
-func (r *record) load(v view) relay.Row {
+func (r *record) load(v view) storeapi.Row {
 	row := record{Row: r.within(v)}
 	return row.copy()
 }
 
 // within returns the row without what the limits forbid to load.
-func (r *record) within(v view) relay.Row {
+func (r *record) within(v view) storeapi.Row {
 	row, headers := r.Row, 0
 	for name, value := range r.Headers {
 		headers += len(name) + len(value) + len(`"":"",`)
@@ -131,7 +130,7 @@ func (r *record) within(v view) relay.Row {
 	return row
 }
 
-func (r *record) copy() relay.Row {
+func (r *record) copy() storeapi.Row {
 	row := r.Row
 	row.Payload = slices.Clone(row.Payload)
 	row.Headers = maps.Clone(row.Headers)
@@ -146,10 +145,10 @@ func (r *record) size() int64 {
 	return int64(n)
 }
 
-func byID(r *record, id relay.RowID) int { return cmp.Compare(r.ID.Int(), id.Int()) }
+func byID(r *record, id storeapi.RowID) int { return cmp.Compare(r.ID.Int(), id.Int()) }
 
 func (t *tables) add(r *record) {
-	r.lane = relay.LaneOf(r.Key.Key, r.EventID)
+	r.lane = storeapi.LaneOf(r.Key.Key, r.EventID)
 	i, _ := slices.BinarySearchFunc(t.rows, r.ID, byID)
 	t.rows = slices.Insert(t.rows, i, r)
 }
@@ -164,7 +163,7 @@ func (t *tables) remove(r *record) {
 }
 
 // find returns the row that ref names in full, or nil.
-func (t *tables) find(ref relay.Ref) *record {
+func (t *tables) find(ref storeapi.Ref) *record {
 	i, found := slices.BinarySearchFunc(t.rows, ref.ID, byID)
 	if !found || t.rows[i].EventID != ref.EventID || t.rows[i].Generation != ref.Generation {
 		return nil
@@ -172,6 +171,6 @@ func (t *tables) find(ref relay.Ref) *record {
 	return t.rows[i]
 }
 
-func compareKeys(a, b relay.Key) int {
+func compareKeys(a, b storeapi.Key) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Key, b.Key))
 }

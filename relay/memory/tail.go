@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // stream is one Tail that is under way. The database's lock guards it.
@@ -25,8 +25,8 @@ type entry struct {
 	tx *Tx
 }
 
-// Tail implements [relay.Tailer].
-func (s *Store) Tail(ctx context.Context, t relay.Tail) error {
+// Tail implements [storeapi.Tailer].
+func (s *Store) Tail(ctx context.Context, t storeapi.Tail) error {
 	st := &stream{listener: listener{t.Ring, make(chan struct{})}, store: s, room: t.Bytes, gap: true}
 	defer func() {
 		s.Database.mu.Lock()
@@ -81,7 +81,7 @@ func (d *Database) log(tx *Tx) {
 
 // logAbove logs the rows above an id, which a statement has just given their places.
 func (d *Database) logAbove(id int64) {
-	i, _ := slices.BinarySearchFunc(d.tables.rows, relay.IntID(id+1), byID)
+	i, _ := slices.BinarySearchFunc(d.tables.rows, storeapi.IntID(id+1), byID)
 	d.log(&Tx{rows: d.tables.rows[i:]})
 }
 
@@ -107,17 +107,17 @@ func (d *Database) visible(tx *Tx) bool {
 	return !open
 }
 
-// Next implements [relay.Stream].
-func (st *stream) Next(ctx context.Context, rows int, bytes int64) (relay.Tailed, error) {
-	return call(ctx, st.store, "Next", func() (relay.Tailed, error) { return st.next(ctx, rows, bytes), nil })
+// Next implements [storeapi.Stream].
+func (st *stream) Next(ctx context.Context, rows int, bytes int64) (storeapi.Tailed, error) {
+	return call(ctx, st.store, "Next", func() (storeapi.Tailed, error) { return st.next(ctx, rows, bytes), nil })
 }
 
-func (st *stream) next(ctx context.Context, rows int, bytes int64) (out relay.Tailed) {
+func (st *stream) next(ctx context.Context, rows int, bytes int64) (out storeapi.Tailed) {
 	d := st.store.Database
 	if st.gap {
 		st.missed = slices.DeleteFunc(st.missed, d.visible)
 		st.gap = len(st.missed) > 0
-		return relay.Tailed{Gap: true, Waiting: st.gap}
+		return storeapi.Tailed{Gap: true, Waiting: st.gap}
 	}
 	if len(st.entries) == 0 {
 		return out
@@ -140,7 +140,7 @@ func (st *stream) next(ctx context.Context, rows int, bytes int64) (out relay.Ta
 		case r.scheduled():
 			out.Next = sooner(out.Next, max(r.Available.Sub(out.Now), 1))
 		case heads[r.Key] != nil:
-			out.Closed = append(out.Closed, relay.Row{Ref: e.Ref, Key: e.Key})
+			out.Closed = append(out.Closed, storeapi.Row{Ref: e.Ref, Key: e.Key})
 		default:
 			e.Attempts, e.LastError = r.Attempts, r.LastError
 			out.Rows = append(out.Rows, e.Row)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // Tx is a writer's transaction. It is not safe for concurrent use; any number
@@ -27,13 +27,13 @@ func (d *Database) Begin() *Tx { return &Tx{d: d} }
 // application may set; ID, Created, Queued, Generation and the relay's columns
 // are the database's. A zero EventID gets one. It returns the rows as they
 // lie in the table.
-func (tx *Tx) Insert(rows ...relay.Row) []relay.Row {
+func (tx *Tx) Insert(rows ...storeapi.Row) []storeapi.Row {
 	d := tx.d
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now()
 	d.open[tx] = struct{}{}
-	out := make([]relay.Row, len(rows))
+	out := make([]storeapi.Row, len(rows))
 	for i, row := range rows {
 		row.ID = d.tables.draw()
 		row.Created, row.Queued = now, now
@@ -79,7 +79,7 @@ func (tx *Tx) Rollback() {
 }
 
 // Insert writes and commits events in a transaction of their own.
-func (d *Database) Insert(rows ...relay.Row) []relay.Row {
+func (d *Database) Insert(rows ...storeapi.Row) []storeapi.Row {
 	tx := d.Begin()
 	out := tx.Insert(rows...)
 	_ = tx.Commit() // cannot fail: it is the first

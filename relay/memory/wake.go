@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // listener is one Listen that is under way.
@@ -17,7 +17,7 @@ type listener struct {
 // armFor is how long Arm asks for the bell.
 const armFor = time.Second
 
-// Listen implements [relay.Waker].
+// Listen implements [storeapi.Waker].
 func (s *Store) Listen(ctx context.Context, ring func()) error {
 	l, err := call(ctx, s, "Listen", func() (*listener, error) {
 		l := &listener{ring, make(chan struct{})}
@@ -39,7 +39,7 @@ func (s *Store) Listen(ctx context.Context, ring func()) error {
 	return err
 }
 
-// Arm implements [relay.Waker].
+// Arm implements [storeapi.Waker].
 func (s *Store) Arm(ctx context.Context) error {
 	_, err := call(ctx, s, "Arm", func() (none, error) {
 		s.arm(armFor)
@@ -55,7 +55,7 @@ func (d *Database) arm(wait time.Duration) {
 }
 
 // bell arms or disarms as a fetch asked.
-func (d *Database) bell(q relay.FetchQuery, out *relay.Fetched, empty bool) {
+func (d *Database) bell(q storeapi.FetchQuery, out *storeapi.Fetched, empty bool) {
 	switch {
 	case q.Disarm:
 		d.armed = time.Time{}

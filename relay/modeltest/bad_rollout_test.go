@@ -13,10 +13,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -178,7 +179,7 @@ func (b *badRollout) play(op string) {
 
 func (b *badRollout) checkOnlyYWaits() {
 	for _, row := range b.db.Pending() {
-		if _, branch := relay.CutBranch(row.Topic); branch != "y" && time.Since(row.Queued) > 2*rolloutTick {
+		if _, branch := naming.CutBranch(row.Topic); branch != "y" && time.Since(row.Queued) > 2*rolloutTick {
 			b.t.Fatalf("bound: event %s of %q has waited %v", row.Payload, row.Topic, time.Since(row.Queued))
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay"
 )
@@ -101,9 +103,9 @@ func (v *version) knows(name string) bool {
 }
 
 // lacking returns the topics whose record has a branch that the version ends without naming it.
-func (v *version) lacking(controls []relay.Control) (topics []string) {
+func (v *version) lacking(controls []storeapi.Control) (topics []string) {
 	for _, c := range controls {
-		if c.Kind == relay.ControlBranches && slices.ContainsFunc(branchrecord.Active(c.Reason), func(name string) bool { return !v.knows(name) }) {
+		if c.Kind == storeapi.ControlBranches && slices.ContainsFunc(branchrecord.Active(c.Reason), func(name string) bool { return !v.knows(name) }) {
 			topics = append(topics, c.Name)
 		}
 	}
@@ -239,7 +241,7 @@ func (o *rerouting) awaitsOperator() bool {
 		stranded[topic] = true
 	}
 	for _, row := range o.world.db.Pending() {
-		switch topic, branch := relay.CutBranch(row.Topic); {
+		switch topic, branch := naming.CutBranch(row.Topic); {
 		case branch == "":
 			waiting[topic] = true
 		case o.latest().knows(branch):

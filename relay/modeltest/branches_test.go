@@ -10,6 +10,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -195,21 +197,21 @@ func (o *rerouting) outcomes(events map[string]*written, first map[arrival]int, 
 		if out.gone.IsZero() || at.Before(out.gone) {
 			out.gone = at
 		}
-		if _, branch := relay.CutBranch(row.Topic); !dead && !dropped {
+		if _, branch := naming.CutBranch(row.Topic); !dead && !dropped {
 			out.places = append(out.places, placeOf(branch))
 		}
 		all[body], events[body].row.Queued = outcome{out.gone, out.dead || dead, out.dropped || dropped, out.places}, row.Queued
 	}
 	for _, d := range o.world.db.Delivered() {
-		_, branch := relay.CutBranch(d.Topic)
-		dropped := d.LastError == relay.DroppedNote
+		_, branch := naming.CutBranch(d.Topic)
+		dropped := d.LastError == storeapi.DroppedNote
 		if note(d.Row, d.At, false, dropped); !dropped && first[arrival{placeOf(branch), string(d.Payload)}] == 0 {
 			breach("lost: %s is in the history for the branch %q, and never was accepted", d.Payload, branch)
 		}
 	}
 	for _, d := range o.world.db.Dead() {
 		note(d.Row, d.At, true, false)
-		_, branch := relay.CutBranch(d.Topic)
+		_, branch := naming.CutBranch(d.Topic)
 		cancelled := o.operator.cancelled[arrival{placeOf(branch), string(d.Payload)}]
 		if !events[string(d.Payload)].fate.final && !strings.Contains(d.Cause, "no branch takes") && !cancelled {
 			breach("dead without a reason: %s (%s)", d.Payload, d.Cause)

@@ -13,6 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -139,7 +140,7 @@ func (a *administrator) hook(_ context.Context, method string, done bool) error 
 	switch {
 	case done:
 	case time.Now().UnixNano() < a.newLogin.Load():
-		return relay.Trouble(errors.New("permission denied"), "database: missing right")
+		return errclass.Trouble(errors.New("permission denied"), "database: missing right")
 	case method == "Fetch" && a.world.h.floors:
 		time.Sleep(25 * time.Millisecond)
 	}

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 )
 
 // slowDestination gets a fleet's import.

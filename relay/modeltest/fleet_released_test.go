@@ -7,8 +7,10 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -25,7 +27,7 @@ type releasedStore struct {
 	inherits bool // it has evicted a relay, and then takes all free lanes
 }
 
-func (s *releasedStore) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
+func (s *releasedStore) Renew(ctx context.Context, f driver.Fence, lines []string) ([]relay.Member, error) {
 	members, err := s.Store.Renew(ctx, f, releasedLines(lines, nil))
 	if err != nil {
 		return nil, err
@@ -37,13 +39,13 @@ func (s *releasedStore) Renew(ctx context.Context, f relay.Fence, lines []string
 	defer s.mu.Unlock()
 	share, sharing := s.share(slices.Clone(members))
 	if s.room = share - members[0].Lanes.Len(); s.inherits && sharing {
-		s.room = relay.AllLanes.Len()
+		s.room = storeapi.AllLanes.Len()
 	}
 	s.inherits = false
 	return members, nil
 }
 
-func (s *releasedStore) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (bool, error) {
+func (s *releasedStore) Evict(ctx context.Context, f driver.Fence, dead relay.Member) (bool, error) {
 	done, err := s.Store.Evict(ctx, f, dead)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,10 +53,10 @@ func (s *releasedStore) Evict(ctx context.Context, f relay.Fence, dead relay.Mem
 	return done, err
 }
 
-func (s *releasedStore) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (relay.Lanes, error) {
+func (s *releasedStore) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var allowed relay.Lanes
+	var allowed driver.Lanes
 	for _, lane := range lanes.List()[:min(max(s.room, 0), lanes.Len())] {
 		allowed.Add(lane)
 	}
@@ -82,7 +84,7 @@ func (s *releasedStore) share(members []relay.Member) (lanes int, shares bool) {
 	self, most := members[0].Instance, 1 // if all relays tail the log
 	for i := range members {
 		m := &members[i]
-		if m.Unreachable, m.Read = relay.CutRead(m.Unreachable); m.Read == relay.ReadPoll && m.Beat > 0 {
+		if m.Unreachable, m.Read = selfreport.CutRead(m.Unreachable); m.Read == relay.ReadPoll && m.Beat > 0 {
 			most = s.setup.Active
 		}
 	}
@@ -97,7 +99,7 @@ func (s *releasedStore) share(members []relay.Member) (lanes int, shares bool) {
 	}
 	slices.SortFunc(sharing, byName)
 	if i := slices.IndexFunc(sharing, isSelf); i >= 0 {
-		return (relay.AllLanes.Len() - len(probing) + len(sharing) - 1 - i) / len(sharing), shares
+		return (storeapi.AllLanes.Len() - len(probing) + len(sharing) - 1 - i) / len(sharing), shares
 	}
 	if slices.ContainsFunc(probing, isSelf) {
 		return 1, shares

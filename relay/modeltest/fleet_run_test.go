@@ -11,9 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -189,7 +190,7 @@ func (s *site) traffic(lasts time.Duration) {
 		e := &shipment{key: relay.Key{Topic: to[0], Key: fmt.Sprint("key-", s.regular%61)}, destination: to[1]}
 		s.regular++
 		s.write(e)
-		s.watch.waiting = append(s.watch.waiting, &healthyWait{shipment: e, lane: relay.LaneOf(e.key.Key, outbox.ID{})})
+		s.watch.waiting = append(s.watch.waiting, &healthyWait{shipment: e, lane: storeapi.LaneOf(e.key.Key, outbox.ID{})})
 		time.Sleep(fleetTick)
 		s.watch.look()
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -79,7 +79,7 @@ func (m leaseMonitor) Leases(context.Context) (leases []operate.Lease, _ error) 
 
 func (m leaseMonitor) LaneOwners(context.Context) (map[int]string, error) {
 	owners := map[int]string{}
-	for _, lane := range relay.AllLanes.List() {
+	for _, lane := range storeapi.AllLanes.List() {
 		owners[int(lane)] = ""
 	}
 	for _, member := range m.db.Members() {
@@ -90,7 +90,7 @@ func (m leaseMonitor) LaneOwners(context.Context) (map[int]string, error) {
 	return owners, nil
 }
 
-func (m leaseMonitor) Controls(ctx context.Context) ([]relay.Control, error) {
-	peek, err := m.db.Fetch(ctx, relay.FetchQuery{Peek: true, Rows: 1, Bytes: 1})
+func (m leaseMonitor) Controls(ctx context.Context) ([]storeapi.Control, error) {
+	peek, err := m.db.Fetch(ctx, storeapi.FetchQuery{Peek: true, Rows: 1, Bytes: 1})
 	return peek.Paused, err
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/postrider/postrider/internal/calls"
 	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 )
 
 const (

@@ -12,11 +12,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/lockstore"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -161,7 +162,7 @@ func (s siege) run(t *testing.T) {
 	for i, end := 0, time.Now().Add(siegeLasts); time.Now().Before(end); i++ {
 		key, body := fmt.Sprint("key ", i%30), fmt.Sprint("healthy ", i)
 		b.write("healthy", key, body)
-		written[body] = healthyEvent{time.Now(), relay.LaneOf("healthy"+key, outbox.ID{})}
+		written[body] = healthyEvent{time.Now(), storeapi.LaneOf("healthy"+key, outbox.ID{})}
 		time.Sleep(370 * time.Millisecond)
 	}
 	time.Sleep(s.bound())
@@ -206,7 +207,7 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 	}
 	for _, h := range b.db.Held() {
 		looksPoisonous := strings.HasPrefix(string(h.Payload), "poison") || b.coincidences.incriminate(h.Key.Key)
-		if h.State == relay.HeldBlocked && !looksPoisonous {
+		if h.State == storeapi.HeldBlocked && !looksPoisonous {
 			t.Errorf("%s is blocked: %s", h.Payload, h.LastError)
 		}
 	}
@@ -270,7 +271,7 @@ func (b *besieged) supervise(ctx context.Context, t *testing.T, extra time.Durat
 			broker.crash = time.Now().Add(b.life + extra)
 		}
 		r, err := relay.New(relay.Config{
-			Active:    relay.AllLanes.Len(),
+			Active:    storeapi.AllLanes.Len(),
 			Databases: []relay.Database{{Name: "db", Store: fault.NewStore(b.locks.On(store), in), Claim: b.claim, OnError: b.onError, Batch: b.batch}},
 			Brokers:   map[string]relay.Broker{"default": fault.NewBroker(broker, in)},
 			Routes:    []relay.Route{route}, Memory: 1 << 20, Host: host,

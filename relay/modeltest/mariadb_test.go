@@ -14,6 +14,8 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"pgregory.net/rapid"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -21,7 +23,6 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 	"github.com/postrider/postrider/store/mysql"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // # A real server in virtual time
@@ -143,7 +144,7 @@ func (m mariaDB) Pending() []relay.Row {
 
 func (m mariaDB) Held() []memory.Held {
 	return read(m, "held FROM {{outbox}} WHERE held IS NOT NULL", func(r relay.Row, held string) memory.Held {
-		return memory.Held{Row: r, State: relay.Held(held)}
+		return memory.Held{Row: r, State: storeapi.Held(held)}
 	})
 }
 

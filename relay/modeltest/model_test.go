@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -79,7 +80,7 @@ func (m *model) check(db database, broker *memory.Server) (breaches []string) {
 	blocked := map[relay.Key]bool{}
 	for _, h := range db.Held() {
 		final[string(h.Payload)] = h.Row
-		if h.State == relay.HeldBlocked {
+		if h.State == storeapi.HeldBlocked {
 			blocked[h.Row.Key] = h.Row.Key.Key != ""
 			if e := byBody[string(h.Payload)]; !m.endsIn(e, relay.OnFailureBlock) {
 				breach("blocked without a reason: %s (%s)", e.body(), h.LastError)

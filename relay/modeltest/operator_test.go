@@ -9,8 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay"
 )
@@ -158,7 +160,7 @@ func (o *operator) adoptOrCancel(ctx context.Context, former string, copies oper
 		return
 	}
 	for _, row := range o.world.db.Pending() {
-		if row.Topic == relay.CopyTopic(copies.Topic, former) {
+		if row.Topic == naming.CopyTopic(copies.Topic, former) {
 			o.cancelled[arrival{places[place], string(row.Payload)}] = true
 		}
 	}
@@ -188,7 +190,7 @@ func (o *operator) finish(ctx context.Context) {
 }
 
 func (o *operator) holds(r *retirement) bool {
-	return slices.ContainsFunc(o.world.db.(inMemory).Controls(), func(c relay.Control) bool {
+	return slices.ContainsFunc(o.world.db.(inMemory).Controls(), func(c storeapi.Control) bool {
 		isSkipped := func(b relay.Branch) bool {
 			return !b.Retired && !slices.Contains(branchrecord.Active(c.Reason), b.Name)
 		}

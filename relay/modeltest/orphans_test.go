@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -21,7 +21,7 @@ type orphans struct {
 }
 
 type orphan struct {
-	lanes    relay.Lanes
+	lanes    driver.Lanes
 	from, to time.Time
 }
 

@@ -10,8 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -122,7 +123,7 @@ func (p plot) start(t *testing.T) *stage {
 	s.join = func(i int) {
 		distant := fault.New(func(fault.Call) fault.Fault { return fault.Fault{Before: roundTrip} })
 		cfg := relay.Config{
-			Active:         relay.AllLanes.Len(),
+			Active:         storeapi.AllLanes.Len(),
 			Databases:      []relay.Database{{Name: "db", Store: fault.NewStore(s.db.Connect(), distant), OnError: p.Competing, Batch: p.Batch}},
 			Brokers:        map[string]relay.Broker{"default": batchClient{s.receiver}},
 			Routes:         []relay.Route{{Format: "raw", MaxAttempts: maxAttempts, OnFailure: relay.OnFailureDeadLetter}},

@@ -6,8 +6,9 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 )
 
 // process is one relay with its own clients of the database and the broker.
@@ -124,7 +125,7 @@ func (w *world) start(ctx context.Context) {
 		Databases: []relay.Database{{Name: "db", Store: fault.NewStore(store, p.in), Batch: w.h.batch}},
 		Brokers:   map[string]relay.Broker{"default": fault.NewBroker(w.server.Connect(), p.in)},
 		Routes:    routes,
-		Active:    relay.AllLanes.Len(), // so that lanes move with each relay that joins
+		Active:    storeapi.AllLanes.Len(), // so that lanes move with each relay that joins
 		Logger:    slog.New(slog.NewTextHandler(&w.log, nil)).With("relay", len(w.relays)),
 		PlainKeys: true,
 	}

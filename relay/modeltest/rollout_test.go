@@ -11,8 +11,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
-	"github.com/postrider/postrider/relay"
 )
 
 // # Rollouts
@@ -73,7 +73,7 @@ func (d *deployer) nextVersion() *version {
 	records := d.world.db.(inMemory).Controls()
 	for _, b := range d.latest().routes()[0].Branches { // its record may be yet to come
 		if !b.Retired {
-			records = append(records, relay.BranchRecord("", []string{b.Name}))
+			records = append(records, storeapi.BranchRecord("", []string{b.Name}))
 		}
 	}
 	for range 100 {
@@ -190,7 +190,7 @@ func (d *deployer) isSettled() bool {
 		names = append(names, b.Name)
 	}
 	records := d.world.db.(inMemory).Controls()
-	return len(records) == 2 && !slices.ContainsFunc(records, func(c relay.Control) bool { return !slices.Equal(branchrecord.Names(c.Reason), names) })
+	return len(records) == 2 && !slices.ContainsFunc(records, func(c storeapi.Control) bool { return !slices.Equal(branchrecord.Names(c.Reason), names) })
 }
 
 // holes returns the breaches of rule 5.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/lockstore"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -225,7 +226,7 @@ func (w *world) quiet() bool {
 	held := w.db.Held()
 	for _, h := range held {
 		switch {
-		case h.State == relay.HeldBlocked:
+		case h.State == storeapi.HeldBlocked:
 			blocked[h.Row.Key] = h.Row.Key.Key != ""
 		case !blocked[h.Row.Key]:
 			return false
@@ -235,7 +236,7 @@ func (w *world) quiet() bool {
 }
 
 func (w *world) describe() (out string) {
-	held := map[relay.RowID]memory.Held{}
+	held := map[storeapi.RowID]memory.Held{}
 	for _, h := range w.db.Held() {
 		held[h.ID] = h
 	}
@@ -349,7 +350,7 @@ func (w *world) commit(tx *openTx) {
 }
 
 // resolve answers the query of a route with each row's own payload.
-func (w *world) resolve(_ context.Context, _ string, rows []relay.Row, answer func(relay.RowID, []byte) error) error {
+func (w *world) resolve(_ context.Context, _ string, rows []relay.Row, answer func(storeapi.RowID, []byte) error) error {
 	for _, r := range rows {
 		if w.leavesOut(string(r.Payload)) {
 			continue

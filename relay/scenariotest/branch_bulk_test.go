@@ -7,11 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -33,12 +34,12 @@ type listCounter struct {
 }
 
 func (s listCounter) Bulk() any {
-	b := ability.BulkOf[relay.Split, relay.Control](s.Store)
+	b := storeapi.BulkOf[storeapi.Split, storeapi.Control](s.Store)
 	b.Of = s
 	return b
 }
 
-func (s listCounter) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s listCounter) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	f, err := s.Store.Fetch(ctx, q)
 	s.listed.Add(int64(len(f.Paused)))
 	return f, err
@@ -65,9 +66,9 @@ func TestBranches_APlainRouteFindsANewRecordAmongMany(t *testing.T) {
 	for _, how := range []string{"poll", "tail", "held"} {
 		t.Run(how, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				w, copies := newWorld(t, memory.ServerConfig{}), relay.CopyTopic("orders", "a")
+				w, copies := newWorld(t, memory.ServerConfig{}), naming.CopyTopic("orders", "a")
 				w.silentTopics()
-				w.db.Pause(relay.Control{Kind: relay.ControlBranch, Name: copies})
+				w.db.Pause(storeapi.Control{Kind: storeapi.ControlBranch, Name: copies})
 				n := w.node(nil, func(c *relay.Config) {
 					c.Routes = []relay.Route{{Topic: "orders", Destination: "a", Formerly: []string{"a"}}, {Branches: []relay.Branch{branchTo("a")}}}
 					c.Databases[0].Read = relay.ReadPoll
@@ -85,12 +86,12 @@ func TestBranches_APlainRouteFindsANewRecordAmongMany(t *testing.T) {
 				w.put(copies, "k", "1")
 				second := w.put("orders", "k", "2")
 				if how == "held" {
-					_, err = w.db.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: second.Ref, Held: relay.HeldRetry}}})
+					_, err = w.db.Settle(t.Context(), relay.Settlement{Marks: []storeapi.Mark{{Ref: second.Ref, Held: storeapi.HeldRetry}}})
 					testutil.Must(t, err)
 				}
 				n.in.Resume()
 				time.Sleep(20 * time.Second)
-				w.db.Resume(relay.ControlBranch, copies)
+				w.db.Resume(storeapi.ControlBranch, copies)
 				w.drained(2 * time.Minute)
 				w.wantAt("a", "1", "2")
 			})
@@ -105,7 +106,7 @@ func TestBranches_RecordsThatNothingNeedsExpire(t *testing.T) {
 			_, err := w.db.SetBranches(t.Context(), topic, recordOfA)
 			testutil.Must(t, err)
 		}
-		_, err := w.db.Settle(t.Context(), relay.Settlement{Dead: []relay.Death{{Ref: w.put(relay.CopyTopic("dead", "a"), "k", "0").Ref}}})
+		_, err := w.db.Settle(t.Context(), relay.Settlement{Dead: []storeapi.Death{{Ref: w.put(naming.CopyTopic("dead", "a"), "k", "0").Ref}}})
 		testutil.Must(t, err)
 		time.Sleep(time.Hour)
 		w.silentTopics()
@@ -150,12 +151,12 @@ func TestBranches_AnOldRecordStaysWhileTheHistoryMayNeedIt(t *testing.T) {
 				time.Sleep(time.Hour)
 				w.silentTopics()
 				time.Sleep(30 * 24 * time.Hour)
-				_, err = w.db.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{w.put(relay.CopyTopic("used", "a"), "k", "0").Ref}})
+				_, err = w.db.Settle(t.Context(), relay.Settlement{Delivered: []storeapi.Ref{w.put(naming.CopyTopic("used", "a"), "k", "0").Ref}})
 				testutil.Must(t, err)
 				w.node(c.faults.Plan(), branched(branchTo("a")))
 				time.Sleep(2 * time.Minute)
 				left := w.db.Controls()
-				if len(left) != c.left || !slices.ContainsFunc(left, func(c relay.Control) bool { return c.Name == "used" }) {
+				if len(left) != c.left || !slices.ContainsFunc(left, func(c storeapi.Control) bool { return c.Name == "used" }) {
 					t.Errorf("%d records are left, want %d with that of the delivered event", len(left), c.left)
 				}
 			})
@@ -167,13 +168,13 @@ func TestBranches_AnOldRecordStaysWhileTheHistoryMayNeedIt(t *testing.T) {
 type lockedTopic struct{ *memory.Store }
 
 func (s lockedTopic) Bulk() any {
-	b := ability.BulkOf[relay.Split, relay.Control](s.Store)
+	b := storeapi.BulkOf[storeapi.Split, storeapi.Control](s.Store)
 	b.Of = s
 	split := b.Split
-	b.Split = func(ctx context.Context, all []relay.Split) []ability.SplitResult {
-		if slices.ContainsFunc(all, func(s relay.Split) bool { return s.Topic == "locked" }) {
+	b.Split = func(ctx context.Context, all []storeapi.Split) []storeapi.SplitResult {
+		if slices.ContainsFunc(all, func(s storeapi.Split) bool { return s.Topic == "locked" }) {
 			time.Sleep(2 * time.Second)
-			return slices.Repeat([]ability.SplitResult{{Err: errDown}}, len(all))
+			return slices.Repeat([]storeapi.SplitResult{{Err: errDown}}, len(all))
 		}
 		return split(ctx, all)
 	}
@@ -212,7 +213,7 @@ type splitCounter struct {
 	rows, records atomic.Int64
 }
 
-func (s *splitCounter) Split(ctx context.Context, split relay.Split) ([]error, error) {
+func (s *splitCounter) Split(ctx context.Context, split storeapi.Split) ([]error, error) {
 	s.rows.Add(int64(len(split.Rows)))
 	return s.Store.Split(ctx, split)
 }

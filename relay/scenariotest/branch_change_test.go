@@ -10,11 +10,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -36,7 +39,7 @@ func (w *world) retire(names ...string) {
 	w.t.Helper()
 	var entries []string
 	for _, c := range w.db.Controls() {
-		if c.Kind == relay.ControlBranches && c.Name == "orders" {
+		if c.Kind == storeapi.ControlBranches && c.Name == "orders" {
 			entries = strings.Split(c.Reason, ",")
 		}
 	}
@@ -69,11 +72,11 @@ func TestBranches_ASuccessorDeliversTheWaitingCopiesFirst(t *testing.T) {
 					w.retire("b")
 				}
 				w.broker.Configure(func(c *memory.ServerConfig) { c.Verdict = nil })
-				w.db.Pause(relay.Control{Kind: relay.ControlBranch, Name: relay.CopyTopic("orders", "a")})
+				w.db.Pause(storeapi.Control{Kind: storeapi.ControlBranch, Name: naming.CopyTopic("orders", "a")})
 				if report := w.drainWith(change...); len(w.at("a")) > 0 || len(report.Left) != 2 {
 					t.Fatalf("behind a paused copy: %q, %+v", w.at("a"), report)
 				}
-				w.db.Resume(relay.ControlBranch, relay.CopyTopic("orders", "a"))
+				w.db.Resume(storeapi.ControlBranch, naming.CopyTopic("orders", "a"))
 				if report := w.drainWith(change...); len(report.Left) > 0 {
 					t.Errorf("%+v", report)
 				}
@@ -81,7 +84,7 @@ func TestBranches_ASuccessorDeliversTheWaitingCopiesFirst(t *testing.T) {
 				if e := w.broker.At("a")[0]; e.DedupID != e.Identity+"@branch=a" {
 					t.Errorf("the dedup id has changed to %s", e.DedupID)
 				}
-				guarded := slices.ContainsFunc(w.db.Controls(), func(c relay.Control) bool { return c.Name == "orders" })
+				guarded := slices.ContainsFunc(w.db.Controls(), func(c storeapi.Control) bool { return c.Name == "orders" })
 				if w.empty(); guarded != (name == "renamed" || name == "merged") {
 					t.Errorf("controls: %+v", w.db.Controls())
 				}
@@ -97,7 +100,7 @@ func TestBranches_ALateFormerlyWaitsForTheCopiesToo(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				w := newWorld(t, memory.ServerConfig{})
 				for _, name := range []string{"a", "gone"} {
-					w.db.Pause(relay.Control{Kind: relay.ControlBranch, Name: relay.CopyTopic("orders", name)})
+					w.db.Pause(storeapi.Control{Kind: storeapi.ControlBranch, Name: naming.CopyTopic("orders", name)})
 				}
 				w.put("orders", "k", "1")
 				w.drainWith(branched(branchTo("a"), branchTo("b"), branchTo("gone")))
@@ -117,7 +120,7 @@ func TestBranches_ALateFormerlyWaitsForTheCopiesToo(t *testing.T) {
 				if waits := n.status().BranchWaits; len(w.at("a")) > 0 || !slices.ContainsFunc(waits, holds) {
 					t.Fatalf("behind a paused copy: %q, %+v", w.at("a"), waits)
 				}
-				w.db.Resume(relay.ControlBranch, relay.CopyTopic("orders", "a"))
+				w.db.Resume(storeapi.ControlBranch, naming.CopyTopic("orders", "a"))
 				time.Sleep(2 * time.Minute)
 				w.wantAt("a", "1", "2") // the copy of a branch without a successor holds nothing
 			})
@@ -169,8 +172,8 @@ func TestBranches_CopiesOfAMissingBranchWaitAndAreReported(t *testing.T) {
 func TestBranches_OnlyTheEndOfARetirementWaitsForARemovedBranch(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
-		w.db.Pause(relay.BranchRecord("orders", []string{"a", "c"}))
-		w.db.Insert(relay.Row{Key: relay.Key{Topic: relay.CopyTopic("orders", "b"), Key: "k"}})
+		w.db.Pause(storeapi.BranchRecord("orders", []string{"a", "c"}))
+		w.db.Insert(relay.Row{Key: relay.Key{Topic: naming.CopyTopic("orders", "b"), Key: "k"}})
 		for i, c := range []relay.Branch{retired("c"), branchTo("c")} {
 			routes := branched(branchTo("a"), c)
 			w.put("orders", "k", fmt.Sprint(i))
@@ -230,7 +233,7 @@ func TestBranches_ARefusedRecordIsAnnouncedUntilItIsWritten(t *testing.T) {
 		var granted atomic.Bool
 		w.node(func(c fault.Call) fault.Fault {
 			if c.Method == "SetBranches" && !granted.Load() {
-				return fault.Fault{Err: relay.Misconfigured(errors.New("the role lacks INSERT"))}
+				return fault.Fault{Err: errclass.Misconfigured(errors.New("the role lacks INSERT"))}
 			}
 			return fault.Fault{}
 		}, branched(branchTo("a")))
@@ -261,7 +264,7 @@ func TestBranches_AHeldEventDoesNotOvertakeACopy(t *testing.T) {
 		w := copiesWait(t)
 		w.retire("b")
 		second := w.db.Pending()[1]
-		_, err := w.db.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: second.Ref, Held: relay.HeldBehind, Keep: true}}})
+		_, err := w.db.Settle(t.Context(), relay.Settlement{Marks: []storeapi.Mark{{Ref: second.Ref, Held: storeapi.HeldBehind, Keep: true}}})
 		testutil.Must(t, err)
 		w.node(fault.Script{{Method: "Fetch", Fault: fault.Fault{Before: time.Second}}}.Plan(), routed(relay.Route{Destination: "a", Formerly: []string{"a"}}))
 		w.drained(time.Minute)

@@ -12,11 +12,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -182,7 +185,7 @@ func TestBranches_EachGetsTheEventsThatMeetItsConditions(t *testing.T) {
 			t.Errorf("%+v", w.broker.Log())
 		}
 		for _, d := range w.db.Delivered() {
-			if dropped := d.Topic == "orders" || d.Topic == relay.CopyTopic("orders", "noise"); dropped != (d.LastError == relay.DroppedNote) {
+			if dropped := d.Topic == "orders" || d.Topic == naming.CopyTopic("orders", "noise"); dropped != (d.LastError == storeapi.DroppedNote) {
 				t.Errorf("history: %+v", d)
 			}
 		}
@@ -204,8 +207,8 @@ func TestDrop_NeedsNoSplitterNoBrokerAndNoRate(t *testing.T) {
 		report := w.drainWith(mode, routed(relay.Route{Topic: "debug", Broker: "none", Drop: true}, relay.Route{}), func(c *relay.Config) {
 			type claimer interface {
 				relay.Store
-				relay.Claimer
-				relay.Tailer
+				storeapi.Claimer
+				storeapi.Tailer
 			}
 			c.Databases[0].Store, c.MaxRate = struct{ claimer }{w.db}, 10
 		})
@@ -230,7 +233,7 @@ func TestBranches_AnEventThatCannotBeCopiedHoldsOnlyItsKey(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, memory.ServerConfig{})
 			w.db = memory.New(memory.Config{CheckCopy: func(r relay.Row) error {
-				if r.ContentType == "refused" && r.Topic == relay.CopyTopic("t", "b") {
+				if r.ContentType == "refused" && r.Topic == naming.CopyTopic("t", "b") {
 					return errRefused
 				}
 				return nil
@@ -256,7 +259,7 @@ func TestBranches_AnEventThatCannotBeCopiedHoldsOnlyItsKey(t *testing.T) {
 func TestBranches_AFailingSplitUsesNoAttemptAndIsReported(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
-		n := w.node(fault.Script{{Method: "Split", Fault: fault.Fault{Err: relay.Trouble(errRefused, "database: read only")}}}.Plan(),
+		n := w.node(fault.Script{{Method: "Split", Fault: fault.Fault{Err: errclass.Trouble(errRefused, "database: read only")}}}.Plan(),
 			routed(relay.Route{Topic: "plain"}, relay.Route{MaxAttempts: 1, Branches: []relay.Branch{branchTo("a")}}))
 		w.write("orders", keys(5), 5)
 		w.put("plain", "k", "plain")
@@ -304,7 +307,7 @@ func TestBranches_OneInTroubleDelaysNoOther(t *testing.T) {
 				w := newWorld(t, memory.ServerConfig{Mixes: true})
 				w.outageAt("bad").Store(trouble == "down")
 				if trouble == "paused" {
-					w.db.Pause(relay.Control{Kind: relay.ControlBranch, Name: relay.CopyTopic("orders", "bad")})
+					w.db.Pause(storeapi.Control{Kind: storeapi.ControlBranch, Name: naming.CopyTopic("orders", "bad")})
 				}
 				var log testutil.Buffer
 				n := w.node(nil, branched(branchTo("bad"), branchTo("good")), func(c *relay.Config) {
@@ -368,16 +371,16 @@ func TestBranches_Pauses(t *testing.T) {
 	}{
 		{"topic", "s/t", "topic s/t", 0, 0},
 		{"topic", "*/t", "topic */t", 0, 0},
-		{relay.ControlBranch, relay.CopyTopic("s/t", "a"), "branch a of topic s/t", 0, 1},
-		{relay.ControlBranch, relay.CopyTopic("*/t", "a"), "branch a of topic */t", 0, 1},
-		{relay.ControlBranch, relay.CopyTopic("*/", "b"), "branch b", 1, 0},
-		{relay.ControlBranch, relay.CopyTopic("", "b"), "branch b", 1, 0},
-		{relay.ControlBranch, relay.CopyTopic("other/t", "a"), "branch a of topic other/t", 1, 1},
+		{storeapi.ControlBranch, naming.CopyTopic("s/t", "a"), "branch a of topic s/t", 0, 1},
+		{storeapi.ControlBranch, naming.CopyTopic("*/t", "a"), "branch a of topic */t", 0, 1},
+		{storeapi.ControlBranch, naming.CopyTopic("*/", "b"), "branch b", 1, 0},
+		{storeapi.ControlBranch, naming.CopyTopic("", "b"), "branch b", 1, 0},
+		{storeapi.ControlBranch, naming.CopyTopic("other/t", "a"), "branch a of topic other/t", 1, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, memory.ServerConfig{})
-			w.db.Insert(relay.Row{Key: relay.Key{Topic: relay.CopyTopic("s/t", "a")}}, relay.Row{Key: relay.Key{Topic: relay.CopyTopic("s/t", "old")}})
-			w.db.Pause(relay.Control{Kind: test.kind, Name: test.name})
+			w.db.Insert(relay.Row{Key: relay.Key{Topic: naming.CopyTopic("s/t", "a")}}, relay.Row{Key: relay.Key{Topic: naming.CopyTopic("s/t", "old")}})
+			w.db.Pause(storeapi.Control{Kind: test.kind, Name: test.name})
 			b := branchTo("b")
 			b.Formerly = []string{"old"}
 			config := []func(*relay.Config){branched(branchTo("a"), b), func(c *relay.Config) { c.Databases[0].Store = manySchemas{Store: w.db} }}
@@ -402,7 +405,7 @@ func TestBranches_HaveTheirOwnExpiryPayloadAndDeadLetters(t *testing.T) {
 			}
 			return nil
 		}})
-		w.db = memory.New(memory.Config{Resolve: func(_ context.Context, query string, rows []relay.Row, answer func(relay.RowID, []byte) error) (err error) {
+		w.db = memory.New(memory.Config{Resolve: func(_ context.Context, query string, rows []relay.Row, answer func(storeapi.RowID, []byte) error) (err error) {
 			for _, r := range rows {
 				err = errors.Join(err, answer(r.ID, []byte(query)))
 			}
@@ -421,7 +424,7 @@ func TestBranches_HaveTheirOwnExpiryPayloadAndDeadLetters(t *testing.T) {
 		w.wantAt("patient", "old", "scheduled")
 		w.wantAt("hasty", "scheduled")
 		w.wantAt("resolved", "fresh")
-		if dead := w.db.Dead(); len(dead) != 4 || dead[3].Topic != relay.CopyTopic("t", "picky") {
+		if dead := w.db.Dead(); len(dead) != 4 || dead[3].Topic != naming.CopyTopic("t", "picky") {
 			t.Errorf("%+v", dead)
 		}
 	})
@@ -462,11 +465,11 @@ func TestBranches_ManyBranchesAndManyTopics(t *testing.T) {
 func TestBranches_PreviewListsEachCopy(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
-		for _, e := range [][2]string{{"orders", "paid"}, {"orders", "other"}, {"debug", ""}, {relay.CopyTopic("plain", "gone"), ""}, {"plain", ""}} {
+		for _, e := range [][2]string{{"orders", "paid"}, {"orders", "other"}, {"debug", ""}, {naming.CopyTopic("plain", "gone"), ""}, {"plain", ""}} {
 			w.db.Insert(relay.Row{Key: relay.Key{Topic: e[0], Key: "k"}, Type: e[1]})
 		}
-		w.db.Pause(relay.BranchRecord("plain", []string{"gone", branchrecord.Retired("gone")}))
-		w.db.Pause(relay.Control{Kind: relay.ControlBranch, Name: relay.CopyTopic("", "b")})
+		w.db.Pause(storeapi.BranchRecord("plain", []string{"gone", branchrecord.Retired("gone")}))
+		w.db.Pause(storeapi.Control{Kind: storeapi.ControlBranch, Name: naming.CopyTopic("", "b")})
 		controls := w.db.Controls()
 		messages := w.preview(relay.PreviewOptions{Limit: 5}, routed(relay.Route{Topic: "debug", Drop: true}, relay.Route{Topic: "plain"},
 			relay.Route{Branches: []relay.Branch{{Name: "a", Type: "paid"}, {Name: "b", Type: "paid"}}}))

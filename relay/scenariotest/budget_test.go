@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -21,7 +22,7 @@ type dear struct {
 	busy            *atomic.Int64
 }
 
-func (d dear) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (d dear) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	cost := d.cost
 	if !q.Peek {
 		cost += d.full

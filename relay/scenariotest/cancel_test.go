@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -16,7 +17,7 @@ import (
 // cancel makes a dead letter of a row, as an operator does.
 func (w *world) cancel(row relay.Row) {
 	w.t.Helper()
-	settled, err := w.db.Settle(w.t.Context(), relay.Settlement{Dead: []relay.Death{{Ref: row.Ref, Class: "cancelled"}}})
+	settled, err := w.db.Settle(w.t.Context(), relay.Settlement{Dead: []storeapi.Death{{Ref: row.Ref, Class: "cancelled"}}})
 	if err != nil || settled.Missed > 0 {
 		w.t.Fatalf("cancel: %+v, %v", settled, err)
 	}
@@ -52,7 +53,7 @@ func cancelDuring(t *testing.T, outage, address, read string, lasting time.Durat
 		},
 	})
 	if outage == "paused" {
-		w.db.Pause(relay.Control{Kind: "destination", Name: "k"})
+		w.db.Pause(storeapi.Control{Kind: "destination", Name: "k"})
 	}
 	w.put("t", "k", "before")
 	cancelled := w.put("t", "k", "cancelled")

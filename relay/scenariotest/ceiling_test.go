@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -71,7 +72,7 @@ func TestMaxRate_ABacklogHoldsUpNoOtherTopicNoPauseAndNoStop(t *testing.T) {
 			w.put("orders", "k", "urgent")
 			w.until(4*time.Second, "the other topic's event", func() bool { return w.has("urgent") })
 
-			testutil.Must(t, w.db.SetPaused(t.Context(), relay.Control{Kind: "topic", Name: "import"}))
+			testutil.Must(t, w.db.SetPaused(t.Context(), storeapi.Control{Kind: "topic", Name: "import"}))
 			time.Sleep(4 * time.Second)
 			before := len(w.broker.Log())
 			if time.Sleep(5 * time.Second); len(w.broker.Log()) != before {

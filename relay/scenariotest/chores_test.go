@@ -9,8 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -36,7 +38,7 @@ type hindered struct {
 	until time.Time
 }
 
-func (h hindered) Keep(context.Context) (kept relay.Kept, err error) {
+func (h hindered) Keep(context.Context) (kept storeapi.Kept, err error) {
 	if time.Now().Before(h.until) {
 		kept.Findings = []relay.Finding{{Problem: "in the way"}}
 	}
@@ -68,13 +70,13 @@ func TestKeep_AFindingIsLoggedOnceAndShownWhileItLasts(t *testing.T) {
 // laneless is a store whose table of lanes is empty for a while.
 type laneless struct {
 	hindered
-	relay.Leaser
-	relay.Claimer
+	storeapi.Leaser
+	storeapi.Claimer
 }
 
-func (l laneless) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (relay.Lanes, error) {
+func (l laneless) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
 	if time.Now().Before(l.until) {
-		return relay.Lanes{}, nil
+		return driver.Lanes{}, nil
 	}
 	return l.Leaser.Claim(ctx, f, lanes)
 }
@@ -87,7 +89,7 @@ func TestKeep_IsDoneByOneRelayWhileNoneCanOwnALane(t *testing.T) {
 			until := time.Now().Add(90 * time.Second)
 			change := func(c *relay.Config) {
 				db := &c.Databases[0]
-				db.Store, db.Claim = laneless{hindered{db.Store, until}, db.Store.(relay.Leaser), db.Store.(relay.Claimer)}, claim
+				db.Store, db.Claim = laneless{hindered{db.Store, until}, db.Store.(storeapi.Leaser), db.Store.(storeapi.Claimer)}, claim
 			}
 			a, b := w.node(nil, change), w.node(nil, change)
 			for _, want := range []string{"in the way", ""} {

@@ -10,8 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -182,7 +183,7 @@ func TestCompeting_PoliciesAndAttempts(t *testing.T) {
 				time.Sleep(time.Minute)
 				blocked := 0
 				for _, h := range w.db.Held() {
-					if h.State == relay.HeldBlocked {
+					if h.State == storeapi.HeldBlocked {
 						blocked++
 					}
 				}

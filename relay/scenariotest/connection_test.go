@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -13,9 +14,9 @@ import (
 func TestDrain_SurvivesALoginThatIsRotatedAtItsStart(t *testing.T) {
 	t.Parallel()
 	for _, refusal := range []error{
-		relay.Misconfigured(errors.New("the user lacks UPDATE")),
-		relay.Trouble(errors.New("permission denied"), "database: missing right"),
-		relay.Trouble(errors.New("wrong password"), "database: login refused"),
+		errclass.Misconfigured(errors.New("the user lacks UPDATE")),
+		errclass.Trouble(errors.New("permission denied"), "database: missing right"),
+		errclass.Trouble(errors.New("wrong password"), "database: login refused"),
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, memory.ServerConfig{})

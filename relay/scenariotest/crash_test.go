@@ -9,8 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -139,7 +140,7 @@ func TestSuspect_AnEventAloneAtThreeCrashesIsBlocked(t *testing.T) {
 					t.Errorf("%d crashes", kills.Load())
 				}
 				held := w.db.Held()
-				if len(held) != 1 || held[0].State != relay.HeldBlocked || !strings.Contains(held[0].LastError, "suspect") {
+				if len(held) != 1 || held[0].State != storeapi.HeldBlocked || !strings.Contains(held[0].LastError, "suspect") {
 					t.Errorf("held %+v, want the suspect, blocked", held)
 				}
 				if n := len(w.db.Dead()); n > 0 {
@@ -182,7 +183,7 @@ func TestPanic_IsTheEventsOwnFailure(t *testing.T) {
 					if dead := w.db.Dead(); len(dead) != 1 || !strings.Contains(dead[0].Cause, "panic") {
 						t.Errorf("dead %+v", dead)
 					}
-				} else if held := w.db.Held(); len(held) != 2 || held[0].State != relay.HeldBlocked {
+				} else if held := w.db.Held(); len(held) != 2 || held[0].State != storeapi.HeldBlocked {
 					t.Errorf("held %+v", held)
 				}
 				stop()
@@ -257,7 +258,7 @@ func TestS19_AReplayIsByteIdenticalUnderItsOwnDedupID(t *testing.T) {
 		refuse.Store(false)
 		for generation := 1; generation <= 3; generation++ {
 			ref := row.Ref
-			ref.ID = relay.RowID{}
+			ref.ID = storeapi.RowID{}
 			for _, d := range w.db.Dead() {
 				ref = d.Ref
 			}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -33,7 +34,7 @@ func (b *watchedBell) Listen(ctx context.Context, ring func()) error {
 	return errors.New("no echo")
 }
 
-func (b *watchedBell) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (b *watchedBell) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	if q.Arm > 0 {
 		b.armings.Add(1)
 	}

@@ -11,9 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -131,7 +134,7 @@ func TestDrain_EndsAlthoughWorkKeepsComing(t *testing.T) {
 
 func TestDrain_NamesTheFailureOfAnEventThatIsStillHeld(t *testing.T) {
 	t.Parallel()
-	for _, last := range []error{nil, relay.Declined(errors.New("GoneError"))} {
+	for _, last := range []error{nil, errclass.Declined(errors.New("GoneError"))} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, memory.ServerConfig{})
 			w.write("orders", []string{"blocked", "recovers"}, 1)
@@ -169,7 +172,7 @@ func (answersByKey) Close(context.Context) error { return nil }
 // undated is a store whose times are wrong, as in another time zone.
 type undated struct{ *memory.Store }
 
-func (s undated) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s undated) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	f, err := s.Store.Fetch(ctx, q)
 	for i := range f.Rows {
 		f.Rows[i].Queued = f.Rows[i].Queued.Add(time.Hour)
@@ -190,11 +193,11 @@ func TestDrain_CompletesALongBacklogWithoutTimes(t *testing.T) {
 // missingLanes is a store that lacks the rows of some lanes until they are restored.
 type missingLanes struct {
 	*memory.Store
-	missing           relay.Lanes
+	missing           driver.Lanes
 	allowed, restored atomic.Bool
 }
 
-func (s *missingLanes) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (relay.Lanes, error) {
+func (s *missingLanes) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
 	if !s.restored.Load() {
 		lanes = lanes.Minus(s.missing)
 	}
@@ -210,9 +213,9 @@ func (s *missingLanes) RestoreLanes(context.Context) error {
 
 func TestMissingLanes_AreRestoredOrReported(t *testing.T) {
 	t.Parallel()
-	var one relay.Lanes
-	one.Add(relay.LaneOf(keys(1)[0], [16]byte{}))
-	for _, missing := range []relay.Lanes{one, relay.AllLanes} {
+	var one driver.Lanes
+	one.Add(storeapi.LaneOf(keys(1)[0], [16]byte{}))
+	for _, missing := range []driver.Lanes{one, storeapi.AllLanes} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, memory.ServerConfig{})
 			store := &missingLanes{Store: w.db.Connect(), missing: missing}
@@ -243,7 +246,7 @@ func TestMissingLanes_AreRestoredOrReported(t *testing.T) {
 type leavingOut struct{ *memory.Store }
 
 func (leavingOut) Report(context.Context) (relay.Report, error) {
-	return relay.Report{LeftOutEvents: 3, LeftOut: []relay.LeftOut{{Events: 3, Reason: "they have no topic", Hint: "correct them"}}}, nil
+	return relay.Report{LeftOutEvents: 3, LeftOut: []driver.LeftOut{{Events: 3, Reason: "they have no topic", Hint: "correct them"}}}, nil
 }
 
 func TestDrain_ReportsTheRowsThatAreLeftOut(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -17,10 +18,10 @@ import (
 type rereads struct {
 	*memory.Store
 	mu    sync.Mutex
-	times map[relay.RowID]int
+	times map[storeapi.RowID]int
 }
 
-func (s *rereads) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s *rereads) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	time.Sleep(5 * time.Millisecond)
 	f, err := s.Store.Fetch(ctx, q)
 	s.mu.Lock()
@@ -78,7 +79,7 @@ func TestEviction_RowsAreNotFetchedAgainWhileTheirDestinationStalls(t *testing.T
 func stallWithBacklog(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	w := newWorld(t, memory.ServerConfig{Destination: func(e relay.Event) string { return e.Topic }})
-	store := &rereads{Store: w.db.Connect(), times: map[relay.RowID]int{}}
+	store := &rereads{Store: w.db.Connect(), times: map[storeapi.RowID]int{}}
 	behind, stall := rng.IntN(3), time.Now().Add(time.Duration(500+rng.IntN(2500))*time.Millisecond)
 	broker := stalling{
 		paced: paced{Broker: w.broker.Connect(), call: 100 * time.Millisecond, concurrency: 64 * rng.IntN(2)},

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -80,7 +81,7 @@ func TestFailover_ARelayJoinsAServerThatLacksItsLease(t *testing.T) {
 // remoteStore says that its connections can go silent.
 type remoteStore struct{ *memory.Store }
 
-func (s remoteStore) Open(ctx context.Context) (relay.Server, error) {
+func (s remoteStore) Open(ctx context.Context) (storeapi.Server, error) {
 	server, err := s.Store.Open(ctx)
 	server.Remote = true
 	return server, err

@@ -7,10 +7,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -279,7 +280,7 @@ func TestS27_ASaturatedCounterStopsNobody(t *testing.T) {
 		w.write("orders", keys(100), 1)
 		for _, r := range w.db.Pending() {
 			if string(r.Payload) == "k050 0" {
-				_, err := w.db.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: r.Ref, Attempts: 1<<31 - 1}}})
+				_, err := w.db.Settle(t.Context(), relay.Settlement{Marks: []storeapi.Mark{{Ref: r.Ref, Attempts: 1<<31 - 1}}})
 				testutil.Must(t, err)
 			}
 		}

@@ -10,9 +10,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -50,7 +51,7 @@ func moved(nodes ...*node) (lanes int64) {
 // older is the store of a relay whose renewals have no announcement, and which stands by for no other.
 type older struct{ *memory.Store }
 
-func (s older) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
+func (s older) Renew(ctx context.Context, f driver.Fence, lines []string) ([]relay.Member, error) {
 	lines = announcing(lines, func(r *selfreport.Report) { r.Fleet = nil })
 	members, err := s.Store.Renew(ctx, f, slices.DeleteFunc(lines, selfreport.IsBroker))
 	for i, m := range members {

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -21,7 +21,7 @@ type floorsSeen struct {
 	whole atomic.Int64 // when the last one without was asked for, in Unix seconds
 }
 
-func (s *floorsSeen) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s *floorsSeen) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	if q.Floors != nil {
 		s.given.Add(1)
 	} else {
@@ -146,7 +146,7 @@ func TestFloors_AreNotUsedForLongWhileAWriterIsOpen(t *testing.T) {
 // have explicit low ids.
 type forgetful struct{ *floorsSeen }
 
-func (s forgetful) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s forgetful) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	if _, named := q.Floors["late"]; q.Floors != nil && !named {
 		q.Without = append(q.Without, "late")
 	}
@@ -204,18 +204,18 @@ type bloated struct {
 	written, slowest, rescans atomic.Int64
 }
 
-func (s *bloated) walk(from relay.RowID) time.Duration {
+func (s *bloated) walk(from storeapi.RowID) time.Duration {
 	return 200*time.Microsecond + time.Duration(s.written.Load()-from.Int())*time.Microsecond
 }
 
-func (s *bloated) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s *bloated) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	f, err := s.Store.Fetch(ctx, q)
 	f.Took = s.walk(q.High)
 	s.slowest.Store(max(s.slowest.Load(), int64(f.Took)))
 	return f, err
 }
 
-func (s *bloated) Floors(ctx context.Context, q relay.FloorQuery) (map[string]relay.RowID, relay.RowID, error) {
+func (s *bloated) Floors(ctx context.Context, q storeapi.FloorQuery) (map[string]storeapi.RowID, storeapi.RowID, error) {
 	if q.Floors == nil {
 		s.rescans.Add(1)
 		time.Sleep(50 * time.Millisecond)
@@ -250,7 +250,7 @@ func TestFloors_AreDroppedIfTheySaveNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		var given atomic.Int64
-		store := editedFetch{w.db.Connect(), func(q relay.FetchQuery, f *relay.Fetched) {
+		store := editedFetch{w.db.Connect(), func(q storeapi.FetchQuery, f *storeapi.Fetched) {
 			if f.Took = 8 * time.Millisecond; q.Floors != nil {
 				f.Took += time.Millisecond
 				given.Add(1)
@@ -276,7 +276,7 @@ func TestFloors_DoNotBeginForWorkThatTheyCannotSave(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, memory.ServerConfig{})
 			var given atomic.Int64
-			store := editedFetch{w.db.Connect(), func(q relay.FetchQuery, f *relay.Fetched) {
+			store := editedFetch{w.db.Connect(), func(q storeapi.FetchQuery, f *storeapi.Fetched) {
 				if f.Took, f.Exempt = 31*time.Millisecond, exempt; q.Floors != nil {
 					given.Add(1)
 				}
@@ -296,7 +296,7 @@ func TestFloors_DoNotBeginForWorkThatTheyCannotSave(t *testing.T) {
 // advising has slow fetches, and says whether floors would help.
 type advising struct {
 	editedFetch
-	ability.NeedsFloors
+	storeapi.NeedsFloors
 }
 
 func TestFloors_BeginForAnOldSnapshotAndNotForABusyMachine(t *testing.T) {
@@ -305,7 +305,7 @@ func TestFloors_BeginForAnOldSnapshotAndNotForABusyMachine(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		var given atomic.Int64
 		var advice atomic.Bool
-		store := advising{editedFetch{w.db.Connect(), func(q relay.FetchQuery, f *relay.Fetched) {
+		store := advising{editedFetch{w.db.Connect(), func(q storeapi.FetchQuery, f *storeapi.Fetched) {
 			f.Took = 31 * time.Millisecond
 			if q.Floors != nil {
 				given.Add(1)
@@ -332,7 +332,7 @@ type distant struct {
 	asked *atomic.Int64
 }
 
-func (d distant) Floors(ctx context.Context, q relay.FloorQuery) (map[string]relay.RowID, relay.RowID, error) {
+func (d distant) Floors(ctx context.Context, q storeapi.FloorQuery) (map[string]storeapi.RowID, storeapi.RowID, error) {
 	d.asked.Add(1)
 	return d.Store.Floors(ctx, q)
 }

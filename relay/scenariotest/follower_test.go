@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/conn/sighting"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -21,7 +22,7 @@ type movingStore struct {
 	opens atomic.Int64
 }
 
-func (s *movingStore) Open(ctx context.Context) (relay.Server, error) {
+func (s *movingStore) Open(ctx context.Context) (storeapi.Server, error) {
 	s.opens.Add(1)
 	return s.Store.Open(ctx)
 }

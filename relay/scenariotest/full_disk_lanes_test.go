@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/lockstore"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -19,12 +19,12 @@ func TestFullDisk_OnlyTheLanesOfADeadRelayAreBorrowed(t *testing.T) {
 		disk.Fill(lockstore.NoLanes, 0)
 		first, second, dying := w.node(nil, full), w.node(nil, full), w.node(nil, full)
 		w.until(time.Minute, "a share for each relay", func() bool {
-			return min(first.lanes(), second.lanes(), dying.lanes()) == relay.AllLanes.Len()/3
+			return min(first.lanes(), second.lanes(), dying.lanes()) == storeapi.AllLanes.Len()/3
 		})
 		disk.Fill(lockstore.NoLanes, time.Hour)
 		dying.stop() // its lease stays in the table
 		time.Sleep(3 * defaultLease)
-		if a, b := first.lanes(), second.lanes(); a+b != relay.AllLanes.Len() {
+		if a, b := first.lanes(), second.lanes(); a+b != storeapi.AllLanes.Len() {
 			t.Errorf("the living relays serve %d and %d lanes", a, b)
 		}
 		w.write("orders", keys(40), 2)
@@ -40,7 +40,7 @@ func TestFullDisk_LanesThatCannotBeReleasedAreStillServed(t *testing.T) {
 		disk, _, full := w.fullDisk(lockstore.NoLanes)
 		disk.Fill(lockstore.NoLanes, 0)
 		first := w.node(nil, full)
-		w.until(time.Minute, "all lanes", func() bool { return first.lanes() == relay.AllLanes.Len() })
+		w.until(time.Minute, "all lanes", func() bool { return first.lanes() == storeapi.AllLanes.Len() })
 		disk.Fill(lockstore.NoLanes, time.Hour)
 		second := w.node(nil, full)
 		time.Sleep(2 * defaultLease)
@@ -49,7 +49,7 @@ func TestFullDisk_LanesThatCannotBeReleasedAreStillServed(t *testing.T) {
 		w.check(keys(40), 2)
 
 		disk.Fill(lockstore.NoLanes, 0)
-		w.until(time.Minute, "the handover", func() bool { return second.lanes() == relay.AllLanes.Len()/2 })
+		w.until(time.Minute, "the handover", func() bool { return second.lanes() == storeapi.AllLanes.Len()/2 })
 	})
 }
 
@@ -75,7 +75,7 @@ func TestFullDisk_TheSpareLeaseOutlastsItsSession(t *testing.T) {
 				w.write("orders", keys(5), 20)
 				time.Sleep(2 * defaultLease)
 				w.onlyPending("failing", 1)
-				if repeated := w.firsts(keys(5), 20); repeated > 0 || refusals.Load() != 1 || holder.lanes() != relay.AllLanes.Len() {
+				if repeated := w.firsts(keys(5), 20); repeated > 0 || refusals.Load() != 1 || holder.lanes() != storeapi.AllLanes.Len() {
 					t.Errorf("%d duplicates and %d refusals, and the holder has %d lanes", repeated, refusals.Load(), holder.lanes())
 				}
 			})
@@ -88,12 +88,12 @@ func TestFullDisk_ASpareLeaseThatIsNotRegainedMoves(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		disk, _, full := w.fullDisk(lockstore.OnlyDeletes)
 		holder := w.node(nil, full)
-		w.until(time.Minute, "all lanes", func() bool { return holder.lanes() == relay.AllLanes.Len() })
+		w.until(time.Minute, "all lanes", func() bool { return holder.lanes() == storeapi.AllLanes.Len() })
 		second, third := w.node(nil, full), w.node(nil, full)
 		time.Sleep(defaultLease)
 		disk.CutHolder(time.Hour, nil)
 		w.until(defaultLease*3/2, "the takeover", func() bool {
-			return holder.lanes() == 0 && second.lanes()+third.lanes() == relay.AllLanes.Len()
+			return holder.lanes() == 0 && second.lanes()+third.lanes() == storeapi.AllLanes.Len()
 		})
 		w.write("orders", keys(40), 2)
 		w.drained(defaultLease)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/lockstore"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
@@ -82,7 +83,7 @@ func TestFullDisk_DrainsTheBacklogOfAnOutage(t *testing.T) {
 		var held relay.Settlement
 		for _, row := range w.db.Pending() {
 			if strings.HasSuffix(string(row.Payload), " 0") && len(held.Marks) < 10 {
-				held.Marks = append(held.Marks, relay.Mark{Ref: row.Ref, Held: relay.HeldRetry, After: time.Second})
+				held.Marks = append(held.Marks, storeapi.Mark{Ref: row.Ref, Held: storeapi.HeldRetry, After: time.Second})
 			}
 		}
 		if _, err := w.db.Settle(t.Context(), held); err != nil {
@@ -134,7 +135,7 @@ func TestFullDisk_DrainsManyHeldKeys(t *testing.T) {
 		for i := range 5000 {
 			key := fmt.Sprintf("%01000d", i)
 			names = append(names, key)
-			held.Marks = append(held.Marks, relay.Mark{Ref: w.put("orders", key, key+" 0").Ref, Held: relay.HeldRetry, After: 5 * time.Second})
+			held.Marks = append(held.Marks, storeapi.Mark{Ref: w.put("orders", key, key+" 0").Ref, Held: storeapi.HeldRetry, After: 5 * time.Second})
 			w.put("orders", key, key+" 1")
 		}
 		if _, err := w.db.Settle(t.Context(), held); err != nil {

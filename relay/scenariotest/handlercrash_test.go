@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/failurepolicy"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
@@ -184,7 +185,7 @@ func TestHandlerCrash_BlocksItsEventWithoutALimitOfAttempts(t *testing.T) {
 	inAndOutOfContainers(t, func(t *testing.T, w *world, container bool) {
 		w.put("orders", "bad", "!kills")
 		crashes := w.supervise(1, container, handlerRoute(0))
-		if held := w.db.Held(); crashes > 5 || len(held) != 1 || held[0].State != relay.HeldBlocked {
+		if held := w.db.Held(); crashes > 5 || len(held) != 1 || held[0].State != storeapi.HeldBlocked {
 			t.Errorf("after %d crashes: %+v", crashes, held)
 		}
 	})
@@ -232,10 +233,10 @@ func TestHandlerCrash_SuspectsRunOneAtATimeBesideOtherEvents(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
-		var marks []relay.Mark
+		var marks []storeapi.Mark
 		for i := range 80 {
 			row := w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: fmt.Sprint("report", i)}, Type: "report"})[0]
-			marks = append(marks, relay.Mark{Ref: row.Ref, Error: "sent alone after a crash, time 2"})
+			marks = append(marks, storeapi.Mark{Ref: row.Ref, Error: "sent alone after a crash, time 2"})
 		}
 		_, err := w.db.Connect().Settle(t.Context(), relay.Settlement{Marks: marks})
 		testutil.Must(t, err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -105,7 +106,7 @@ func TestHandlerStop_ALongCallHoldsOnlyItsKey(t *testing.T) {
 
 func keysOfLaneZero() (first, second string) {
 	for i := 0; second == ""; i++ {
-		if key := strconv.Itoa(i); relay.LaneOf(key, [16]byte{}) == 0 {
+		if key := strconv.Itoa(i); storeapi.LaneOf(key, [16]byte{}) == 0 {
 			first, second = key, first
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -26,7 +27,7 @@ func (d *dependency) neededBy(w *world, types string) *version {
 	v := w.version("*", "-viewed")
 	v.work = func(_ context.Context, e relay.Event) error {
 		time.Sleep(time.Millisecond)
-		if d.down.Load() && relay.MatchTopic(types, e.Type) {
+		if d.down.Load() && naming.MatchTopic(types, e.Type) {
 			d.refused.Add(1)
 			return cmp.Or(d.err, relay.Unavailable(errDown))
 		}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -15,8 +16,8 @@ func TestHandlerCrash_TheLastTrialRunsAlone(t *testing.T) {
 		w, jobs := newWorld(t, memory.ServerConfig{}), longJobs{results: make(chan error)}
 		w.writeType("report", []string{"suspect"}, 0)
 		// Trials begin at the second crash, so one of the route's two trials is left.
-		marker := relay.Mark{Ref: w.db.Pending()[0].Ref, Error: "sent alone after a crash, time 3"}
-		_, err := w.db.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{marker}})
+		marker := storeapi.Mark{Ref: w.db.Pending()[0].Ref, Error: "sent alone after a crash, time 3"}
+		_, err := w.db.Settle(t.Context(), relay.Settlement{Marks: []storeapi.Mark{marker}})
 		testutil.Must(t, err)
 		w.instance(jobs.in(w), handlerRoute(2), forAnHour)
 		w.until(time.Minute, "the trial", func() bool { return jobs.begun.Load() > 0 })

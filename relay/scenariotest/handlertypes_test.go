@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/typetable"
 	"github.com/postrider/postrider/relay"
@@ -166,7 +167,7 @@ func TestHandlerTypes_EachLaneKeepsAnOwnerIfTheTablesAreTooLargeToAnnounce(t *te
 		w.drained(5 * time.Second)
 		for range 20 {
 			time.Sleep(time.Second)
-			if a, b := old.status().Lanes, next.status().Lanes; a != 0 || b != relay.AllLanes.Len() {
+			if a, b := old.status().Lanes, next.status().Lanes; a != 0 || b != storeapi.AllLanes.Len() {
 				t.Fatalf("the instances own %d and %d lanes", a, b)
 			}
 		}

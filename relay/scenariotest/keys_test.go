@@ -8,10 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -170,9 +171,9 @@ type marking struct {
 	behind atomic.Int64
 }
 
-func (m *marking) Settle(ctx context.Context, s relay.Settlement) (relay.Settled, error) {
+func (m *marking) Settle(ctx context.Context, s relay.Settlement) (storeapi.Settled, error) {
 	for _, mark := range s.Marks {
-		if mark.Held == relay.HeldBehind {
+		if mark.Held == storeapi.HeldBehind {
 			m.behind.Add(1)
 		}
 	}
@@ -192,14 +193,14 @@ type reading struct {
 	rows atomic.Int64
 }
 
-func (r *reading) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (r *reading) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	f, err := r.Store.Fetch(ctx, q)
 	r.rows.Add(int64(len(f.Rows)))
 	return f, err
 }
 
 // Settle takes as long as a disk does.
-func (r *reading) Settle(ctx context.Context, s relay.Settlement) (relay.Settled, error) {
+func (r *reading) Settle(ctx context.Context, s relay.Settlement) (storeapi.Settled, error) {
 	time.Sleep(20 * time.Millisecond)
 	return r.Store.Settle(ctx, s)
 }
@@ -236,11 +237,11 @@ func TestS18_AKeyWithoutAHeadIsFoundBehindBlockedOnes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
-		var marks []relay.Mark
+		var marks []storeapi.Mark
 		for _, k := range keys(1200) {
-			marks = append(marks, relay.Mark{Ref: w.put("orders", k, k).Ref, Held: relay.HeldBlocked})
+			marks = append(marks, storeapi.Mark{Ref: w.put("orders", k, k).Ref, Held: storeapi.HeldBlocked})
 		}
-		marks[999].Held = relay.HeldBehind // the last by name
+		marks[999].Held = storeapi.HeldBehind // the last by name
 		if _, err := w.db.Settle(t.Context(), relay.Settlement{Marks: marks}); err != nil {
 			t.Fatal(err)
 		}

@@ -8,9 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -289,7 +290,7 @@ func longestVacancy(watch time.Duration, nodes ...*node) (longest time.Duration)
 		for _, n := range nodes {
 			owned += n.status().Lanes
 		}
-		if owned == relay.AllLanes.Len() {
+		if owned == storeapi.AllLanes.Len() {
 			complete = time.Now()
 		}
 		longest = max(longest, time.Since(complete))
@@ -316,7 +317,7 @@ func TestRebalance_ReleasedLanesAreClaimedSoon(t *testing.T) {
 				added := w.node(count, withLease(lease))
 				nodes = append(nodes, added)
 				vacant := longestVacancy(3*lease/5, nodes...)
-				if owned := added.status().Lanes; vacant > 500*time.Millisecond || owned < relay.AllLanes.Len()/len(nodes) {
+				if owned := added.status().Lanes; vacant > 500*time.Millisecond || owned < storeapi.AllLanes.Len()/len(nodes) {
 					t.Errorf("lease %v: lanes had no owner for %v, and relay %d got %d", lease, vacant, len(nodes), owned)
 				}
 			}
@@ -328,10 +329,10 @@ func TestRebalance_ReleasedLanesAreClaimedSoon(t *testing.T) {
 	}
 }
 
-// pooledStore has leases but is no [relay.Attender], like a store behind a connection pooler.
+// pooledStore has leases but is no [storeapi.Attender], like a store behind a connection pooler.
 type pooledStore struct {
 	relay.Store
-	relay.Leaser
+	storeapi.Leaser
 }
 
 func TestRebalance_ALongLeaseDoesNotDelayTheSuccessorOfAStoppedRelay(t *testing.T) {
@@ -369,8 +370,8 @@ func TestRebalance_AStopThatWaitsForABatchKeepsOnlyItsLanes(t *testing.T) {
 		w.node(nil, func(c *relay.Config) { c.Active = 1 }) // it stands by
 		time.Sleep(time.Second)
 		old.cancel()
-		lane := relay.LaneOf("slow", [16]byte{})
-		others := slices.DeleteFunc(keys(40), func(key string) bool { return relay.LaneOf(key, [16]byte{}) == lane })
+		lane := storeapi.LaneOf("slow", [16]byte{})
+		others := slices.DeleteFunc(keys(40), func(key string) bool { return storeapi.LaneOf(key, [16]byte{}) == lane })
 		w.write("audit", others, 1)
 		w.until(5*time.Second, "the other keys", func() bool { return len(w.accepted()) >= len(others) })
 		time.Sleep(5 * time.Second)

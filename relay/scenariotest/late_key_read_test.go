@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -20,7 +21,7 @@ type lateKeyRead struct {
 	read, reply chan struct{}
 }
 
-func (s *lateKeyRead) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
+func (s *lateKeyRead) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]storeapi.KeyRead, error) {
 	if !s.armed.Swap(false) {
 		return s.Store.ReadKeys(ctx, keys, limit)
 	}
@@ -55,7 +56,7 @@ func TestLanes_AReadFromBeforeAHandoverRepeatsNoEvent(t *testing.T) {
 		time.Sleep(time.Second)
 		former.stop()
 		time.Sleep(3 * time.Second)
-		if lanes, sent := next.lanes(), len(w.broker.Log()); lanes != relay.AllLanes.Len() || sent == 0 {
+		if lanes, sent := next.lanes(), len(w.broker.Log()); lanes != storeapi.AllLanes.Len() || sent == 0 {
 			t.Errorf("before the reply, %d lanes have moved and %d events were sent", lanes, sent)
 		}
 		close(store.reply)

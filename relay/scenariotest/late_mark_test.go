@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -25,7 +26,7 @@ type lateMark struct {
 	fetch, open     sync.Once
 }
 
-func (s *lateMark) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s *lateMark) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	f, err := s.Store.Fetch(ctx, q)
 	if len(f.Closed) > 0 {
 		s.fetch.Do(func() {
@@ -36,7 +37,7 @@ func (s *lateMark) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched
 	return f, err
 }
 
-func (s *lateMark) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
+func (s *lateMark) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]storeapi.KeyRead, error) {
 	time.Sleep(time.Millisecond) // a fetch from before the work on the key would be discarded
 	s.write()
 	<-s.fetched
@@ -57,7 +58,7 @@ func TestDrain_SendsARowThatWasMarkedDuringTheReadOfItsKey(t *testing.T) {
 		write := func() { w.write("orders", keys(1), 1) }
 		write()
 		_, err := w.db.Connect().Compete(t.Context(), 1, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
-			return relay.Settlement{Marks: []relay.Mark{{Ref: rows[0].Ref, Held: relay.HeldBehind}}}
+			return relay.Settlement{Marks: []storeapi.Mark{{Ref: rows[0].Ref, Held: storeapi.HeldBehind}}}
 		})
 		testutil.Must(t, err)
 		store := &lateMark{Store: w.db.Connect(), write: sync.OnceFunc(write), fetched: make(chan struct{}), opened: make(chan struct{})}

@@ -13,9 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -295,7 +296,7 @@ func TestS102_RecoveryBeginsWithAProbeAndDoubles(t *testing.T) {
 	})
 }
 
-var errNoTable = relay.Misconfigured(errors.New("table outbox: not found"))
+var errNoTable = errclass.Misconfigured(errors.New("table outbox: not found"))
 
 // failingFor wraps a store so that one method returns err for a time from now.
 func failingFor(d time.Duration, method string, err error, store relay.Store) relay.Store {
@@ -357,7 +358,7 @@ func TestStartup_SurvivesALoginThatIsRotatedMeanwhile(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
-		refusal := relay.Misconfigured(errors.New("the user lacks UPDATE"))
+		refusal := errclass.Misconfigured(errors.New("the user lacks UPDATE"))
 		stop := w.start(w.relay(func(c *relay.Config) {
 			c.Databases[0].Store = failingFor(time.Nanosecond, "Open", refusal, w.db.Connect())
 		}))

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -67,7 +68,7 @@ func TestLimits_ARowBeyondAFixedLimitIsBlocked(t *testing.T) {
 			t.Errorf("%d held, %d sent", len(w.db.Held()), len(w.broker.Log()))
 		}
 		for _, h := range w.db.Held() {
-			if h.State != relay.HeldBlocked || !strings.Contains(h.LastError, h.Key.Key) || !strings.Contains(h.LastError, "correct the event") {
+			if h.State != storeapi.HeldBlocked || !strings.Contains(h.LastError, h.Key.Key) || !strings.Contains(h.LastError, "correct the event") {
 				t.Errorf("%s: %s, %s", h.Key.Key, h.State, h.LastError)
 			}
 		}
@@ -77,7 +78,7 @@ func TestLimits_ARowBeyondAFixedLimitIsBlocked(t *testing.T) {
 // farFuture is a store whose next scheduled row is due after the longest duration.
 type farFuture struct{ *memory.Store }
 
-func (s farFuture) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s farFuture) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	f, err := s.Store.Fetch(ctx, q)
 	f.Next = math.MaxInt64
 	return f, err
@@ -120,7 +121,7 @@ type redated struct {
 	years map[string]int
 }
 
-func (s redated) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s redated) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	f, err := s.Store.Fetch(ctx, q)
 	for i, r := range f.Rows {
 		f.Rows[i].Created = time.Date(s.years[r.Key.Key], 1, 1, 0, 0, 0, 0, time.UTC)

@@ -10,11 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/lockstore"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -166,12 +166,12 @@ func TestLockedRow_ThatNoBranchTakesIsNotOvertaken(t *testing.T) {
 // oneLockedLane is a store with row locks whose lanes move only together.
 type oneLockedLane struct {
 	oneLane
-	ability.RowLocks
+	storeapi.RowLocks
 
 	locked relay.Store
 }
 
-func (s oneLockedLane) Settle(ctx context.Context, b relay.Settlement) (relay.Settled, error) {
+func (s oneLockedLane) Settle(ctx context.Context, b relay.Settlement) (storeapi.Settled, error) {
 	return s.locked.Settle(ctx, b)
 }
 
@@ -180,7 +180,7 @@ func TestLockedRow_KeepsTheOneLaneWithItsRelay(t *testing.T) {
 		w, locks := newWorld(t, memory.ServerConfig{}), &lockstore.Locks{}
 		one := func(c *relay.Config) {
 			s := w.db.Connect()
-			c.Databases[0].Store = oneLockedLane{oneLane{s}, ability.RowLocksBy(locks), locks.On(s)}
+			c.Databases[0].Store = oneLockedLane{oneLane{s}, storeapi.RowLocksBy(locks), locks.On(s)}
 		}
 		locks.Lock(2*time.Minute, w.put("orders", "k", "locked"))
 		var down atomic.Bool
@@ -217,7 +217,7 @@ func joinBesideLocks(t *testing.T, joinsAfter time.Duration) {
 	w.node(nil, setting)
 	time.Sleep(10 * time.Second)
 	for id := range int64(20) {
-		locks.Lock(time.Minute, relay.Row{Ref: relay.Ref{ID: relay.IntID(id + 1)}})
+		locks.Lock(time.Minute, relay.Row{Ref: storeapi.Ref{ID: storeapi.IntID(id + 1)}})
 	}
 	time.AfterFunc(time.Second, func() { w.write("orders", keys(20), 1) })
 	time.Sleep(time.Second + joinsAfter)

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -60,7 +61,7 @@ func TestLookahead_AnIdleDestinationWidensNoClaimOfAnother(t *testing.T) {
 		w.put("rare", "a", "bad")
 		claims := w.countClaimLimits()
 		time.Sleep(5 * time.Second)
-		w.db.Pause(relay.Control{Kind: "topic", Name: "rare"})
+		w.db.Pause(storeapi.Control{Kind: "topic", Name: "rare"})
 		time.Sleep(time.Minute)
 		before := claims.wide.Load()
 		for _, key := range keys(1000) {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
@@ -111,8 +112,8 @@ func TestDrain_ReportsWhatItLeft(t *testing.T) {
 		"refused":             {verdict: relay.Rejected(errRefused), want: "held"},
 		"blocked":             {verdict: relay.Permanent(errRefused), want: "blocked"},
 		"no route":            {config: func(c *relay.Config) { c.Routes[0].Topic = "other" }, want: "no route"},
-		"paused topic":        {prepare: func(w *world) { w.db.Pause(relay.Control{Kind: "topic", Name: "orders"}) }, want: "paused"},
-		"paused destination":  {prepare: func(w *world) { w.db.Pause(relay.Control{Kind: "destination", Name: "q-k000"}) }, config: func(c *relay.Config) { c.Routes[0].Destination = "q-{key}" }, want: "paused"},
+		"paused topic":        {prepare: func(w *world) { w.db.Pause(storeapi.Control{Kind: "topic", Name: "orders"}) }, want: "paused"},
+		"paused destination":  {prepare: func(w *world) { w.db.Pause(storeapi.Control{Kind: "destination", Name: "q-k000"}) }, config: func(c *relay.Config) { c.Routes[0].Destination = "q-{key}" }, want: "paused"},
 		"competing, refused":  {verdict: relay.Rejected(errRefused), config: competing(), want: "held"},
 		"competing, no route": {config: func(c *relay.Config) { c.Routes[0].Topic = "other"; competing()(c) }, want: "no route"},
 		"refused after failure": {want: "held", prepare: func(w *world) {
@@ -198,7 +199,7 @@ func TestKeyless_EachFailsAlone(t *testing.T) {
 		w.until(2*time.Second, "the good ones", func() bool { return len(w.broker.Log()) == 150 })
 		time.Sleep(20 * time.Second)
 		for _, h := range w.db.Held() {
-			if h.State != relay.HeldRetry || h.Attempts < 4 {
+			if h.State != storeapi.HeldRetry || h.Attempts < 4 {
 				t.Errorf("held %+v", h)
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
@@ -215,7 +216,7 @@ func (s claimsInOrder) Compete(ctx context.Context, n int, without []string, pub
 	return s.Store.Compete(ctx, n, without, func(ctx context.Context, rows []relay.Row) relay.Settlement {
 		settlement, poisoned := publish(ctx, rows), map[relay.Key]bool{}
 		for _, r := range rows {
-			if poisoned[r.Key] && slices.ContainsFunc(settlement.Delivered, func(d relay.Ref) bool { return d.ID == r.ID }) {
+			if poisoned[r.Key] && slices.ContainsFunc(settlement.Delivered, func(d storeapi.Ref) bool { return d.ID == r.ID }) {
 				s.t.Errorf("row %v has passed an earlier one of its claim", r.ID)
 			}
 			poisoned[r.Key] = poisoned[r.Key] || r.Payload[0] == '!'

@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -193,11 +195,11 @@ func TestPause_IsNotConfirmedByARelayThatAnnouncesNothing(t *testing.T) {
 		if e, err := w.pauseAndAwait(ordersDestination); err != nil || e.Confirmed || !e.NoRelay || time.Since(began) > 0 {
 			t.Errorf("without a relay, after %v: %v, %v", time.Since(began), e, err)
 		}
-		fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "old"}, Host: "h", Claim: relay.ClaimLanes})
+		fence, err := store.Join(t.Context(), relay.Member{Fence: driver.Fence{Instance: "old"}, Host: "h", Claim: relay.ClaimLanes})
 		testutil.Must(t, err)
 		_, err = store.Renew(t.Context(), fence, nil)
 		testutil.Must(t, err)
-		_, err = store.Claim(t.Context(), fence, relay.AllLanes)
+		_, err = store.Claim(t.Context(), fence, storeapi.AllLanes)
 		testutil.Must(t, err)
 		e, err := w.pauseAndAwait(ordersTopic)
 		if e.Confirmed || err == nil || !strings.Contains(err.Error(), `relay old on "h"`) {

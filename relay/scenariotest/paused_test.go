@@ -7,10 +7,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -28,7 +29,7 @@ func TestPaused_AnEventWrittenAfterThePauseIsNotSent(t *testing.T) {
 						"topic":       {"static": "orders", "by key": "orders"},
 						"destination": {"static": "orders", "by key": "q-a"},
 					}[kind][name]
-					w.db.Pause(relay.Control{Kind: kind, Name: target, By: "op"})
+					w.db.Pause(storeapi.Control{Kind: kind, Name: target, By: "op"})
 					w.put("orders", "a", "a 0")
 					w.put("orders", "a", "a 1")
 					w.put("orders", "", "keyless")
@@ -65,7 +66,7 @@ func TestPaused_WhatWaitsInMemoryIsNotSentAnyMore(t *testing.T) {
 				}))
 				w.write("orders", []string{"hot"}, 1000)
 				time.Sleep(2 * time.Second)
-				w.db.Pause(relay.Control{Kind: "topic", Name: "orders", By: "op"})
+				w.db.Pause(storeapi.Control{Kind: "topic", Name: "orders", By: "op"})
 				time.Sleep(2 * time.Second) // the relay learns of it with its next look
 				before := len(w.broker.Log())
 				if before == 0 || before == 1000 {
@@ -97,7 +98,7 @@ func TestCompeting_WhatOperatorsPausedIsNotSent(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, memory.ServerConfig{Destination: func(e relay.Event) string { return e.Destination }})
 				route := func(cfg *relay.Config) { cfg.Routes[0].Destination = c.template }
-				w.db.Pause(relay.Control{Kind: c.kind, Name: c.target, By: "op"})
+				w.db.Pause(storeapi.Control{Kind: c.kind, Name: c.target, By: "op"})
 				for i := range 30 {
 					w.put("orders", "k", fmt.Sprint(i))
 				}
@@ -113,7 +114,7 @@ func TestCompeting_WhatOperatorsPausedIsNotSent(t *testing.T) {
 				}
 				w.db.Resume(c.kind, c.target)
 				w.drained(time.Minute)
-				w.db.Pause(relay.Control{Kind: c.kind, Name: c.target, By: "op"})
+				w.db.Pause(storeapi.Control{Kind: c.kind, Name: c.target, By: "op"})
 				w.put("orders", "k", "late")
 				time.Sleep(time.Minute)
 				if w.has("late") {
@@ -131,7 +132,7 @@ func TestCompeting_APausedDestinationStarvesNoOtherOfItsTopic(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{Destination: func(e relay.Event) string { return e.Destination }})
-		w.db.Pause(relay.Control{Kind: "destination", Name: "k", By: "op"})
+		w.db.Pause(storeapi.Control{Kind: "destination", Name: "k", By: "op"})
 		for i := range 200 {
 			w.put("orders", "k", fmt.Sprint(i))
 		}
@@ -314,9 +315,9 @@ func TestPaused_HeldEventsWaitForARelaysFirstFetch(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					w := newWorld(t, memory.ServerConfig{Destination: func(e relay.Event) string { return e.Destination }})
 					row := w.put("orders", key, "a 0")
-					_, err := w.db.Connect().Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: row.Ref, Held: relay.HeldRetry, Attempts: 1}}})
+					_, err := w.db.Connect().Settle(t.Context(), relay.Settlement{Marks: []storeapi.Mark{{Ref: row.Ref, Held: storeapi.HeldRetry, Attempts: 1}}})
 					testutil.Must(t, err)
-					w.db.Pause(relay.Control{Kind: kind, Name: "orders", By: "op"})
+					w.db.Pause(storeapi.Control{Kind: kind, Name: "orders", By: "op"})
 					w.node(fault.Script{{Method: "Fetch", Call: 1, Fault: fault.Fault{Before: time.Second}}}.Plan(),
 						func(c *relay.Config) { c.Databases[0].Store = unsplit{c.Databases[0].Store} })
 					time.Sleep(10 * time.Second)

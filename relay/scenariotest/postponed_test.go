@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -22,15 +23,15 @@ type lockedDead struct {
 func (s lockedDead) postpone(ctx context.Context, b relay.Settlement) relay.Settlement {
 	if time.Now().Before(s.until) {
 		for _, d := range b.Dead {
-			relay.NotePostponed(ctx, d.Ref)
-			b.Marks = append(b.Marks, relay.Mark{Ref: d.Ref, Held: relay.HeldRetry, After: 10 * time.Second, Attempts: d.Attempts, Error: d.Cause})
+			storeapi.NotePostponed(ctx, d.Ref)
+			b.Marks = append(b.Marks, storeapi.Mark{Ref: d.Ref, Held: storeapi.HeldRetry, After: 10 * time.Second, Attempts: d.Attempts, Error: d.Cause})
 		}
 		b.Dead = nil
 	}
 	return b
 }
 
-func (s lockedDead) Settle(ctx context.Context, b relay.Settlement) (relay.Settled, error) {
+func (s lockedDead) Settle(ctx context.Context, b relay.Settlement) (storeapi.Settled, error) {
 	return s.Store.Settle(ctx, s.postpone(ctx, b))
 }
 

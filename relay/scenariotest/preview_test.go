@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -64,7 +66,7 @@ func TestPreview_SaysWhyAnEventWouldNotLeave(t *testing.T) {
 		w.put(topic, "k", "1")
 		w.db.Insert(relay.Row{Key: relay.Key{Topic: topic, Key: "k"}, Headers: map[string]string{"to": "x"}})
 	}
-	w.db.Pause(relay.Control{Kind: "topic", Name: "resting"})
+	w.db.Pause(storeapi.Control{Kind: "topic", Name: "resting"})
 	got := map[string]string{}
 	for _, m := range w.preview(relay.PreviewOptions{}, previewRoutes(
 		relay.Route{Topic: "blocks", Destination: "{header.to}"},
@@ -89,7 +91,7 @@ func TestPreview_LooksPastWhatWaitsAndListsDueRetries(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, memory.ServerConfig{})
 	blocked, due := w.put("orders", "blocked", "no"), w.put("orders", "due", "retried")
-	marks := []relay.Mark{{Ref: blocked.Ref, Held: relay.HeldBlocked}, {Ref: due.Ref, Held: relay.HeldRetry}}
+	marks := []storeapi.Mark{{Ref: blocked.Ref, Held: storeapi.HeldBlocked}, {Ref: due.Ref, Held: storeapi.HeldRetry}}
 	store := w.db.Connect()
 	if _, err := store.Open(t.Context()); err != nil {
 		t.Fatal(err)
@@ -129,7 +131,7 @@ func TestPreview_HidesKeysValuesAndCredentials(t *testing.T) {
 			relay.Route{Topic: "logins", Format: format, Destination: "https://secret-user:secret/password@hooks.example"},
 		)
 		hidden := fmt.Sprintf("%+v", w.preview(relay.PreviewOptions{}, routes))
-		for _, want := range []string{"x" + relay.HashKey("private-key") + ".***.***", "https://hooks.example/***", "token:***", "traceparent:***"} {
+		for _, want := range []string{"x" + naming.HashKey("private-key") + ".***.***", "https://hooks.example/***", "token:***", "traceparent:***"} {
 			if !strings.Contains(hidden, want) {
 				t.Errorf("%s: %q is missing in %s", format, want, hidden)
 			}
@@ -163,7 +165,7 @@ type fetchSizes struct {
 	most int
 }
 
-func (s *fetchSizes) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s *fetchSizes) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	f, err := s.Store.Fetch(ctx, q)
 	s.most = max(s.most, len(f.Rows))
 	return f, err

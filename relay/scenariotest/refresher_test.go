@@ -7,19 +7,20 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
-var errDenied = relay.Trouble(errors.New("permission denied"), "database: missing right")
+var errDenied = errclass.Trouble(errors.New("permission denied"), "database: missing right")
 
 func TestRefresher_ReadsTheCatalogAgainAfterARefusal(t *testing.T) {
 	t.Parallel()
 	for method, refusal := range map[string]error{
 		"Fetch":   errDenied,
-		"Settle":  relay.Trouble(errors.New("out of range"), "database: statement refused"),
-		"Compete": relay.Misconfigured(errors.New("no such column")),
+		"Settle":  errclass.Trouble(errors.New("out of range"), "database: statement refused"),
+		"Compete": errclass.Misconfigured(errors.New("no such column")),
 	} {
 		t.Run(method, func(t *testing.T) {
 			t.Parallel()
@@ -60,7 +61,7 @@ func TestRefresher_ALastingRefusalStopsNoOtherWork(t *testing.T) {
 		var opens atomic.Int64
 		w.node(func(c fault.Call) fault.Fault {
 			if c.Method == "Keep" || c.Method == "Open" && opens.Add(1) > 1 {
-				return fault.Fault{Err: relay.Misconfigured(errDenied)}
+				return fault.Fault{Err: errclass.Misconfigured(errDenied)}
 			}
 			return fault.Fault{}
 		})

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
@@ -34,7 +35,7 @@ func (w *world) relay(change ...func(*relay.Config)) *relay.Relay {
 		Databases: []relay.Database{{Name: "db", Store: w.db.Connect()}},
 		Brokers:   map[string]relay.Broker{"default": w.broker.Connect()},
 		Routes:    []relay.Route{{}},
-		Active:    relay.AllLanes.Len(),
+		Active:    storeapi.AllLanes.Len(),
 	}
 	for _, c := range change {
 		c(&cfg)

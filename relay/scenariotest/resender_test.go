@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -301,7 +302,7 @@ func TestResender_ARepetitionThatKeepsFailingIsAGap(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newInboxWorld(t, memory.Config{})
 				green := w.blue.promoted("green")
-				green.fault = relay.Misconfigured(errors.New("no such function"))
+				green.fault = errclass.Misconfigured(errors.New("no such function"))
 				r, n := w.assemble(w.blue)
 				w.start(r)
 				w.deliver(keys(2), 2)

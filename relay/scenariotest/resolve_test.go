@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -21,13 +22,13 @@ type resolving struct {
 	*world
 	mu     sync.Mutex
 	calls  []int // events of each query
-	answer func(ctx context.Context, rows []relay.Row, answer func(relay.RowID, []byte) error) error
+	answer func(ctx context.Context, rows []relay.Row, answer func(storeapi.RowID, []byte) error) error
 }
 
 func newResolving(t *testing.T, cfg memory.ServerConfig) *resolving {
 	w := &resolving{world: &world{t: t, broker: memory.NewBroker(cfg)}}
 	w.use(everyRow)
-	w.db = memory.New(memory.Config{Name: "db", Resolve: func(ctx context.Context, query string, rows []relay.Row, answer func(relay.RowID, []byte) error) error {
+	w.db = memory.New(memory.Config{Name: "db", Resolve: func(ctx context.Context, query string, rows []relay.Row, answer func(storeapi.RowID, []byte) error) error {
 		if query != "SELECT" {
 			t.Errorf("query %q", query)
 		}
@@ -40,14 +41,14 @@ func newResolving(t *testing.T, cfg memory.ServerConfig) *resolving {
 	return w
 }
 
-func (w *resolving) use(f func(context.Context, []relay.Row, func(relay.RowID, []byte) error) error) {
+func (w *resolving) use(f func(context.Context, []relay.Row, func(storeapi.RowID, []byte) error) error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.answer = f
 }
 
 // everyRow answers for each row, the last first.
-func everyRow(_ context.Context, rows []relay.Row, answer func(relay.RowID, []byte) error) error {
+func everyRow(_ context.Context, rows []relay.Row, answer func(storeapi.RowID, []byte) error) error {
 	for _, r := range slices.Backward(rows) {
 		if err := answer(r.ID, append([]byte("resolved "), r.Payload...)); err != nil {
 			return err
@@ -127,7 +128,7 @@ func TestResolve_NullIsATombstone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newResolving(t, memory.ServerConfig{})
-		w.use(func(_ context.Context, rows []relay.Row, answer func(relay.RowID, []byte) error) error {
+		w.use(func(_ context.Context, rows []relay.Row, answer func(storeapi.RowID, []byte) error) error {
 			return errors.Join(answer(rows[0].ID, nil), answer(rows[1].ID, []byte{}))
 		})
 		w.write("maps", keys(1), 2)
@@ -150,7 +151,7 @@ func TestResolve_S117_AnEventThatIsLeftOutHoldsItsKeyOnly(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				w := newResolving(t, memory.ServerConfig{})
-				w.use(func(ctx context.Context, rows []relay.Row, answer func(relay.RowID, []byte) error) error {
+				w.use(func(ctx context.Context, rows []relay.Row, answer func(storeapi.RowID, []byte) error) error {
 					return everyRow(ctx, slices.DeleteFunc(rows, func(r relay.Row) bool { return string(r.Payload) == "k001 1" }), answer)
 				})
 				stop := w.start(w.relay(routes, mode))
@@ -184,20 +185,20 @@ func TestResolve_S117_AnEventThatIsLeftOutHoldsItsKeyOnly(t *testing.T) {
 // destination, and one of its route alone.
 func TestResolve_AFailingQueryHoldsItsRouteOnly(t *testing.T) {
 	t.Parallel()
-	type answers = func(context.Context, []relay.Row, func(relay.RowID, []byte) error) error
+	type answers = func(context.Context, []relay.Row, func(storeapi.RowID, []byte) error) error
 	for name, bad := range map[string]answers{
-		"fails": func(context.Context, []relay.Row, func(relay.RowID, []byte) error) error {
+		"fails": func(context.Context, []relay.Row, func(storeapi.RowID, []byte) error) error {
 			return errors.New("relation \"features\" does not exist")
 		},
-		"hangs": func(ctx context.Context, _ []relay.Row, _ func(relay.RowID, []byte) error) error {
+		"hangs": func(ctx context.Context, _ []relay.Row, _ func(storeapi.RowID, []byte) error) error {
 			<-ctx.Done()
 			return ctx.Err()
 		},
-		"answers twice": func(ctx context.Context, rows []relay.Row, answer func(relay.RowID, []byte) error) error {
+		"answers twice": func(ctx context.Context, rows []relay.Row, answer func(storeapi.RowID, []byte) error) error {
 			return everyRow(ctx, append(rows, rows...), answer)
 		},
-		"answers for others": func(ctx context.Context, rows []relay.Row, answer func(relay.RowID, []byte) error) error {
-			return answer(relay.IntID(1<<40), nil)
+		"answers for others": func(ctx context.Context, rows []relay.Row, answer func(storeapi.RowID, []byte) error) error {
+			return answer(storeapi.IntID(1<<40), nil)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -232,7 +233,7 @@ func TestResolve_AnswersOfAnotherServerAreNotSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newResolving(t, memory.ServerConfig{})
 		first := true
-		w.use(func(ctx context.Context, rows []relay.Row, answer func(relay.RowID, []byte) error) error {
+		w.use(func(ctx context.Context, rows []relay.Row, answer func(storeapi.RowID, []byte) error) error {
 			if first {
 				first = false
 				for _, r := range rows { // of the server that the next query will not meet
@@ -275,9 +276,9 @@ func TestResolve_GoesOnAfterAFailover(t *testing.T) {
 // elsewhere answers the first query from another server.
 type elsewhere struct{ *memory.Store }
 
-func (e elsewhere) Resolve(ctx context.Context, query string, ids []relay.RowID, row func(relay.RowID, []byte) error) (string, error) {
+func (e elsewhere) Resolve(ctx context.Context, query string, ids []storeapi.RowID, row func(storeapi.RowID, []byte) error) (string, error) {
 	other := false
-	server, err := e.Store.Resolve(ctx, query, ids, func(id relay.RowID, payload []byte) error {
+	server, err := e.Store.Resolve(ctx, query, ids, func(id storeapi.RowID, payload []byte) error {
 		other = other || string(payload) == "another event"
 		return row(id, payload)
 	})
@@ -296,8 +297,8 @@ func TestResolve_PayloadsCountInTheMemory(t *testing.T) {
 				const budget = 1 << 20
 				broker := &weighing{}
 				w := newResolving(t, memory.ServerConfig{PerCall: time.Millisecond})
-				w.use(func(ctx context.Context, rows []relay.Row, answer func(relay.RowID, []byte) error) error {
-					return everyRow(ctx, rows, func(id relay.RowID, payload []byte) error {
+				w.use(func(ctx context.Context, rows []relay.Row, answer func(storeapi.RowID, []byte) error) error {
+					return everyRow(ctx, rows, func(id storeapi.RowID, payload []byte) error {
 						size := []int{5_000, 100, 40_000}[id.Int()%3]
 						return answer(id, append(payload, make([]byte, size)...))
 					})

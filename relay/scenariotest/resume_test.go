@@ -10,9 +10,10 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -103,7 +104,7 @@ func TestResume_FailsWithoutTheRelaysConfirmation(t *testing.T) {
 		if ended, err := l.waits().End(interrupted, ordersDestination, operator); ended || err == nil {
 			t.Errorf("interrupted: %v, %v", ended, err)
 		}
-		f, err := l.db.Fetch(t.Context(), relay.FetchQuery{Peek: true, Rows: 1, Bytes: 1})
+		f, err := l.db.Fetch(t.Context(), storeapi.FetchQuery{Peek: true, Rows: 1, Bytes: 1})
 		if err != nil || len(f.Paused) > 0 {
 			t.Errorf("left in the table: %v, %v", f.Paused, err)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
@@ -32,13 +33,13 @@ func newContested(t *testing.T) *contested {
 }
 
 func (c *contested) record(topic string, entries ...string) {
-	c.db.Pause(relay.BranchRecord(topic, entries))
+	c.db.Pause(storeapi.BranchRecord(topic, entries))
 }
 
 func (c *contested) wantRecord(topic string, entries ...string) {
 	c.t.Helper()
-	want := relay.BranchRecord(topic, entries).Reason
-	if !slices.ContainsFunc(c.db.Controls(), func(r relay.Control) bool { return r.Name == topic && r.Reason == want }) {
+	want := storeapi.BranchRecord(topic, entries).Reason
+	if !slices.ContainsFunc(c.db.Controls(), func(r storeapi.Control) bool { return r.Name == topic && r.Reason == want }) {
 		c.t.Errorf("the records are %v, want %q for %s", c.db.Controls(), want, topic)
 	}
 }

@@ -9,8 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -101,10 +102,10 @@ func (w *world) skipIDs(n int) {
 // editedFetch lets a test see or change each fetch.
 type editedFetch struct {
 	*memory.Store
-	edit func(relay.FetchQuery, *relay.Fetched)
+	edit func(storeapi.FetchQuery, *storeapi.Fetched)
 }
 
-func (s editedFetch) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s editedFetch) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	f, err := s.Store.Fetch(ctx, q)
 	s.edit(q, &f)
 	return f, err
@@ -115,7 +116,7 @@ func TestRewrite_AFetchProbesFewOfTheIDsInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{PerCall: 10 * time.Millisecond})
 		var fetches, skipped, probed int
-		store := editedFetch{w.db.Connect(), func(q relay.FetchQuery, _ *relay.Fetched) {
+		store := editedFetch{w.db.Connect(), func(q storeapi.FetchQuery, _ *storeapi.Fetched) {
 			fetches, skipped, probed = fetches+1, skipped+len(q.Skip), probed+len(q.Probe)
 		}}
 		w.write("t", keys(1000), 3)
@@ -133,7 +134,7 @@ func TestFloors_AreUsedForASlowDatabaseAndNotForASlowNetwork(t *testing.T) {
 	for took, want := range map[time.Duration]bool{time.Millisecond: false, 40 * time.Millisecond: true} {
 		synctest.Test(t, func(t *testing.T) {
 			w, used := newWorld(t, memory.ServerConfig{}), false
-			store := editedFetch{w.db.Connect(), func(q relay.FetchQuery, f *relay.Fetched) {
+			store := editedFetch{w.db.Connect(), func(q storeapi.FetchQuery, f *storeapi.Fetched) {
 				time.Sleep(50 * time.Millisecond)
 				f.Took, used = took, used || q.Floors != nil
 			}}
@@ -153,16 +154,16 @@ type importing struct {
 	imported atomic.Bool
 }
 
-func (s *importing) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s *importing) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	f, err := s.Store.Fetch(ctx, q)
 	f.Rows = slices.DeleteFunc(f.Rows, func(r relay.Row) bool { return r.ID.Int() == 1 && !s.imported.Load() })
 	f.Took = time.Second
 	return f, err
 }
 
-func (s *importing) Floors(ctx context.Context, q relay.FloorQuery) (map[string]relay.RowID, relay.RowID, error) {
+func (s *importing) Floors(ctx context.Context, q storeapi.FloorQuery) (map[string]storeapi.RowID, storeapi.RowID, error) {
 	if !s.imported.Load() {
-		q.Floors, q.High = nil, relay.IntID(1)
+		q.Floors, q.High = nil, storeapi.IntID(1)
 	}
 	return s.Store.Floors(ctx, q)
 }

@@ -8,8 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -121,7 +122,7 @@ func TestCompeting_S24_ManyPausedEventsArePassedOver(t *testing.T) {
 	for claim, within := range map[time.Duration]time.Duration{time.Millisecond: time.Second, time.Second: 3 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, memory.ServerConfig{Destination: func(e relay.Event) string { return e.Destination }})
-			w.db.Pause(relay.Control{Kind: "destination", Name: "paused"})
+			w.db.Pause(storeapi.Control{Kind: "destination", Name: "paused"})
 			for range 60 {
 				w.put("orders", "paused", "waits")
 			}

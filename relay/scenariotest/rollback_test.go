@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -71,7 +73,7 @@ func (w *world) putTypes(types ...string) {
 }
 
 // recordAsSeventh does what a relay of the seventh release does before it splits, whatever its conditions are.
-func (w *world) recordAsSeventh() { w.db.Pause(relay.BranchRecord("orders", []string{"a", "b"})) }
+func (w *world) recordAsSeventh() { w.db.Pause(storeapi.BranchRecord("orders", []string{"a", "b"})) }
 
 // failingConditions gives the world a database whose calls for conditions fail while the result is set.
 func (w *world) failingConditions() *atomic.Bool {
@@ -148,7 +150,7 @@ func TestRollback_MayAlsoChangeTheConditionsOfAnotherBranch(t *testing.T) {
 // seventh is the store of a relay that does not announce that it keeps seals.
 type seventh struct{ *memory.Store }
 
-func (s seventh) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
+func (s seventh) Renew(ctx context.Context, f driver.Fence, lines []string) ([]relay.Member, error) {
 	return s.Store.Renew(ctx, f, announcing(lines, func(r *selfreport.Report) { r.Fleet.Seals = false }))
 }
 

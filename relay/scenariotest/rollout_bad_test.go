@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -163,7 +164,7 @@ func TestRollout_AnUnfitRelayStaysSoWithoutItsWitness(t *testing.T) {
 // sixth is the store of a relay whose announcements lack what the sixth release does not know.
 type sixth struct{ *memory.Store }
 
-func (s sixth) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
+func (s sixth) Renew(ctx context.Context, f driver.Fence, lines []string) ([]relay.Member, error) {
 	return s.Store.Renew(ctx, f, announcing(lines, func(r *selfreport.Report) { r.Fleet.Proven, r.Fleet.Suspected, r.Fleet.Refused = nil, nil, nil }))
 }
 

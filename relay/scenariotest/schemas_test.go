@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -23,7 +24,7 @@ type manySchemas struct {
 func (m manySchemas) Troubles() []relay.SchemaTrouble { return m.troubles }
 
 func schemaRow(schema, key string) relay.Row {
-	return relay.Row{Key: relay.Key{Topic: relay.SchemaPrefix(schema) + "a/b", Key: key}, Payload: []byte(schema)}
+	return relay.Row{Key: relay.Key{Topic: naming.SchemaPrefix(schema) + "a/b", Key: key}, Payload: []byte(schema)}
 }
 
 func drainSchemas(t *testing.T, s relay.Store, b relay.Broker, routes ...relay.Route) (relay.DrainReport, string) {

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -18,18 +19,18 @@ import (
 // skipWatcher is a store that shows each fetch to a function, which may fail it.
 type skipWatcher struct {
 	*memory.Store
-	see func(relay.FetchQuery) error
+	see func(storeapi.FetchQuery) error
 }
 
-func (s skipWatcher) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s skipWatcher) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	time.Sleep(time.Millisecond)
 	if err := s.see(q); err != nil {
-		return relay.Fetched{}, err
+		return storeapi.Fetched{}, err
 	}
 	return s.Store.Fetch(ctx, q)
 }
 
-func (w *tenancy) watching(see func(relay.FetchQuery) error) func(*relay.Config) {
+func (w *tenancy) watching(see func(storeapi.FetchQuery) error) func(*relay.Config) {
 	return func(c *relay.Config) { c.Databases[0].Store = skipWatcher{w.db.Connect(), see} }
 }
 
@@ -74,7 +75,7 @@ func TestSkipped_ALookThatTheStoreRefusesStallsNothing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newTenancy(t, memory.ServerConfig{})
-		w.serve(20, 1, 100*time.Millisecond, w.watching(func(q relay.FetchQuery) error {
+		w.serve(20, 1, 100*time.Millisecond, w.watching(func(q storeapi.FetchQuery) error {
 			if len(q.Skip) > 300 {
 				return errors.New("the statement is too large")
 			}
@@ -92,10 +93,10 @@ func TestSkipped_RowsOfLanesThatMovedAreForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTenancy(t, memory.ServerConfig{})
 		var foreign atomic.Int64
-		w.serve(20, 1, 300*time.Millisecond, func(c *relay.Config) { c.Active = 2 }, w.watching(func(q relay.FetchQuery) error {
+		w.serve(20, 1, 300*time.Millisecond, func(c *relay.Config) { c.Active = 2 }, w.watching(func(q storeapi.FetchQuery) error {
 			n := int64(0)
 			for _, id := range q.Skip {
-				if q.Lanes != nil && !q.Lanes.Has(relay.LaneOf(fmt.Sprint("busy/", id.Int()-1), [16]byte{})) {
+				if q.Lanes != nil && !q.Lanes.Has(storeapi.LaneOf(fmt.Sprint("busy/", id.Int()-1), [16]byte{})) {
 					n++
 				}
 			}
@@ -117,7 +118,7 @@ func TestSkipped_ASlowLookReadsNoOtherTopicAndLetsThemPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const look = 600 * time.Millisecond
 		w := newTenancy(t, memory.ServerConfig{})
-		w.serve(20, 1, 100*time.Millisecond, w.watching(func(q relay.FetchQuery) error {
+		w.serve(20, 1, 100*time.Millisecond, w.watching(func(q storeapi.FetchQuery) error {
 			if len(q.Skip) > 300 {
 				time.Sleep(look)
 				if !slices.Contains(q.Without, "other") {

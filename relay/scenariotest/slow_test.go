@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -60,11 +61,11 @@ type slowFetches struct {
 	cut   *bool
 }
 
-func (s slowFetches) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s slowFetches) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	select {
 	case <-ctx.Done():
 		*s.cut = true
-		return relay.Fetched{}, ctx.Err()
+		return storeapi.Fetched{}, ctx.Err()
 	case <-time.After(s.takes):
 		return s.Store.Fetch(ctx, q)
 	}

@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -129,7 +130,7 @@ func TestStandby_BesideAnOlderRelease(t *testing.T) {
 // fifth is the store of a relay whose announcements lack what the fifth release does not know.
 type fifth struct{ *memory.Store }
 
-func (s fifth) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
+func (s fifth) Renew(ctx context.Context, f driver.Fence, lines []string) ([]relay.Member, error) {
 	return s.Store.Renew(ctx, f, announcing(lines, func(r *selfreport.Report) {
 		r.Fleet.Branches = selfreport.Branches{Digest: "003df12805e2bdd1"} // its digest of toAAndB
 	}))

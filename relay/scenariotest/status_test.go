@@ -12,10 +12,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -184,7 +186,7 @@ func TestOutage_IsInTheLeaseUntilItsEventsAreCancelled(t *testing.T) {
 			time.Sleep(5 * time.Second)
 			_, encoded := selfreport.Detach(w.db.Members()[0].Unreachable)
 			report := fmt.Sprintf("%+v", selfreport.Decode(encoded))
-			for _, want := range []string{errDown.Error(), "Topics:[fixed]", "varied:[" + relay.HashKey("ann"), "NoRoute:[typo]"} {
+			for _, want := range []string{errDown.Error(), "Topics:[fixed]", "varied:[" + naming.HashKey("ann"), "NoRoute:[typo]"} {
 				if !strings.Contains(report, want) || strings.Contains(report, "ann") {
 					t.Errorf("claim %q: want %q and no plain key in %s", claim, want, report)
 				}
@@ -237,7 +239,7 @@ func TestEachDatabaseTroubleIsSaidOnce(t *testing.T) {
 			case down.Load():
 				return fault.Fault{Err: errDown}
 			case c.Method == "Settle" && denied.Load():
-				return fault.Fault{Err: relay.Trouble(errors.New("permission denied"), "database: missing right")}
+				return fault.Fault{Err: errclass.Trouble(errors.New("permission denied"), "database: missing right")}
 			}
 			return fault.Fault{}
 		}, func(c *relay.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
@@ -271,7 +273,7 @@ func TestATroubleOfHousekeepingIsNotEndedByOtherMaintenance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		var log bytes.Buffer
-		missing := fault.Fault{Err: relay.Trouble(errors.New("not found"), "database: missing collection")}
+		missing := fault.Fault{Err: errclass.Trouble(errors.New("not found"), "database: missing collection")}
 		n := w.node(fault.Script{{Method: "Keep", Fault: missing}}.Plan(), func(c *relay.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 		for range 10 {
 			w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: "k"}, Available: time.Now().Add(time.Second)})
@@ -291,7 +293,7 @@ func TestATroubleDoesNotOutliveTheWorkThatMetIt(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		first := w.node(func(c fault.Call) fault.Fault {
 			if c.Method == "Keep" {
-				return fault.Fault{Err: relay.Trouble(errors.New("denied"), "database: missing right")}
+				return fault.Fault{Err: errclass.Trouble(errors.New("denied"), "database: missing right")}
 			}
 			return fault.Fault{}
 		})

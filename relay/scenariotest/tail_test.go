@@ -10,9 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -144,7 +146,7 @@ func TestTail_S58_PollsSaysWhyAndTriesAgain(t *testing.T) {
 		w.put("t", "k", "before")
 		n := w.tailing(func(c fault.Call) (f fault.Fault) {
 			if c.Method == "Tail" {
-				f.Err = relay.Trouble(relay.Hint(errRefused, "ask"), "right")
+				f.Err = errclass.Trouble(relay.Hint(errRefused, "ask"), "right")
 			}
 			return f
 		})
@@ -222,9 +224,9 @@ func TestSetRead_RefusesWhatCannotWork(t *testing.T) {
 // ringsOnly is a store that cannot make events of its log.
 type ringsOnly struct{ *memory.Store }
 
-func (s ringsOnly) Tail(ctx context.Context, t relay.Tail) error {
+func (s ringsOnly) Tail(ctx context.Context, t storeapi.Tail) error {
 	started := t.Started
-	t.Started = func(relay.Stream) { started(nil) }
+	t.Started = func(storeapi.Stream) { started(nil) }
 	return s.Store.Tail(ctx, t)
 }
 
@@ -317,22 +319,22 @@ func TestTail_ByDefaultARelayTailsOnlyWhileItHasAllLanesAnyway(t *testing.T) {
 type losesAReply struct {
 	*memory.Store
 	lose   atomic.Bool
-	stream atomic.Pointer[relay.Stream]
+	stream atomic.Pointer[storeapi.Stream]
 }
 
-func (s *losesAReply) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s *losesAReply) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	if !q.Tailing || !s.lose.Swap(false) {
 		return s.Store.Fetch(ctx, q)
 	}
 	s.Insert(relay.Row{Key: relay.Key{Topic: "t", Key: "k"}, Payload: []byte("first")})
 	_, _ = (*s.stream.Load()).Next(ctx, 1, 1)
 	s.Insert(relay.Row{Key: relay.Key{Topic: "t", Key: "k"}, Payload: []byte("second")})
-	return relay.Fetched{}, errDown
+	return storeapi.Fetched{}, errDown
 }
 
-func (s *losesAReply) Tail(ctx context.Context, t relay.Tail) error {
+func (s *losesAReply) Tail(ctx context.Context, t storeapi.Tail) error {
 	started := t.Started
-	t.Started = func(stream relay.Stream) { s.stream.Store(&stream); started(stream) }
+	t.Started = func(stream storeapi.Stream) { s.stream.Store(&stream); started(stream) }
 	return s.Store.Tail(ctx, t)
 }
 

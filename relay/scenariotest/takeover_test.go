@@ -9,9 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -104,7 +106,7 @@ type unlucky struct {
 	storm *atomic.Bool
 }
 
-func (u unlucky) Attend(ctx context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
+func (u unlucky) Attend(ctx context.Context, f driver.Fence, others []relay.Member) ([]string, error) {
 	return misleading{Store: u.Store, absent: u.storm.Load()}.Attend(ctx, f, others)
 }
 
@@ -208,7 +210,7 @@ type misleading struct {
 	step   time.Duration // of the database's clock, since each renewal
 }
 
-func (m misleading) Attend(ctx context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
+func (m misleading) Attend(ctx context.Context, f driver.Fence, others []relay.Member) ([]string, error) {
 	absent, err := m.Store.Attend(ctx, f, others)
 	for _, other := range others {
 		if m.absent {
@@ -218,7 +220,7 @@ func (m misleading) Attend(ctx context.Context, f relay.Fence, others []relay.Me
 	return absent, err
 }
 
-func (m misleading) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
+func (m misleading) Renew(ctx context.Context, f driver.Fence, lines []string) ([]relay.Member, error) {
 	members, err := m.Store.Renew(ctx, f, lines)
 	for i := range members {
 		members[i].Silent += m.step
@@ -310,7 +312,7 @@ func TestSuspect_ManyTrialsCostNoLease(t *testing.T) {
 		var crashed relay.Settlement
 		for i := range 150 {
 			row := w.put(fmt.Sprint("topic", i), "k", "marked")
-			crashed.Marks = append(crashed.Marks, relay.Mark{Ref: row.Ref, Error: "sent alone after a crash, time 1"})
+			crashed.Marks = append(crashed.Marks, storeapi.Mark{Ref: row.Ref, Error: "sent alone after a crash, time 1"})
 		}
 		if _, err := w.db.Settle(t.Context(), crashed); err != nil {
 			t.Fatal(err)
@@ -360,7 +362,7 @@ func TestSuspect_AmongTheFirstEventsIsBlockedAfterThreeCrashes(t *testing.T) {
 			w.until(time.Minute, "the poison", func() bool { return seen.Load() || len(w.db.Held()) > 0 })
 			kill()
 		}
-		if held := w.db.Held(); len(held) != 1 || held[0].Key.Key != "bad" || held[0].State != relay.HeldBlocked {
+		if held := w.db.Held(); len(held) != 1 || held[0].Key.Key != "bad" || held[0].State != storeapi.HeldBlocked {
 			t.Errorf("held %+v", held)
 		}
 	})

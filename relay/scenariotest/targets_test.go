@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -169,7 +170,7 @@ func TestTargets_AHandlerDoesNotCompeteWithAnOlderRelay(t *testing.T) {
 		handler := w.node(nil, to(shopHandler), claiming(relay.ClaimCompeting))
 		time.Sleep(time.Second)
 		store := w.db.Connect()
-		fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "older"}, Claim: relay.ClaimCompeting})
+		fence, err := store.Join(t.Context(), relay.Member{Fence: driver.Fence{Instance: "older"}, Claim: relay.ClaimCompeting})
 		testutil.Must(t, err)
 		for second := range 20 {
 			_, err = store.Renew(t.Context(), fence, nil)

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -38,12 +39,12 @@ type markCounter struct {
 	marks, rows *atomic.Int64
 }
 
-func (s markCounter) Settle(ctx context.Context, x relay.Settlement) (relay.Settled, error) {
+func (s markCounter) Settle(ctx context.Context, x relay.Settlement) (storeapi.Settled, error) {
 	s.marks.Add(int64(len(x.Marks)))
 	return s.Store.Settle(ctx, x)
 }
 
-func (s markCounter) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s markCounter) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	f, err := s.Store.Fetch(ctx, q)
 	s.rows.Add(int64(len(f.Rows)))
 	time.Sleep(time.Millisecond)
@@ -271,7 +272,7 @@ func TestTenants_SkippedRowsStayInOrderThroughFailuresAndTakeovers(t *testing.T)
 					running.stop()
 					running = next
 				case 1:
-					w.db.Pause(relay.Control{Kind: "topic", Name: "all"})
+					w.db.Pause(storeapi.Control{Kind: "topic", Name: "all"})
 					time.Sleep(time.Second)
 					w.db.Resume("topic", "all")
 				}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -37,7 +38,7 @@ type unrenewable struct {
 	cut atomic.Bool
 }
 
-func (u *unrenewable) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
+func (u *unrenewable) Renew(ctx context.Context, f driver.Fence, lines []string) ([]relay.Member, error) {
 	if u.cut.Load() {
 		return nil, errors.New("no route to the database")
 	}

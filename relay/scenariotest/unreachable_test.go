@@ -9,9 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -131,14 +133,14 @@ func TestAPeerThatNeverTriedIsFoundOutCheaply(t *testing.T) {
 		w.until(time.Minute, "half of the lanes each", func() bool { return a.lanes() == 128 && b.lanes() == 128 })
 		// Events in the lanes of one relay only.
 		var mine []string
-		var owned relay.Lanes
+		var owned driver.Lanes
 		for _, m := range w.db.Members() {
 			if m.Instance == a.status().Instance {
 				owned = m.Lanes
 			}
 		}
 		for _, k := range keys(400) {
-			if owned.Has(relay.LaneOf(k, [16]byte{})) {
+			if owned.Has(storeapi.LaneOf(k, [16]byte{})) {
 				mine = append(mine, k)
 			}
 		}
@@ -160,7 +162,7 @@ func TestAPeerThatNeverTriedIsFoundOutCheaply(t *testing.T) {
 // oneLane is a store whose keys share one lane, as SQLite's do.
 type oneLane struct{ *memory.Store }
 
-func (s oneLane) Open(ctx context.Context) (relay.Server, error) {
+func (s oneLane) Open(ctx context.Context) (storeapi.Server, error) {
 	server, err := s.Store.Open(ctx)
 	server.Lanes = false
 	return server, err

@@ -8,9 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -190,7 +191,7 @@ func TestDoorbell_ALostConnectionCostsOnlyAPoll(t *testing.T) {
 func TestS24_AFetchThatFindsNothingToSendBacksOff(t *testing.T) {
 	t.Parallel()
 	for name, state := range map[string]func(*world){
-		"blocked topic": func(w *world) { w.db.Pause(relay.Control{Kind: "topic", Name: "orders"}) },
+		"blocked topic": func(w *world) { w.db.Pause(storeapi.Control{Kind: "topic", Name: "orders"}) },
 		"no route":      func(*world) {},
 		"down": func(w *world) {
 			w.broker.Configure(func(c *memory.ServerConfig) { c.Verdict = func(relay.Event) error { return errDown } })

@@ -6,22 +6,22 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 const captureHint = "in PostgreSQL, MySQL or MariaDB, capture the table instead (docs/guides/capture.md)"
 
 // IsAdvice reports whether a finding of [Store.Open] names a risk that the table need not have.
 // For example, ids that are no integers still give an order if they are UUIDv7 or ULID.
-func (*Store) IsAdvice(f relay.Finding) bool { return strings.HasSuffix(f.Hint, captureHint) }
+func (*Store) IsAdvice(f driver.Finding) bool { return strings.HasSuffix(f.Hint, captureHint) }
 
 // captureFindings reports the signs of a table that was made for a reader of the database's log.
 // Such a reader needs no column for the order, and sees rows that were deleted before the commit.
-func (sess *session) captureFindings(ctx context.Context) (out []relay.Finding, _ error) {
+func (sess *session) captureFindings(ctx context.Context) (out []driver.Finding, _ error) {
 	t := sess.table
 	unnumbered := !t.ID.Integers() && !t.ID.Composite() && t.Mapping.OrderBy == ""
 	if unnumbered && !t.ByTime && t.Mapping.Key != "" {
-		out = append(out, relay.Finding{
+		out = append(out, driver.Finding{
 			Problem: "table " + t.Source + " is ordered by ids that are no integers: if they are random, the events of one key are sent out of order",
 			Hint:    "map a rising column as order_by; or, " + captureHint,
 		})
@@ -43,7 +43,7 @@ func (sess *session) captureFindings(ctx context.Context) (out []relay.Finding, 
 		}
 	}
 	if sign != "" {
-		out = append(out, relay.Finding{
+		out = append(out, driver.Finding{
 			Problem: "table " + t.Source + " " + sign + ": if the application deletes a row in the transaction that inserts it, that event is never sent",
 			Hint:    "make sure that the application keeps its rows; or, " + captureHint,
 		})

@@ -7,16 +7,16 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqlops"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/archive"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
-var _ relay.Archiver = (*Store)(nil)
+var _ storeapi.Archiver = (*Store)(nil)
 
-// Archive implements relay.Archiver. The history is the sent rows of the table, or their copies if
+// Archive implements storeapi.Archiver. The history is the sent rows of the table, or their copies if
 // sent rows are deleted.
-func (s *Store) Archive() relay.Archive {
+func (s *Store) Archive() storeapi.Archive {
 	a := archive.Archive{
 		Use: func(_ context.Context, f func(operate.Backend) error) error {
 			o, err := s.Operate(false)
@@ -45,7 +45,7 @@ func (r sentRows) timed() bool {
 	return m.Sent.As.Timed() || m.SentAt != ""
 }
 
-func (r sentRows) Position(ref relay.Ref) int64 {
+func (r sentRows) Position(ref storeapi.Ref) int64 {
 	sess, err := r.s.open()
 	switch {
 	case err != nil:

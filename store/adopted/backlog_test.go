@@ -12,8 +12,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // backlog makes a table with rows that are not sent. Its statistics are from before they
@@ -37,7 +39,7 @@ func backlog(t *testing.T, d *database, rows int, analyzed bool) Config {
 func TestS22_AFetchReadsTheHeadOfABacklogOnly(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	var half relay.Lanes
+	var half driver.Lanes
 	for lane := range 128 {
 		half.Add(uint8(lane))
 	}
@@ -49,10 +51,10 @@ func TestS22_AFetchReadsTheHeadOfABacklogOnly(t *testing.T) {
 		c.Where = "nextval('" + looks + "') <> 0"
 		s := d.open(t, c)
 		s.fetches.fairness.next = time.Now().Add(time.Hour) // the look for other topics has a budget of its own
-		fetch(t, s, relay.FetchQuery{})                     // finds out that there is a backlog
-		for name, q := range map[string]relay.FetchQuery{
+		fetch(t, s, storeapi.FetchQuery{})                  // finds out that there is a backlog
+		for name, q := range map[string]storeapi.FetchQuery{
 			"alone":          {Rows: 500},
-			"beside another": {Rows: 500, Lanes: &half, Skip: []relay.RowID{relay.IntID(1)}, Without: []string{"paused"}},
+			"beside another": {Rows: 500, Lanes: &half, Skip: []storeapi.RowID{storeapi.IntID(1)}, Without: []string{"paused"}},
 		} {
 			d.exec(t, "ALTER SEQUENCE "+looks+" RESTART")
 			rows := len(fetch(t, s, q).Rows)
@@ -61,7 +63,7 @@ func TestS22_AFetchReadsTheHeadOfABacklogOnly(t *testing.T) {
 			}
 		}
 		d.exec(t, "ALTER SEQUENCE "+looks+" RESTART")
-		rows, err := s.Compete(t.Context(), 500, nil, func(context.Context, []relay.Row) relay.Settlement { return relay.Settlement{} })
+		rows, err := s.Compete(t.Context(), 500, nil, func(context.Context, []storeapi.Row) storeapi.Settlement { return storeapi.Settlement{} })
 		if n := d.count(t, "SELECT last_value FROM "+looks); err != nil || rows != 500 || n > 4*rows {
 			t.Errorf("analyzed %t: %d rows read to claim %d: %v", analyzed, n, rows, err)
 		}
@@ -78,7 +80,7 @@ func TestS22_APartialIndexThatHasTheSentRowsIsNotFollowed(t *testing.T) {
 		INSERT INTO %s VALUES (gen_random_uuid(), now(), '')`, "SELECT, UPDATE")
 	c := pruned("events", "")
 	c.Mapping.CreatedAt, c.Where = "at", "deleted_at IS NULL AND current_setting('enable_sort') = 'on'"
-	if n, err := passes[relay.ClaimCompeting](t, d.open(t, c)); n != 1 || err != nil {
+	if n, err := passes[spec.ClaimCompeting](t, d.open(t, c)); n != 1 || err != nil {
 		t.Errorf("the claim may not sort, so it reads all that was ever sent: %d rows, %v", n, err)
 	}
 }
@@ -91,7 +93,7 @@ func TestS22_QueriesAreNotCompiled(t *testing.T) {
 	const rows = 20_000
 	c := backlog(t, d, rows, true)
 
-	st := fetchStatement(t, d.open(t, c), relay.FetchQuery{})
+	st := fetchStatement(t, d.open(t, c), storeapi.FetchQuery{})
 	var plan string
 	must(t, d.QueryRowContext(t.Context(), fmt.Sprint("EXPLAIN (FORMAT JSON) ", st, " LIMIT ", fewRows+1), st.Args...).Scan(&plan))
 	const cheap = `SELECT (($1::text::json -> 0 -> 'Plan' ->> 'Total Cost')::float * 10 < current_setting('jit_above_cost')::float)::int`
@@ -101,7 +103,7 @@ func TestS22_QueriesAreNotCompiled(t *testing.T) {
 
 	c.Where = "key::int < 100 OR current_setting('jit') = 'off'"
 	s := d.open(t, c)
-	if n := len(fetch(t, s, relay.FetchQuery{Rows: 500}).Rows); n != 500 {
+	if n := len(fetch(t, s, storeapi.FetchQuery{Rows: 500}).Rows); n != 500 {
 		t.Errorf("fetched %d rows", n)
 	}
 	if r, err := s.Report(t.Context()); err != nil || r.PendingEvents != rows {
@@ -121,9 +123,9 @@ func TestS22_RowsOfACompositeKeyAreFoundWithoutAJoin(t *testing.T) {
 		c := pruned(table, "")
 		c.Mapping.CreatedAt = "at"
 		sess := d.open(t, c).session.Load()
-		var refs []relay.Ref
+		var refs []storeapi.Ref
 		for n := range int64(100) {
-			refs = append(refs, relay.Ref{ID: relay.IntID(n + 1), Created: time.Unix(n+1+n%2, 0)}) // every other pair names no row
+			refs = append(refs, storeapi.Ref{ID: storeapi.IntID(n + 1), Created: time.Unix(n+1+n%2, 0)}) // every other pair names no row
 		}
 		st := sess.table.Dialect.NewStmt().Add("SELECT id FROM ", sess.table.Name, " t WHERE ")
 		st.Add(sess.table.ID.Among(st, refs))
@@ -209,18 +211,18 @@ func TestS22_ABurstOfHeldRowsIsNotComparedEachWithEach(t *testing.T) {
 			}
 			seen.queries = nil
 		}
-		fetched, err := s.Fetch(t.Context(), relay.FetchQuery{Rows: burst})
+		fetched, err := s.Fetch(t.Context(), storeapi.FetchQuery{Rows: burst})
 		check("the first fetch", err)
-		var failed relay.Settlement
+		var failed storeapi.Settlement
 		for _, row := range fetched.Rows {
-			failed.Marks = append(failed.Marks, relay.Mark{Ref: row.Ref, Held: relay.HeldRetry})
+			failed.Marks = append(failed.Marks, storeapi.Mark{Ref: row.Ref, Held: storeapi.HeldRetry})
 		}
 		_, err = s.Settle(t.Context(), failed)
 		seen.queries = nil // these run under settings of their own
 		check("Settle", err)
-		_, err = s.Fetch(t.Context(), relay.FetchQuery{Rows: burst})
+		_, err = s.Fetch(t.Context(), storeapi.FetchQuery{Rows: burst})
 		check("Fetch", err)
-		keys, _, err := s.HeldKeys(t.Context(), relay.Key{}, 1)
+		keys, _, err := s.HeldKeys(t.Context(), storeapi.Key{}, 1)
 		check("HeldKeys", err)
 		_, err = s.ReadKeys(t.Context(), keys, burst)
 		check("ReadKeys", err)
@@ -238,14 +240,14 @@ func TestFetch_PassesOverALongListOfSkippedRows(t *testing.T) {
 	f.d.connect = func(t testing.TB) *sql.DB {
 		return openPostgres(t, f.d.url, func(c *pgx.ConnConfig) { c.RuntimeParams["work_mem"] = "1MB" })
 	}
-	s, q := f.d.open(t, pruned("events", "")), relay.FetchQuery{Rows: 10}
+	s, q := f.d.open(t, pruned("events", "")), storeapi.FetchQuery{Rows: 10}
 	for id := range int64(skipped) {
-		q.Skip = append(q.Skip, relay.IntID(id+1))
+		q.Skip = append(q.Skip, storeapi.IntID(id+1))
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	got, err := s.Fetch(ctx, q)
-	if err != nil || len(got.Rows) != 1 || got.Rows[0].ID != relay.IntID(skipped+1) {
+	if err != nil || len(got.Rows) != 1 || got.Rows[0].ID != storeapi.IntID(skipped+1) {
 		t.Errorf("%d rows, want only the last: %v", len(got.Rows), err)
 	}
 }

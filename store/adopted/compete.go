@@ -10,19 +10,19 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/silence"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
-// Compete implements relay.Claimer: the classical loop. Rows are claimed with their
+// Compete implements storeapi.Claimer: the classical loop. Rows are claimed with their
 // locks, published, and marked in the same transaction. A row that another relay has
 // locked is passed over.
 //
 // Where an open claim would lock out the application's writers, as in SQLite, or where
 // the table is only read, the claim is a lease on the rows in the table of held rows (lease below).
-func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (int, error) {
+func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (int, error) {
 	sess, err := s.open()
 	if err != nil {
 		return 0, err
@@ -33,7 +33,7 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 	if err := s.recheckPolicies(checking); err != nil {
 		return 0, err
 	}
-	bounded := func(rows []relay.Row) relay.Settlement {
+	bounded := func(rows []storeapi.Row) storeapi.Settlement {
 		s.pool.Settling(len(rows))
 		return limits.Publish(ctx, s.cfg.PublishTimeout, rows, publish)
 	}
@@ -80,7 +80,7 @@ func (c *claim) read(ctx context.Context, tx *sql.Tx) error {
 	}
 	now := r.now.UnixMicro()
 	free := "h.held IS NULL OR h.held = 'behind'"
-	if relay.ClaimsRetries(ctx) {
+	if storeapi.ClaimsRetries(ctx) {
 		free += fmt.Sprintf(" OR h.held = 'retry' AND (h.retry_at <= %d OR h.retry_at > %d)", now, now+r.longest.Microseconds())
 	}
 	free = "CASE WHEN " + free + " THEN 1 ELSE 0 END"
@@ -99,9 +99,9 @@ func (c *claim) read(ctx context.Context, tx *sql.Tx) error {
 }
 
 // loadClaimed reads the missing payloads and returns the rows up to the one with which the
-// payloads reach [relay.ClaimBytes]. Without that bound, a claim loads at most 64 MiB.
+// payloads reach [storeapi.ClaimBytes]. Without that bound, a claim loads at most 64 MiB.
 func (c *claim) loadClaimed(ctx context.Context, tx *sql.Tx, rows []query.Row) ([]query.Row, error) {
-	room := relay.ClaimBytes(ctx)
+	room := storeapi.ClaimBytes(ctx)
 	if room == math.MaxInt64 {
 		return c.reader.Load(ctx, tx, rows, 64<<20)
 	}
@@ -131,8 +131,8 @@ func (c *claim) nameRows(ctx context.Context) error {
 	return err
 }
 
-func (c *claim) events() []relay.Row {
-	rows := make([]relay.Row, len(c.rows))
+func (c *claim) events() []storeapi.Row {
+	rows := make([]storeapi.Row, len(c.rows))
 	for i := range c.rows {
 		rows[i] = c.rows[i].Event()
 	}
@@ -154,7 +154,7 @@ func (c *claim) careful() bool {
 // as its xmax, and each later claim visits it until the next vacuum. So rows are marked as
 // sent inside savepoints only after a refusal. The first refusal of such a mark ends the claim's
 // transaction, and a new one settles its rows. Writes about failed events always have a savepoint.
-func (c *claim) lock(ctx context.Context, publish func([]relay.Row) relay.Settlement) error {
+func (c *claim) lock(ctx context.Context, publish func([]storeapi.Row) storeapi.Settlement) error {
 	release, err := c.namer.Reserve(ctx)
 	if err != nil {
 		return err
@@ -197,11 +197,11 @@ func (c *claim) lock(ctx context.Context, publish func([]relay.Row) relay.Settle
 
 // lease takes the rows for twice the publish timeout, by a retry that is due then. A
 // relay that dies leaves them to the others when it has passed.
-func (c *claim) lease(ctx context.Context, publish func([]relay.Row) relay.Settlement) error {
+func (c *claim) lease(ctx context.Context, publish func([]storeapi.Row) storeapi.Settlement) error {
 	if _, err := c.cursor.Verify(ctx); err != nil {
 		return err
 	}
-	var before map[relay.RowID]*settledRow
+	var before map[storeapi.RowID]*settledRow
 	var till int64
 	err := c.pool.Write(ctx, func(tx *sql.Tx) error {
 		if err := c.read(ctx, tx); err != nil || len(c.rows) == 0 {
@@ -211,14 +211,14 @@ func (c *claim) lease(ctx context.Context, publish func([]relay.Row) relay.Settl
 		if err := w.read(ctx, c.refs()); err != nil {
 			return err
 		}
-		before = map[relay.RowID]*settledRow{}
+		before = map[storeapi.RowID]*settledRow{}
 		till = w.now.Add(2 * c.publishTimeout).UnixMicro()
 		var taken []*settledRow
 		for _, ref := range c.refs() {
 			if r := w.find(ref); r != nil {
 				was := *r
 				before[r.ID] = &was
-				r.Held, r.RetryAt = relay.HeldRetry, till
+				r.Held, r.RetryAt = storeapi.HeldRetry, till
 				taken = append(taken, r)
 			}
 		}
@@ -246,10 +246,10 @@ func (c *claim) lease(ctx context.Context, publish func([]relay.Row) relay.Settl
 		}
 		var back []*settledRow
 		var gone []string
-		mine := map[relay.RowID]bool{}
+		mine := map[storeapi.RowID]bool{}
 		for _, ref := range c.refs() {
 			r, was := w.find(ref), before[ref.ID]
-			if r == nil || was == nil || r.Held != relay.HeldRetry || r.RetryAt != till {
+			if r == nil || was == nil || r.Held != storeapi.HeldRetry || r.RetryAt != till {
 				lost++
 				continue
 			}
@@ -265,7 +265,7 @@ func (c *claim) lease(ctx context.Context, publish func([]relay.Row) relay.Settl
 		if err := w.holds.Forget(long, tx, gone); err != nil {
 			return err
 		}
-		w.batch = only(batch, func(id relay.RowID) bool { return mine[id] })
+		w.batch = only(batch, func(id storeapi.RowID) bool { return mine[id] })
 		return w.run(long, tx)
 	})
 	if err == nil && lost > 0 {
@@ -274,8 +274,8 @@ func (c *claim) lease(ctx context.Context, publish func([]relay.Row) relay.Settl
 	return cmp.Or(err, w.stuck)
 }
 
-func (c *claim) refs() []relay.Ref {
-	refs := make([]relay.Ref, len(c.rows))
+func (c *claim) refs() []storeapi.Ref {
+	refs := make([]storeapi.Ref, len(c.rows))
 	for i := range c.rows {
 		refs[i] = c.rows[i].Ref
 	}
@@ -283,11 +283,11 @@ func (c *claim) refs() []relay.Ref {
 }
 
 // only leaves of a settlement what is about the given rows.
-func only(batch relay.Settlement, has func(relay.RowID) bool) relay.Settlement {
-	batch.Delivered = slices.DeleteFunc(slices.Clone(batch.Delivered), func(r relay.Ref) bool { return !has(r.ID) })
-	batch.Dropped = slices.DeleteFunc(slices.Clone(batch.Dropped), func(r relay.Ref) bool { return !has(r.ID) })
-	batch.Marks = slices.DeleteFunc(slices.Clone(batch.Marks), func(m relay.Mark) bool { return !has(m.ID) })
-	batch.Dead = slices.DeleteFunc(slices.Clone(batch.Dead), func(d relay.Death) bool { return !has(d.ID) })
+func only(batch storeapi.Settlement, has func(storeapi.RowID) bool) storeapi.Settlement {
+	batch.Delivered = slices.DeleteFunc(slices.Clone(batch.Delivered), func(r storeapi.Ref) bool { return !has(r.ID) })
+	batch.Dropped = slices.DeleteFunc(slices.Clone(batch.Dropped), func(r storeapi.Ref) bool { return !has(r.ID) })
+	batch.Marks = slices.DeleteFunc(slices.Clone(batch.Marks), func(m storeapi.Mark) bool { return !has(m.ID) })
+	batch.Dead = slices.DeleteFunc(slices.Clone(batch.Dead), func(d storeapi.Death) bool { return !has(d.ID) })
 	return batch
 }
 

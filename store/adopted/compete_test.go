@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // A relay that is frozen, or whose machine is gone without a word, holds its claim for
@@ -19,10 +19,10 @@ func TestCompete_AFrozenRelayLetsGo(t *testing.T) {
 		frozen, other := d.open(t, c), d.open(t, Config{Table: "events", Mapping: plainMapping})
 		claimed, thaw, ended := make(chan int), make(chan struct{}), make(chan error)
 		go func() {
-			_, err := frozen.Compete(t.Context(), 10, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+			_, err := frozen.Compete(t.Context(), 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 				claimed <- len(rows)
 				<-thaw
-				return relay.Settlement{Delivered: refs(rows)}
+				return storeapi.Settlement{Delivered: refs(rows)}
 			})
 			ended <- err
 		}()
@@ -32,8 +32,8 @@ func TestCompete_AFrozenRelayLetsGo(t *testing.T) {
 		taken := 0
 		for began := time.Now(); taken == 0 && time.Since(began) < patience; time.Sleep(50 * time.Millisecond) {
 			var err error
-			taken, err = other.Compete(t.Context(), 10, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
-				return relay.Settlement{Delivered: refs(rows)}
+			taken, err = other.Compete(t.Context(), 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+				return storeapi.Settlement{Delivered: refs(rows)}
 			})
 			if err != nil {
 				t.Error(err)
@@ -55,12 +55,12 @@ func TestCompete_AFrozenRelayLetsGo(t *testing.T) {
 func TestCompete_AHarmlessRefusalKeepsTheLocks(t *testing.T) {
 	t.Parallel()
 	pg := newPostgres(t)
-	for name, batch := range map[string]func(relay.Ref) relay.Settlement{
-		"attempts": func(r relay.Ref) relay.Settlement {
-			return relay.Settlement{Marks: []relay.Mark{{Ref: r, Held: relay.HeldBlocked, Attempts: 1}}}
+	for name, batch := range map[string]func(storeapi.Ref) storeapi.Settlement{
+		"attempts": func(r storeapi.Ref) storeapi.Settlement {
+			return storeapi.Settlement{Marks: []storeapi.Mark{{Ref: r, Held: storeapi.HeldBlocked, Attempts: 1}}}
 		},
-		"dead letter": func(r relay.Ref) relay.Settlement {
-			return relay.Settlement{Dead: []relay.Death{{Ref: r, Class: "permanent", Cause: "bad header"}}}
+		"dead letter": func(r storeapi.Ref) storeapi.Settlement {
+			return storeapi.Settlement{Dead: []storeapi.Death{{Ref: r, Class: "permanent", Cause: "bad header"}}}
 		},
 	} {
 		d := pg.schema(t)
@@ -73,7 +73,7 @@ func TestCompete_AHarmlessRefusalKeepsTheLocks(t *testing.T) {
 			return d.count(t, "SELECT "+column+"::text::bigint FROM "+d.table("events")+" WHERE id = 1")
 		}
 		var claimedBy int
-		_, err := s.Compete(t.Context(), 2, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+		_, err := s.Compete(t.Context(), 2, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			claimedBy = transaction("xmax")
 			st := batch(rows[1].Ref)
 			st.Delivered = refs(rows[:1])
@@ -86,7 +86,7 @@ func TestCompete_AHarmlessRefusalKeepsTheLocks(t *testing.T) {
 		sess := s.session.Load()
 		first := sess.carefulUntil.Load()
 		d.exec(t, "DELETE FROM "+d.table("postrider_hold"))
-		_, err = s.Compete(t.Context(), 2, nil, func(_ context.Context, rows []relay.Row) relay.Settlement { return batch(rows[0].Ref) })
+		_, err = s.Compete(t.Context(), 2, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement { return batch(rows[0].Ref) })
 		if next := sess.carefulUntil.Load(); err != nil || first == nil || !next.After(*first) {
 			t.Errorf("%s: careful until %v, then until %v: %v", name, first, next, err)
 		}

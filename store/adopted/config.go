@@ -8,8 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 )
@@ -17,9 +18,9 @@ import (
 // Own is the store of our tables in the same database: *postgres.Store or
 // *sqlite.Store.
 type Own interface {
-	relay.Store
-	relay.Leaser
-	relay.Reporter
+	storeapi.Store
+	storeapi.Leaser
+	storeapi.Reporter
 }
 
 // poolChecker is an [Own] that can tell whether a second pool is safe beside its connections.
@@ -107,7 +108,7 @@ func (c Config) validate() error {
 		errs = append(errs, errors.New("where: a partition would take rows along that are no events (say prune: rows)"))
 	}
 	if err := errors.Join(errs...); err != nil {
-		return relay.Misconfigured(err)
+		return errclass.Misconfigured(err)
 	}
 	return nil
 }

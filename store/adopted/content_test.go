@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
 )
@@ -41,7 +41,7 @@ func TestContent_HeadersPathsAndContentType(t *testing.T) {
 				ContentType: "media", Headers: "doc", ExtraHeaders: map[string]string{"eventType": "{kind}", "traceparent": "trace", "tenant": "=all"},
 				Sent: Sent{Column: "sent", As: SentFlag},
 			}})
-			got := xslices.Map(deliver(t, s), func(r relay.Row) string {
+			got := xslices.Map(deliver(t, s), func(r storeapi.Row) string {
 				delete(r.Headers, "order")
 				return fmt.Sprint(r.Topic, " ", r.Key.Key, " ", r.Type, " ", strings.ReplaceAll(string(r.Payload), " ", ""), " ", r.ContentType, " ", r.Headers)
 			})
@@ -58,7 +58,7 @@ func TestContent_LargeObjectsAreRead(t *testing.T) {
 	d.exec(t, "SET ROLE "+d.role+"; SELECT lo_from_bytea(70001, 'small'), lo_from_bytea(70002, repeat('x', 100000)::bytea), lo_from_bytea(70003, ''); RESET ROLE")
 	d.fill(t, "id, payload", "1, 70001", "2, 70002", "3, 70003", "4, 70004")
 	s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Payload: "payload", Sent: Sent{As: SentDelete}}})
-	expect(t, "sizes", xslices.Map(deliver(t, s), func(r relay.Row) int { return len(r.Payload) }), "[5 100000 0]")
+	expect(t, "sizes", xslices.Map(deliver(t, s), func(r storeapi.Row) int { return len(r.Payload) }), "[5 100000 0]")
 	expect(t, "bytes in the history", d.count(t, "SELECT sum(length(payload)) FROM "+d.table("postrider_delivered")), "100005")
 	expect(t, "the row whose object is gone", report(t, s).LeftOutEvents, "1")
 }
@@ -72,18 +72,18 @@ func TestSettle_ARowThatChangedInFlightIsSentAgain(t *testing.T) {
 			m.ID, m.CreatedAt, m.Headers = "id", "at", "headers"
 			d.fill(t, "id, payload", "1, 'first'", "2, '"+large+"a'", "3, 'headers'", "4, 'unmapped column'", "5, 'dies'", "6, '"+large+"'")
 			s := d.open(t, Config{Table: "events", Mapping: m})
-			rows := fetch(t, s, relay.FetchQuery{}).Rows
+			rows := fetch(t, s, storeapi.FetchQuery{}).Rows
 			for id, change := range []string{"payload = 'second'", "payload = '" + large + "b'", `headers = '{"a": "b"}'`, "note = 'x'", "payload = 'lives'"} {
 				d.exec(t, fmt.Sprint("UPDATE ", d.table("events"), " SET ", change, " WHERE id = ", id+1))
 			}
-			out, err := s.Settle(t.Context(), relay.Settlement{Delivered: append(refs(rows[:4]), rows[5].Ref), Dead: die(rows[4]).Dead})
+			out, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: append(refs(rows[:4]), rows[5].Ref), Dead: die(rows[4]).Dead})
 			expect(t, "missed", fmt.Sprint(out.Missed, err), "4 <nil>")
 			again := deliver(t, s)
 			expect(t, string(m.Sent.As), strings.ReplaceAll(fmt.Sprint(payloads(again)), large, ""), "[second b headers lives]")
 			if len(again) > 0 && again[0].Generation == rows[0].Generation {
 				t.Error("a broker would drop the new content as a repeat")
 			}
-			expect(t, "left", len(fetch(t, s, relay.FetchQuery{}).Rows), "0")
+			expect(t, "left", len(fetch(t, s, storeapi.FetchQuery{}).Rows), "0")
 		})
 	})
 }
@@ -102,7 +102,7 @@ func TestSettle_AChangeThatCommitsDuringTheSettlementIsSent(t *testing.T) {
 			}
 			d.fill(t, "id, payload", "1, 'first'")
 			s := d.open(t, Config{Table: "events", Mapping: m})
-			rows := fetch(t, s, relay.FetchQuery{}).Rows
+			rows := fetch(t, s, storeapi.FetchQuery{}).Rows
 			tx, err := d.BeginTx(t.Context(), nil)
 			must(t, err)
 			defer tx.Rollback()
@@ -111,7 +111,7 @@ func TestSettle_AChangeThatCommitsDuringTheSettlementIsSent(t *testing.T) {
 			}
 			settled := make(chan error, 1)
 			go func() {
-				_, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(rows)})
+				_, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(rows)})
 				settled <- err
 			}()
 			for d.count(t, waiting) == 0 && len(settled) == 0 {
@@ -164,6 +164,6 @@ func TestContent_APathKeepsScalarsAndIgnoresOtherMembers(t *testing.T) {
 			d.exec(t, "INSERT INTO "+d.table("events")+" (id, doc) VALUES ($1, $2)", id, document)
 		}
 		s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Key: "doc->k", Payload: "doc", Sent: Sent{Column: "sent", As: SentFlag}}})
-		expect(t, "keys", xslices.Map(deliver(t, s), func(r relay.Row) string { return r.Key.Key }), "[true 12345678901234567890 a😀]")
+		expect(t, "keys", xslices.Map(deliver(t, s), func(r storeapi.Row) string { return r.Key.Key }), "[true 12345678901234567890 a😀]")
 	})
 }

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/costtest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
 )
 
@@ -48,9 +48,9 @@ func (d *database) metered(t *testing.T, meter costtest.Meter) costtest.Outbox {
 		values := xslices.Map(events, func(e outbox.Event) string { return fmt.Sprintf("('%s', '%s', '%s')", e.Topic, e.Key, e.Payload) })
 		d.exec(t, "INSERT INTO "+d.table("events")+" (topic, k, payload) VALUES "+strings.Join(values, ", "))
 	}
-	markBehind := func(t testing.TB, rows []relay.Row) func() {
+	markBehind := func(t testing.TB, rows []storeapi.Row) func() {
 		table := s.session.Load().table
-		values := xslices.Map(rows, func(r relay.Row) string {
+		values := xslices.Map(rows, func(r storeapi.Row) string {
 			return fmt.Sprintf("('%s', '%d', '', '%s', '%s', 0, %[2]d, 'behind')", table.Source, r.ID.Int(), r.Topic, r.Key.Key)
 		})
 		tx, err := d.BeginTx(t.Context(), nil)

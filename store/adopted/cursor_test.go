@@ -5,10 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/adopted/internal/cursor"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
 )
@@ -21,7 +24,7 @@ func logTable(t *testing.T, d *database, start Start) Config {
 }
 
 // housekeep keeps house as often as a proof takes, each time after the lag has passed.
-func housekeep(t *testing.T, d *database, s *Store) (findings []relay.Finding) {
+func housekeep(t *testing.T, d *database, s *Store) (findings []driver.Finding) {
 	t.Helper()
 	for range 3 {
 		d.exec(t, "UPDATE "+d.table("postrider_progress")+" SET seen_at = seen_at - "+fmt.Sprint(cursor.DrawLag.Microseconds()))
@@ -41,7 +44,7 @@ func progressOf(t *testing.T, d *database, column string) int {
 
 func join(t *testing.T, s *Store) {
 	t.Helper()
-	if _, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: outbox.NewID().String()}, Claim: relay.ClaimLanes}); err != nil {
+	if _, err := s.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: outbox.NewID().String()}, Claim: spec.ClaimLanes}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -71,7 +74,7 @@ func TestCursor_Starts(t *testing.T) {
 				c.Mapping.CreatedAt, c.Mapping.Order = "at", OrderCreated
 			}
 			s := d.open(t, c)
-			fetch(t, s, relay.FetchQuery{})
+			fetch(t, s, storeapi.FetchQuery{})
 			report(t, s)
 			expect(t, "progress that a reader records", progressOf(t, d, "count(*)"), "0")
 			join(t, s)
@@ -84,7 +87,7 @@ func TestCursor_Starts(t *testing.T) {
 			expect(t, "left", len(deliver(t, s)), "0")
 		}
 		c.Mapping.Order = OrderID
-		if _, err := d.store(t, c).Open(t.Context()); !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), "recorded by other columns") {
+		if _, err := d.store(t, c).Open(t.Context()); !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), "recorded by other columns") {
 			t.Errorf("another order: %v", err)
 		}
 	})
@@ -148,8 +151,8 @@ func TestCursor_EntriesAreRemovedAndUnsentRowsStay(t *testing.T) {
 		d.exec(t, "UPDATE "+d.table("events")+" SET topic = 'paused' WHERE id IN (3, 4)")
 		sent := 0
 		for more := true; more; {
-			f := fetch(t, s, relay.FetchQuery{Rows: 4000, Without: []string{"paused"}})
-			settle(t, s, relay.Settlement{Delivered: refs(f.Rows)})
+			f := fetch(t, s, storeapi.FetchQuery{Rows: 4000, Without: []string{"paused"}})
+			settle(t, s, storeapi.Settlement{Delivered: refs(f.Rows)})
 			sent, more = sent+len(f.Rows), f.More
 		}
 		housekeep(t, d, s)

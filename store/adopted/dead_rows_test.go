@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 )
 
 // Beside an old snapshot, an index of unsent or held rows keeps all that have ended since. The
@@ -40,9 +40,9 @@ func TestS22_ASettlementReadsOnlyTheRowsThatItNames(t *testing.T) {
 		d.exec(t, `UPDATE `+d.table(table)+` SET sent_at = now() WHERE sent_at IS NULL; DELETE FROM `+hold+`; ANALYZE `+hold)
 		d.exec(t, insert, named)
 
-		rows := refs(fetch(t, s, relay.FetchQuery{}).Rows)
-		w := &settlement{session: s.session.Load(), fetched: true, batch: relay.Settlement{
-			Delivered: rows[1:], Marks: []relay.Mark{{Ref: rows[0], Held: relay.HeldRetry, Attempts: 1}},
+		rows := refs(fetch(t, s, storeapi.FetchQuery{}).Rows)
+		w := &settlement{session: s.session.Load(), fetched: true, batch: storeapi.Settlement{
+			Delivered: rows[1:], Marks: []storeapi.Mark{{Ref: rows[0], Held: storeapi.HeldRetry, Attempts: 1}},
 		}}
 		must(t, s.pool.Write(t.Context(), func(tx *sql.Tx) error {
 			before := entriesRead(t, tx, d.names.Schema)
@@ -76,7 +76,7 @@ func TestS22_AFetchScansOnce(t *testing.T) {
 		return openPostgres(t, d.url, func(c *pgx.ConnConfig) { c.Tracer = seen })
 	}
 	c := backlog(t, d, fewRows+5, false)
-	scansOnce := func(name string, s *Store, q relay.FetchQuery, rows int, more bool) {
+	scansOnce := func(name string, s *Store, q storeapi.FetchQuery, rows int, more bool) {
 		t.Helper()
 		seen.queries = nil
 		f := fetch(t, s, q)
@@ -89,13 +89,13 @@ func TestS22_AFetchScansOnce(t *testing.T) {
 		}
 	}
 	s := d.open(t, c)
-	scansOnce("the peek before a competing claim", s, relay.FetchQuery{Peek: true, Rows: 1}, 1, true)
-	scansOnce("a full peek", s, relay.FetchQuery{Peek: true, Rows: fewRows + 1}, fewRows+1, true)
+	scansOnce("the peek before a competing claim", s, storeapi.FetchQuery{Peek: true, Rows: 1}, 1, true)
+	scansOnce("a full peek", s, storeapi.FetchQuery{Peek: true, Rows: fewRows + 1}, fewRows+1, true)
 
-	var some []relay.RowID
-	for _, row := range fetch(t, s, relay.FetchQuery{}).Rows[:10] {
+	var some []storeapi.RowID
+	for _, row := range fetch(t, s, storeapi.FetchQuery{}).Rows[:10] {
 		some = append(some, row.ID)
 	}
-	scansOnce("a little less than a few rows", s, relay.FetchQuery{Skip: some}, fewRows-5, false)
-	scansOnce("a little more than a few rows", s, relay.FetchQuery{}, fewRows+5, false)
+	scansOnce("a little less than a few rows", s, storeapi.FetchQuery{Skip: some}, fewRows-5, false)
+	scansOnce("a little more than a few rows", s, storeapi.FetchQuery{}, fewRows+5, false)
 }

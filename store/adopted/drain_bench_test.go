@@ -10,6 +10,8 @@ import (
 
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // drainTable is a table of BenchmarkDrain. The tables differ only in their id and their marks.
@@ -89,8 +91,8 @@ func (t drainTable) drain(b *testing.B, d *database, rows int) {
 	d.exec(b, "CHECKPOINT")
 
 	store, broker := d.store(b, Config{Table: "events", Mapping: m}), new(discardingBroker)
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "shop", Store: store}}, Brokers: map[string]relay.Broker{"default": broker}, Routes: []relay.Route{{}},
+	r, err := relay.New(spec.Config{
+		Databases: []spec.Database{{Name: "shop", Store: store}}, Brokers: map[string]driver.Broker{"default": broker}, Routes: []spec.Route{{}},
 	})
 	must(b, err)
 	b.StartTimer()
@@ -106,7 +108,7 @@ func (t drainTable) drain(b *testing.B, d *database, rows int) {
 // discardingBroker accepts and counts all events.
 type discardingBroker struct{ events atomic.Int64 }
 
-func (d *discardingBroker) Publish(_ context.Context, events []relay.Event) []error {
+func (d *discardingBroker) Publish(_ context.Context, events []driver.Event) []error {
 	d.events.Add(int64(len(events)))
 	return make([]error, len(events))
 }

@@ -6,24 +6,27 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 )
 
 // passes are the two ways to send what is due and settle it. They return how many
 // events that were.
 var passes = map[string]func(*testing.T, *Store) (int, error){
-	relay.ClaimLanes: func(t *testing.T, s *Store) (int, error) {
-		rows := fetch(t, s, relay.FetchQuery{}).Rows
-		_, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(rows)})
+	spec.ClaimLanes: func(t *testing.T, s *Store) (int, error) {
+		rows := fetch(t, s, storeapi.FetchQuery{}).Rows
+		_, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(rows)})
 		return len(rows), err
 	},
-	relay.ClaimCompeting: func(t *testing.T, s *Store) (int, error) {
-		return s.Compete(t.Context(), 100, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
-			return relay.Settlement{Delivered: refs(rows)}
+	spec.ClaimCompeting: func(t *testing.T, s *Store) (int, error) {
+		return s.Compete(t.Context(), 100, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+			return storeapi.Settlement{Delivered: refs(rows)}
 		})
 	},
 }
@@ -102,7 +105,7 @@ func TestSettle_NoTriggerMakesAnEventGoOutForEver(t *testing.T) {
 		"refuses at commit": {trigger: atCommit, body: "RAISE 'no'"},
 		"keeps the row":     {trigger: strings.Replace(before, "UPDATE", "DELETE", 1), body: "RETURN NULL"},
 		// With lanes the relay repeats the settlement, not the sending, until the right is there.
-		"lacks a right": {trigger: before, body: "PERFORM FROM pg_authid; RETURN NEW", only: relay.ClaimCompeting},
+		"lacks a right": {trigger: before, body: "PERFORM FROM pg_authid; RETURN NEW", only: spec.ClaimCompeting},
 	} {
 		for claim, pass := range passes {
 			if c.only != "" && c.only != claim {
@@ -138,10 +141,10 @@ func TestOpen_ATableThatCompetingClaimsEmptiedIsServedAgain(t *testing.T) {
 	d.create(t, "events", plain, "SELECT, UPDATE, DELETE")
 	d.insert(t, "events", 3)
 	c := Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Payload: "payload", Sent: Sent{As: SentDelete}}}
-	r, err := relay.New(relay.Config{
-		Databases:      []relay.Database{{Name: "db", Store: d.store(t, c), Claim: relay.ClaimCompeting}},
-		Brokers:        map[string]relay.Broker{"default": memory.NewBroker(memory.ServerConfig{})},
-		Routes:         []relay.Route{{}},
+	r, err := relay.New(spec.Config{
+		Databases:      []spec.Database{{Name: "db", Store: d.store(t, c), Claim: spec.ClaimCompeting}},
+		Brokers:        map[string]driver.Broker{"default": memory.NewBroker(memory.ServerConfig{})},
+		Routes:         []spec.Route{{}},
 		PublishTimeout: patience, Lease: 2 * patience,
 	})
 	must(t, err)

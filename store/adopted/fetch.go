@@ -12,7 +12,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 	"github.com/postrider/postrider/store/internal/limits"
@@ -37,40 +38,40 @@ import (
 // beyond the time that the relay allows for a row of any store. See BenchmarkFetch.
 const rowTime = 5 * time.Microsecond
 
-// Fetch implements relay.Store.
-func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+// Fetch implements storeapi.Store.
+func (s *Store) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	sess, err := s.open()
 	if err != nil {
-		return relay.Fetched{}, err
+		return storeapi.Fetched{}, err
 	}
 	if err := s.recheckPolicies(ctx); err != nil {
-		return relay.Fetched{}, err
+		return storeapi.Fetched{}, err
 	}
 	own, err := s.cfg.Own.Fetch(ctx, s.replays.query(q))
 	if s.pool.TimedOut(err) {
 		s.pool.Reconnect()
 	}
 	if err != nil {
-		return relay.Fetched{}, err
+		return storeapi.Fetched{}, err
 	}
 	if own.Server != "" && *s.server.Swap(&own.Server) != own.Server { // a peek may not name the server
 		s.pool.Reconnect()
 	}
 	s.rival.setLanes(q.Lanes)
 	sess.floors.wanted.Store(q.Floors != nil)
-	out := relay.Fetched{Server: own.Server, Now: own.Now, Paused: own.Paused}
+	out := storeapi.Fetched{Server: own.Server, Now: own.Now, Paused: own.Paused}
 	if q.Lanes != nil && q.Lanes.Len() == 0 {
 		return out, nil
 	}
 	if rest, room := s.replays.take(own, q, &out); room {
 		if err := s.fetcher(sess).fetch(ctx, rest, &out); err != nil {
-			return relay.Fetched{}, s.pool.Wrap("fetch from", err)
+			return storeapi.Fetched{}, s.pool.Wrap("fetch from", err)
 		}
 	}
 	out.Exempt = rowTime * time.Duration(len(out.Rows))
 	if !q.Peek && s.fetches.waiting.Load() {
 		if err := s.fetcher(sess).waits(ctx, q, &out); err != nil {
-			return relay.Fetched{}, s.pool.Wrap("look for retries of", err)
+			return storeapi.Fetched{}, s.pool.Wrap("look for retries of", err)
 		}
 	}
 	return out, nil
@@ -92,7 +93,7 @@ type fetchState struct {
 
 func (s *Store) fetcher(sess *session) *fetcher { return &fetcher{sess, &s.fetches} }
 
-func (fe *fetcher) fetch(ctx context.Context, q relay.FetchQuery, out *relay.Fetched) error {
+func (fe *fetcher) fetch(ctx context.Context, q storeapi.FetchQuery, out *storeapi.Fetched) error {
 	rows, more, err := fe.lowest(ctx, out.Now, q)
 	if err != nil {
 		return err
@@ -131,7 +132,7 @@ func (fe *fetcher) fetch(ctx context.Context, q relay.FetchQuery, out *relay.Fet
 		out.Rows = append(out.Rows, loaded[i].Event())
 	}
 	for i := range closed {
-		out.Closed = append(out.Closed, relay.Row{Ref: closed[i].Ref, Key: closed[i].Row.Key})
+		out.Closed = append(out.Closed, storeapi.Row{Ref: closed[i].Ref, Key: closed[i].Row.Key})
 	}
 	return nil
 }
@@ -143,7 +144,7 @@ const fewRows = 64
 const fewSkipped = 1000
 
 // lowest returns the rows of a fetch.
-func (fe *fetcher) lowest(ctx context.Context, now time.Time, q relay.FetchQuery) (rows []query.Row, more bool, err error) {
+func (fe *fetcher) lowest(ctx context.Context, now time.Time, q storeapi.FetchQuery) (rows []query.Row, more bool, err error) {
 	err = fe.floors.read(ctx, q.Floors != nil && !fe.replaying.Load(), func(f *floor) error {
 		rows, more, err = fe.lowestAbove(ctx, f, now, q)
 		// The floor may hide earlier rows of the same replay.
@@ -161,7 +162,7 @@ func anyReplayed(rows []query.Row) bool {
 }
 
 // lowestAbove reads with a floor. While the rows are few it saves the round trips of a transaction.
-func (fe *fetcher) lowestAbove(ctx context.Context, f *floor, now time.Time, q relay.FetchQuery) (rows []query.Row, more bool, err error) {
+func (fe *fetcher) lowestAbove(ctx context.Context, f *floor, now time.Time, q storeapi.FetchQuery) (rows []query.Row, more bool, err error) {
 	limit := max(q.Rows, 1)
 	if fe.table.Dialect.BeginReading() != nil && !fe.busy.Load() && !f.split() && len(q.Skip) <= fewSkipped {
 		if rows, more, err = fe.pending(ctx, fe.pool.DB, f, now, q, min(limit, fewRows), nil); err != nil || !more || q.Peek && limit <= fewRows {
@@ -187,7 +188,7 @@ func (fe *fetcher) lowestAbove(ctx context.Context, f *floor, now time.Time, q r
 
 // pending returns the lowest rows that may be sent now, at most limit, and whether
 // there are more. except are topics to leave out besides q.Without.
-func (fe *fetcher) pending(ctx context.Context, db sqldialect.Querier, f *floor, now time.Time, q relay.FetchQuery, limit int, except []string) (rows []query.Row, more bool, err error) {
+func (fe *fetcher) pending(ctx context.Context, db sqldialect.Querier, f *floor, now time.Time, q storeapi.FetchQuery, limit int, except []string) (rows []query.Row, more bool, err error) {
 	without := slices.Concat(q.Without, except)
 	if topic, constant := fe.table.ConstantTopic(); constant && slices.Contains(without, topic) {
 		return nil, false, nil
@@ -196,7 +197,7 @@ func (fe *fetcher) pending(ctx context.Context, db sqldialect.Querier, f *floor,
 	return fe.floors.above(f).Collect(ctx, db, build, now, limit, "")
 }
 
-func (fe *fetcher) selectPending(way query.Scan, now time.Time, q relay.FetchQuery, without []string, e query.Projection) *dialect.Stmt {
+func (fe *fetcher) selectPending(way query.Scan, now time.Time, q storeapi.FetchQuery, without []string, e query.Projection) *dialect.Stmt {
 	st := fe.table.Dialect.NewStmt()
 	st.Add("SELECT ", fe.reader.Columns(fe.holds.Lookup(fe.holds.Note()), e), ", ", fe.holds.IsClosed(st, q.Skip), way.From, fe.table.AndValid())
 	fe.times.AddDue(st, now)
@@ -212,7 +213,7 @@ func (fe *fetcher) selectPending(way query.Scan, now time.Time, q relay.FetchQue
 	return st.Add(" ORDER BY ", way.Order)
 }
 
-func laneList(lanes relay.Lanes) string {
+func laneList(lanes driver.Lanes) string {
 	var list []string
 	for _, lane := range lanes.List() {
 		list = append(list, strconv.Itoa(int(lane)))
@@ -232,7 +233,7 @@ const fairnessRest = 20
 
 // fair makes room for other topics in a fetch that is full: half of it, or what they
 // need.
-func (fe *fetcher) fair(ctx context.Context, db sqldialect.Querier, f *floor, now time.Time, q relay.FetchQuery, limit int, rows []query.Row) ([]query.Row, error) {
+func (fe *fetcher) fair(ctx context.Context, db sqldialect.Querier, f *floor, now time.Time, q storeapi.FetchQuery, limit int, rows []query.Row) ([]query.Row, error) {
 	if _, constant := fe.table.ConstantTopic(); constant {
 		return rows, nil
 	}
@@ -263,13 +264,13 @@ const maxDue = 256
 
 // retry is a closed key with the time of its next turn.
 type retry struct {
-	relay.Key
+	storeapi.Key
 	at int64
 }
 
 // retries lists the closed keys whose turn comes after a time, the earliest first, and one
 // more than maxDue at most.
-func (fe *fetcher) retries(ctx context.Context, q relay.FetchQuery, after int64) ([]retry, error) {
+func (fe *fetcher) retries(ctx context.Context, q storeapi.FetchQuery, after int64) ([]retry, error) {
 	st := fe.table.Dialect.NewStmt()
 	st.Add("SELECT h.topic, h.key, h.retry_at FROM ", fe.table.HoldTable, " h WHERE h.source = ", fe.table.Dialect.Literal(fe.table.Source), " AND h.held = 'retry'")
 	st.Add(" AND h.retry_at > ", strconv.FormatInt(after, 10))
@@ -288,7 +289,7 @@ func (fe *fetcher) retries(ctx context.Context, q relay.FetchQuery, after int64)
 }
 
 // waits finds the closed keys whose turn has come, and when the next one's does.
-func (fe *fetcher) waits(ctx context.Context, q relay.FetchQuery, out *relay.Fetched) error {
+func (fe *fetcher) waits(ctx context.Context, q storeapi.FetchQuery, out *storeapi.Fetched) error {
 	longest := fe.longestWait(ctx)
 	fe.waiting.Store(false) // before the query: whoever marks a row meanwhile sets it again
 	rows, err := fe.retries(ctx, q, -math.MaxInt64)
@@ -319,8 +320,8 @@ func (fe *fetcher) waits(ctx context.Context, q relay.FetchQuery, out *relay.Fet
 	return nil
 }
 
-// Probe implements relay.Prober.
-func (s *Store) Probe(ctx context.Context, ids []relay.RowID) (map[relay.RowID]relay.Ref, error) {
+// Probe implements storeapi.Prober.
+func (s *Store) Probe(ctx context.Context, ids []storeapi.RowID) (map[storeapi.RowID]storeapi.Ref, error) {
 	sess, err := s.open()
 	if err != nil {
 		return nil, err
@@ -329,15 +330,15 @@ func (s *Store) Probe(ctx context.Context, ids []relay.RowID) (map[relay.RowID]r
 	return probed, s.pool.Wrap("look up rows of", err)
 }
 
-// probe answers [relay.FetchQuery].Probe where a guard tells a row from a later one with its id.
+// probe answers [storeapi.FetchQuery].Probe where a guard tells a row from a later one with its id.
 // It follows the fetch's read, so it sees every reuse that the read may have seen.
-func probe(ctx context.Context, sess *session, ids []relay.RowID) (map[relay.RowID]relay.Ref, error) {
-	probed := map[relay.RowID]relay.Ref{}
+func probe(ctx context.Context, sess *session, ids []storeapi.RowID) (map[storeapi.RowID]storeapi.Ref, error) {
+	probed := map[storeapi.RowID]storeapi.Ref{}
 	if ids = slices.DeleteFunc(slices.Clone(ids), isReplay); len(ids) == 0 || !sess.table.ID.Integers() || sess.table.ID.Created != nil || sess.table.GuardColumn() == "" {
 		return probed, nil
 	}
 	for _, id := range ids {
-		probed[id] = relay.Ref{}
+		probed[id] = storeapi.Ref{}
 	}
 	m, st := sess.table.Mapping, sess.table.Dialect.NewStmt()
 	st.Add("SELECT ", sess.table.ID.Raw(), ", ", sess.table.Text(m.EventID), ", ", sess.table.TimeText(m.CreatedAt),

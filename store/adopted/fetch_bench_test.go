@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
-	"github.com/postrider/postrider/relay"
 )
 
 // BenchmarkFetch fetches 100 and 500 rows of 300 bytes. It reports what each further row adds to the
@@ -32,7 +32,7 @@ func BenchmarkFetch(b *testing.B) {
 			for b.Loop() {
 				for rows := range fastest {
 					began := time.Now()
-					if got := len(fetch(b, s, relay.FetchQuery{Rows: rows, Peek: true}).Rows); got != rows {
+					if got := len(fetch(b, s, storeapi.FetchQuery{Rows: rows, Peek: true}).Rows); got != rows {
 						b.Fatalf("%d rows of %d", got, rows)
 					}
 					fastest[rows] = min(fastest[rows], time.Since(began))

@@ -16,8 +16,9 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
 	"github.com/postrider/postrider/store/adopted/internal/query"
@@ -55,24 +56,24 @@ const (
 
 var errNoFloor = errors.New("no floor is proven")
 
-var _ relay.Floorer = (*Store)(nil)
+var _ storeapi.Floorer = (*Store)(nil)
 
-// Floors implements relay.Floorer, for a writable table in PostgreSQL that is ordered by a
+// Floors implements storeapi.Floorer, for a writable table in PostgreSQL that is ordered by a
 // column from its own sequence. For any other table, or without [Config].Floors, it proves nothing.
 //
 // The floor stays in the store. A fetch that passes the result back uses the latest one.
-func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (map[string]relay.RowID, relay.RowID, error) {
+func (s *Store) Floors(ctx context.Context, q storeapi.FloorQuery) (map[string]storeapi.RowID, storeapi.RowID, error) {
 	sess, err := s.open()
 	if err != nil || sess.floors.position == "" {
-		return nil, relay.RowID{}, err
+		return nil, storeapi.RowID{}, err
 	}
 	f, err := sess.floors.tryRaise(ctx, q.Floors == nil)
 	if errors.Is(err, errNoFloor) {
-		return nil, relay.RowID{}, nil
+		return nil, storeapi.RowID{}, nil
 	} else if err != nil {
-		return nil, relay.RowID{}, s.pool.Wrap("find the floor of", err)
+		return nil, storeapi.RowID{}, s.pool.Wrap("find the floor of", err)
 	}
-	return map[string]relay.RowID{}, f.horizon.High(), nil
+	return map[string]storeapi.RowID{}, f.horizon.High(), nil
 }
 
 // floor says where the open rows are. It never changes. A nil *floor rules out no row.
@@ -139,12 +140,12 @@ func (fs *floors) obstacle(ctx context.Context) (string, error) {
 }
 
 // findings reports a floor in use that open rows keep far below the horizon.
-func (fs *floors) findings(source string) []relay.Finding {
+func (fs *floors) findings(source string) []driver.Finding {
 	f := fs.current()
 	if f == nil || !fs.wanted.Load() || !f.stuck || f.from > f.horizon.ID-stuckWalkRows {
 		return nil
 	}
-	return []relay.Finding{{
+	return []driver.Finding{{
 		Problem: fmt.Sprintf("the floor of table %s does not rise, because more than %d old rows are unsent, so an old snapshot slows fetches down", source, maxStragglers),
 		Hint:    "this ends once a backlog is delivered; mark or delete old rows that will never be sent",
 	}}

@@ -8,10 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -21,7 +24,7 @@ type slowWithoutFloors struct {
 	high atomic.Int64
 }
 
-func (s *slowWithoutFloors) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s *slowWithoutFloors) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	f, err := s.Store.Fetch(ctx, q)
 	if q.Floors == nil {
 		f.Took = 50 * time.Millisecond
@@ -37,8 +40,8 @@ func TestARelayWithFloorsDeliversOldRows(t *testing.T) {
 	f.deliver(2 * horizon.EdgeIDs)
 	f.d.connect = func(t testing.TB) *sql.DB { return openPostgres(t, f.d.url) } // the tracer is not safe for concurrent use
 	store, broker := &slowWithoutFloors{Store: f.d.store(t, f.s.cfg)}, memory.NewBroker(memory.ServerConfig{})
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "shop", Store: store}}, Brokers: map[string]relay.Broker{"default": broker}, Routes: []relay.Route{{}},
+	r, err := relay.New(spec.Config{
+		Databases: []spec.Database{{Name: "shop", Store: store}}, Brokers: map[string]driver.Broker{"default": broker}, Routes: []spec.Route{{}},
 	})
 	must(t, err)
 	ctx, stop := context.WithCancel(t.Context())

@@ -13,10 +13,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/internal/sql/pgcatalog"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/horizon"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // flooredKind is a way to mark the rows of a table that can have floors.
@@ -53,7 +54,7 @@ type flooredTable struct {
 	t    *testing.T
 	d    *database
 	s    *Store
-	q    relay.FetchQuery
+	q    storeapi.FetchQuery
 	seen *selects
 }
 
@@ -119,15 +120,15 @@ func (f *flooredTable) deliver(n int) {
 // raise moves the floor as far as it goes.
 func (f *flooredTable) raise() {
 	f.t.Helper()
-	f.q = storetest.RaiseFloors(f.t, f.s, f.q, relay.IntID(int64(f.d.count(f.t, f.expand("SELECT last_value FROM %q")))))
+	f.q = storetest.RaiseFloors(f.t, f.s, f.q, storeapi.IntID(int64(f.d.count(f.t, f.expand("SELECT last_value FROM %q")))))
 }
 
 // ask asks for floors once.
-func (f *flooredTable) ask(q relay.FloorQuery) relay.RowID {
+func (f *flooredTable) ask(q storeapi.FloorQuery) storeapi.RowID {
 	f.t.Helper()
 	floors, high, err := f.s.Floors(f.t.Context(), q)
 	must(f.t, err)
-	if high != (relay.RowID{}) {
+	if high != (storeapi.RowID{}) {
 		f.q.Floors, f.q.High = floors, high
 	}
 	return high
@@ -140,7 +141,7 @@ func (f *flooredTable) pass() {
 	f.raise()
 }
 
-func (f *flooredTable) expect(want ...string) []relay.Row {
+func (f *flooredTable) expect(want ...string) []storeapi.Row {
 	f.t.Helper()
 	rows := fetch(f.t, f.s, f.q).Rows
 	if got := payloads(rows); !slices.Equal(got, want) {
@@ -211,14 +212,14 @@ func TestS22_ReadsWithAFloorPassNoDeadRows(t *testing.T) {
 					t.Errorf("%+v, %v", r, err)
 				}
 			})
-			_, err = f.s.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: rows[0].Ref, Held: relay.HeldRetry}}})
+			_, err = f.s.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: rows[0].Ref, Held: storeapi.HeldRetry}}})
 			must(t, err)
 			cheap("a retry", func() {
-				if reads, err := f.s.ReadKeys(t.Context(), []relay.Key{rows[0].Key}, 10); err != nil || len(reads[0].Rows) != 1 {
+				if reads, err := f.s.ReadKeys(t.Context(), []storeapi.Key{rows[0].Key}, 10); err != nil || len(reads[0].Rows) != 1 {
 					t.Errorf("%+v, %v", reads, err)
 				}
 			})
-			cheap("the next floor", func() { f.ask(relay.FloorQuery{Floors: f.q.Floors, High: f.q.High}) })
+			cheap("the next floor", func() { f.ask(storeapi.FloorQuery{Floors: f.q.Floors, High: f.q.High}) })
 		})
 	}
 }
@@ -243,7 +244,7 @@ func TestAFloorWaitsForALateCommit(t *testing.T) {
 			must(t, err)
 			f.deliver(2 * horizon.EdgeIDs)
 			for range 3 {
-				if f.ask(relay.FloorQuery{}) == (relay.RowID{}) {
+				if f.ask(storeapi.FloorQuery{}) == (storeapi.RowID{}) {
 					t.Fatal("an open writer has revoked the floor")
 				}
 			}
@@ -276,7 +277,7 @@ func TestAFloorHidesNoRowThatBecomesEligible(t *testing.T) {
 			f := newFlooredTable(t, c.kind, "INSERT INTO %s (payload, "+c.column+") VALUES ('first', "+c.value+")")
 			f.pass()
 			f.pass()
-			f.ask(relay.FloorQuery{})
+			f.ask(storeapi.FloorQuery{})
 			f.expect()
 			if r, err := f.s.Report(t.Context()); err != nil || r.LeftOutEvents != c.leftOut {
 				t.Errorf("%+v, %v", r, err)
@@ -292,7 +293,7 @@ func TestAHeldRowBelowTheFloorKeepsItsPlace(t *testing.T) {
 	t.Parallel()
 	f := newFlooredTable(t, "time", "INSERT INTO %s (payload) VALUES ('first')")
 	rows := f.expect("first")
-	_, err := f.s.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: rows[0].Ref, Held: relay.HeldBlocked}}})
+	_, err := f.s.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: rows[0].Ref, Held: storeapi.HeldBlocked}}})
 	must(t, err)
 	f.pass()
 	f.write("second")
@@ -309,11 +310,11 @@ func TestAFloorStopsAtTooManyStragglers(t *testing.T) {
 		SELECT n, now() + interval '1 day', CASE WHEN n %% 3 <> 0 THEN now() END FROM generate_series(1, %d) n`, 3*n))
 	f.pass()
 	warned := func() bool {
-		f.ask(relay.FloorQuery{})
+		f.ask(storeapi.FloorQuery{})
 		f.expect()
 		kept, err := f.s.Keep(t.Context())
 		must(t, err)
-		return slices.ContainsFunc(kept.Findings, func(f relay.Finding) bool { return strings.Contains(f.Problem, "does not rise") })
+		return slices.ContainsFunc(kept.Findings, func(f driver.Finding) bool { return strings.Contains(f.Problem, "does not rise") })
 	}
 	if !warned() {
 		t.Error("no finding says that the floor has stopped")
@@ -328,7 +329,7 @@ func TestAFloorStopsAtTooManyStragglers(t *testing.T) {
 		for i := done; i < min(done+f.q.Rows, n); i++ {
 			want = append(want, strconv.Itoa(3*i+3))
 		}
-		_, err := f.s.Settle(t.Context(), relay.Settlement{Delivered: refs(f.expect(want...))})
+		_, err := f.s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(f.expect(want...))})
 		must(t, err)
 		f.raise()
 	}
@@ -347,13 +348,13 @@ func TestAStuckFloorDoesNotWalkTheHistoryAgain(t *testing.T) {
 	f := newFlooredTable(t, "status", fmt.Sprintf(`INSERT INTO %%s (status) SELECT 'draft' FROM generate_series(1, %d);
 		INSERT INTO %%s (status) SELECT 'sent' FROM generate_series(1, %d); ANALYZE %%s`, 10*maxStragglers, history))
 	f.pass()
-	f.ask(relay.FloorQuery{})
-	if n := f.cost(func() { f.ask(relay.FloorQuery{}) }); n > history/4 {
+	f.ask(storeapi.FloorQuery{})
+	if n := f.cost(func() { f.ask(storeapi.FloorQuery{}) }); n > history/4 {
 		t.Errorf("read %d rows and index entries", n)
 	}
 	f.exec("UPDATE %s SET status = 'sent'")
 	for range 2 {
-		f.ask(relay.FloorQuery{})
+		f.ask(storeapi.FloorQuery{})
 	}
 	if last := f.s.session.Load().floors.current(); last.from != last.horizon.ID+1 {
 		t.Errorf("the floor stays at %+v", last)
@@ -369,7 +370,7 @@ func TestASearchForAFloorThatTimesOutIsNoFailure(t *testing.T) {
 	floors.open = "case_0.times_out()"
 	f.exec(`CREATE FUNCTION case_0.times_out() RETURNS bool LANGUAGE plpgsql AS 'BEGIN RAISE query_canceled; END';
 		GRANT EXECUTE ON FUNCTION case_0.times_out TO PUBLIC`)
-	if high := f.ask(relay.FloorQuery{}); high != (relay.RowID{}) || floors.restUntil.IsZero() {
+	if high := f.ask(storeapi.FloorQuery{}); high != (storeapi.RowID{}) || floors.restUntil.IsZero() {
 		t.Errorf("proven up to %v, and the next search is at %v", high, floors.restUntil)
 	}
 }
@@ -383,7 +384,7 @@ func TestAFloorWalksALongHistoryInSteps(t *testing.T) {
 	if from := f.s.session.Load().floors.current().from; from != walkRows+1 {
 		t.Errorf("the first step ends at %d", from)
 	}
-	if n := f.cost(func() { f.ask(relay.FloorQuery{}) }); n > walkRows/10 {
+	if n := f.cost(func() { f.ask(storeapi.FloorQuery{}) }); n > walkRows/10 {
 		t.Errorf("read %d rows and index entries in the second step", n)
 	}
 	f.exec("UPDATE %s SET status = 'new' WHERE payload = 'first'")
@@ -402,7 +403,7 @@ func TestFloorsFromScratchFindAnOldRow(t *testing.T) {
 			f := newFlooredTable(t, kind, "")
 			f.pass()
 			f.exec(script)
-			f.ask(relay.FloorQuery{})
+			f.ask(storeapi.FloorQuery{})
 			f.expect("old")
 			f.pass()
 			f.expect("old")
@@ -434,7 +435,7 @@ func TestAResetOfIDsRevokesTheFloor(t *testing.T) {
 			}
 			f.q.Rows = 2
 			f.expect("1", "2")
-			f.ask(relay.FloorQuery{Floors: f.q.Floors, High: f.q.High})
+			f.ask(storeapi.FloorQuery{Floors: f.q.Floors, High: f.q.High})
 			f.expect("1", "2")
 		})
 	}
@@ -476,7 +477,7 @@ func TestNoFloorsWithoutAProof(t *testing.T) {
 			})
 			f.write("a")
 			for range 3 {
-				if high := f.ask(relay.FloorQuery{}); high != (relay.RowID{}) {
+				if high := f.ask(storeapi.FloorQuery{}); high != (storeapi.RowID{}) {
 					t.Fatalf("proven up to %v", high)
 				}
 			}
@@ -493,7 +494,7 @@ func (f *flooredTable) warns() bool {
 	f.t.Helper()
 	server, err := f.s.Open(f.t.Context())
 	must(f.t, err)
-	return slices.ContainsFunc(server.Findings, func(found relay.Finding) bool { return strings.Contains(found.Problem, "no floor") })
+	return slices.ContainsFunc(server.Findings, func(found driver.Finding) bool { return strings.Contains(found.Problem, "no floor") })
 }
 
 func TestAnImportKeepsItsOrderUnlessFloorsAreAllowed(t *testing.T) {
@@ -501,7 +502,7 @@ func TestAnImportKeepsItsOrderUnlessFloorsAreAllowed(t *testing.T) {
 	f := newFlooredTable(t, "delete", "", func(c *Config) { c.Floors = false })
 	f.deliver(2 * horizon.EdgeIDs)
 	for range 3 {
-		f.ask(relay.FloorQuery{})
+		f.ask(storeapi.FloorQuery{})
 	}
 	f.exec("INSERT INTO %s (id, payload) VALUES (1, 'imported')")
 	f.write("next")

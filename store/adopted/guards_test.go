@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // markingTable opens a table in SQLite whose sent rows get a time.
@@ -35,12 +35,12 @@ func TestSettle_FailsIfItsNoteOfARowIsRefused(t *testing.T) {
 	t.Parallel()
 	d, s := markingTable(t, "INTEGER")
 	d.fill(t, "id, payload", "1, 'sent'", "2, 'failed'")
-	rows := refs(fetch(t, s, relay.FetchQuery{}).Rows)
+	rows := refs(fetch(t, s, storeapi.FetchQuery{}).Rows)
 	d.exec(t, `UPDATE events SET payload = 'changed' WHERE id = 1;
 		CREATE TRIGGER picky BEFORE INSERT ON postrider_hold BEGIN SELECT RAISE(ABORT, 'refused'); END`)
-	for name, st := range map[string]relay.Settlement{
+	for name, st := range map[string]storeapi.Settlement{
 		"changed": {Delivered: rows[:1]},
-		"failed":  {Marks: []relay.Mark{{Ref: rows[1], Held: relay.HeldBlocked}}},
+		"failed":  {Marks: []storeapi.Mark{{Ref: rows[1], Held: storeapi.HeldBlocked}}},
 	} {
 		if out, err := s.Settle(t.Context(), st); err == nil {
 			t.Errorf("the %s row was settled: %+v", name, out)
@@ -79,7 +79,7 @@ func TestDelete_AReplayThatFailsIsADeadLetterAgain(t *testing.T) {
 	s := d.open(t, deletingTable(t, d))
 	d.fill(t, "id, payload", "1, 'dead'")
 	for range 2 {
-		settle(t, s, die(fetch(t, s, relay.FetchQuery{}).Rows[0]))
+		settle(t, s, die(fetch(t, s, storeapi.FetchQuery{}).Rows[0]))
 		expect(t, "retried", act(t, s, operate.RetryDead), "1")
 	}
 }

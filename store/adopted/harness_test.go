@@ -20,12 +20,12 @@ import (
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
 	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 	mystore "github.com/postrider/postrider/store/mysql"
@@ -275,7 +275,7 @@ func everyKindWith(t *testing.T, inCI string, test func(t *testing.T, d *databas
 	}
 }
 
-func fetch(t testing.TB, s *Store, q relay.FetchQuery) relay.Fetched {
+func fetch(t testing.TB, s *Store, q storeapi.FetchQuery) storeapi.Fetched {
 	t.Helper()
 	if q.Rows == 0 {
 		q.Rows = 1000
@@ -286,7 +286,7 @@ func fetch(t testing.TB, s *Store, q relay.FetchQuery) relay.Fetched {
 }
 
 // fetchStatement is the first query of a fetch, without its limit.
-func fetchStatement(t testing.TB, s *Store, q relay.FetchQuery) *dialect.Stmt {
+func fetchStatement(t testing.TB, s *Store, q storeapi.FetchQuery) *dialect.Stmt {
 	t.Helper()
 	sess := s.session.Load()
 	ways, err := sess.backlog.Scans(t.Context(), s.pool.DB)
@@ -294,14 +294,14 @@ func fetchStatement(t testing.TB, s *Store, q relay.FetchQuery) *dialect.Stmt {
 	return s.fetcher(sess).selectPending(ways[0], time.Now(), q, nil, query.Projection{MaxBytes: 1 << 20})
 }
 
-func payloads(rows []relay.Row) (out []string) {
+func payloads(rows []storeapi.Row) (out []string) {
 	for _, r := range rows {
 		out = append(out, string(r.Payload))
 	}
 	return out
 }
 
-func refs(rows []relay.Row) (out []relay.Ref) {
+func refs(rows []storeapi.Row) (out []storeapi.Ref) {
 	for _, r := range rows {
 		out = append(out, r.Ref)
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 )
 
 // The cure for an order by uuids is a column from a sequence. What was held when the
@@ -26,14 +26,14 @@ func TestFetch_AnotherIdColumnThanBefore(t *testing.T) {
 		uuids.ID, uuids.EventID = "uid", ""
 		for _, m := range []Mapping{uuids, sequence, uuids} {
 			s := d.open(t, Config{Table: "events", Mapping: m})
-			f := fetch(t, s, relay.FetchQuery{})
+			f := fetch(t, s, storeapi.FetchQuery{})
 			if got := payloads(f.Rows); !slices.Equal(got, []string{"p1", "p2"}) {
 				t.Fatalf("by %s: %v, closed %v", m.ID, got, f.Closed)
 			}
 			if _, err := s.Keep(t.Context()); err != nil {
 				t.Error(err)
 			}
-			if _, err := s.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: f.Rows[0].Ref, Held: relay.HeldBlocked}}}); err != nil {
+			if _, err := s.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: f.Rows[0].Ref, Held: storeapi.HeldBlocked}}}); err != nil {
 				t.Error(err)
 			}
 		}
@@ -51,10 +51,10 @@ func TestFetch_TellsKeysApartThatTheirColumnsDoNot(t *testing.T) {
 		d.exec(t, "INSERT INTO "+d.table("events")+` (id, topic, k, payload) VALUES (1, 't', 'a', 'held'), (2, 't', 'b', 'held'),
 			(3, 't', 'A', 'upper'), (4, 't', 'a', 'behind'), (5, 't', 'b', 'behind'), (6, 't', 'b ', 'space'), (7, 'T', 'b', 'topic')`)
 		s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "topic", Key: "k", Payload: "payload", Sent: Sent{Column: "sent", As: SentFlag}}})
-		held := fetch(t, s, relay.FetchQuery{}).Rows[:2]
-		_, err := s.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: held[0].Ref, Held: relay.HeldBlocked}, {Ref: held[1].Ref, Held: relay.HeldBlocked}}})
+		held := fetch(t, s, storeapi.FetchQuery{}).Rows[:2]
+		_, err := s.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: held[0].Ref, Held: storeapi.HeldBlocked}, {Ref: held[1].Ref, Held: storeapi.HeldBlocked}}})
 		must(t, err)
-		if f := fetch(t, s, relay.FetchQuery{}); !slices.Equal(payloads(f.Rows), []string{"upper", "space", "topic"}) || len(f.Closed) != 2 {
+		if f := fetch(t, s, storeapi.FetchQuery{}); !slices.Equal(payloads(f.Rows), []string{"upper", "space", "topic"}) || len(f.Closed) != 2 {
 			t.Errorf("rows %v, and %d of closed keys", payloads(f.Rows), len(f.Closed))
 		}
 	})
@@ -65,17 +65,17 @@ func TestFetch_BusyKeysFromAJSONPathUnderAConstantTopic(t *testing.T) {
 	everyKind(t, func(t *testing.T, d *database) {
 		const inFlight = 400
 		var values []string
-		var skip []relay.RowID
+		var skip []storeapi.RowID
 		for id := range int64(inFlight + 2) {
-			values, skip = append(values, fmt.Sprintf(`(%d, '{"k":"%c"}')`, id+1, "aA"[id%2])), append(skip, relay.IntID(id+1))
+			values, skip = append(values, fmt.Sprintf(`(%d, '{"k":"%c"}')`, id+1, "aA"[id%2])), append(skip, storeapi.IntID(id+1))
 		}
 		d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload TEXT, sent INTEGER DEFAULT 0)`, "SELECT, UPDATE")
 		d.exec(t, "INSERT INTO "+d.table("events")+" (id, payload) VALUES "+strings.Join(values, ", "))
 		s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Key: "payload->k", Payload: "payload", Sent: Sent{Column: "sent", As: SentFlag}}})
-		first := fetch(t, s, relay.FetchQuery{Rows: 1}).Rows[0]
-		_, err := s.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: first.Ref, Held: relay.HeldBlocked}}})
+		first := fetch(t, s, storeapi.FetchQuery{Rows: 1}).Rows[0]
+		_, err := s.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: first.Ref, Held: storeapi.HeldBlocked}}})
 		must(t, err)
-		if f := fetch(t, s, relay.FetchQuery{Skip: skip[:inFlight]}); !slices.Equal(payloads(f.Rows), []string{`{"k":"A"}`}) || len(f.Closed) != 1 {
+		if f := fetch(t, s, storeapi.FetchQuery{Skip: skip[:inFlight]}); !slices.Equal(payloads(f.Rows), []string{`{"k":"A"}`}) || len(f.Closed) != 1 {
 			t.Errorf("rows %v, and %d of closed keys", payloads(f.Rows), len(f.Closed))
 		}
 	})
@@ -110,14 +110,14 @@ func TestReadKeys_ReadsNothingBehindTheHeldRows(t *testing.T) {
 		if _, err := s.Open(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		rows := fetch(t, s, relay.FetchQuery{Rows: 10}).Rows
-		if _, err := s.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{
-			{Ref: rows[0].Ref, Held: relay.HeldRetry}, {Ref: rows[2].Ref, Held: relay.HeldBehind, Keep: true},
+		rows := fetch(t, s, storeapi.FetchQuery{Rows: 10}).Rows
+		if _, err := s.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{
+			{Ref: rows[0].Ref, Held: storeapi.HeldRetry}, {Ref: rows[2].Ref, Held: storeapi.HeldBehind, Keep: true},
 		}}); err != nil {
 			t.Fatal(err)
 		}
 		read.most.Store(0)
-		keys, err := s.ReadKeys(t.Context(), []relay.Key{rows[0].Key}, 100)
+		keys, err := s.ReadKeys(t.Context(), []storeapi.Key{rows[0].Key}, 100)
 		if err != nil || len(keys[0].Rows) != 1 || !keys[0].More {
 			t.Errorf("%s: %+v, %v", name, keys, err)
 		}
@@ -136,14 +136,14 @@ func TestKeys_MayContainNULOnSQLite(t *testing.T) {
 	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY AUTOINCREMENT, k TEXT, payload TEXT, sent_at DATETIME)`, "")
 	d.exec(t, `INSERT INTO events (k, payload) VALUES (?, 'held'), (?, 'behind'), ('a', 'other')`, key, key)
 	s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Key: "k", Payload: "payload", Sent: Sent{Column: "sent_at"}}})
-	first := fetch(t, s, relay.FetchQuery{Rows: 1}).Rows[0]
-	if got := payloads(fetch(t, s, relay.FetchQuery{WithoutKeys: map[string][]string{"t": {first.Key.Key}}}).Rows); !slices.Equal(got, []string{"other"}) {
+	first := fetch(t, s, storeapi.FetchQuery{Rows: 1}).Rows[0]
+	if got := payloads(fetch(t, s, storeapi.FetchQuery{WithoutKeys: map[string][]string{"t": {first.Key.Key}}}).Rows); !slices.Equal(got, []string{"other"}) {
 		t.Errorf("a fetch without the key %q brings %v", first.Key.Key, got)
 	}
-	if _, err := s.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: first.Ref, Held: relay.HeldRetry}}}); err != nil {
+	if _, err := s.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: first.Ref, Held: storeapi.HeldRetry}}}); err != nil {
 		t.Fatal(err)
 	}
-	if keys, err := s.ReadKeys(t.Context(), []relay.Key{first.Key}, 100); err != nil || !slices.Equal(payloads(keys[0].Rows), []string{"held"}) {
+	if keys, err := s.ReadKeys(t.Context(), []storeapi.Key{first.Key}, 100); err != nil || !slices.Equal(payloads(keys[0].Rows), []string{"held"}) {
 		t.Errorf("the read of the key: %+v, %v", keys, err)
 	}
 }
@@ -159,11 +159,11 @@ func TestSettle_ATimeThatMovesWithEachUpdate(t *testing.T) {
 	s := d.open(t, Config{Table: "events", Mapping: Mapping{
 		ID: "id", Topic: "=t", Key: "=k", Payload: "payload", CreatedAt: "created_at", Attempts: "tries", Sent: Sent{Column: "sent", As: SentFlag},
 	}})
-	rows := fetch(t, s, relay.FetchQuery{}).Rows
-	if _, err := s.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: rows[0].Ref, Held: relay.HeldBlocked, Attempts: 3}}}); err != nil {
+	rows := fetch(t, s, storeapi.FetchQuery{}).Rows
+	if _, err := s.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: rows[0].Ref, Held: storeapi.HeldBlocked, Attempts: 3}}}); err != nil {
 		t.Fatal(err)
 	}
-	if f := fetch(t, s, relay.FetchQuery{}); len(f.Rows) != 0 || len(f.Closed) != 1 {
+	if f := fetch(t, s, storeapi.FetchQuery{}); len(f.Rows) != 0 || len(f.Closed) != 1 {
 		t.Errorf("rows %v and %d closed, behind a blocked one", payloads(f.Rows), len(f.Closed))
 	}
 }
@@ -175,22 +175,22 @@ func TestSettle_UUIDsAsTextInABlobColumn(t *testing.T) {
 	d.exec(t, `CREATE TABLE events (id BLOB PRIMARY KEY, payload TEXT, sent INTEGER DEFAULT 0)`)
 	d.exec(t, `INSERT INTO events (id, payload) VALUES ('0190c8e2-0000-7000-8000-000000000001', 'text'), (x'0190c8e2000070008000000000000002', 'bytes')`)
 	s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Payload: "payload", Sent: Sent{Column: "sent", As: SentFlag}}})
-	rows := fetch(t, s, relay.FetchQuery{}).Rows
-	if f := fetch(t, s, relay.FetchQuery{Skip: []relay.RowID{rows[0].ID}}); len(rows) != 2 || !slices.Equal(payloads(f.Rows), payloads(rows[1:])) {
+	rows := fetch(t, s, storeapi.FetchQuery{}).Rows
+	if f := fetch(t, s, storeapi.FetchQuery{Skip: []storeapi.RowID{rows[0].ID}}); len(rows) != 2 || !slices.Equal(payloads(f.Rows), payloads(rows[1:])) {
 		t.Errorf("%v, and with the first in flight %v", payloads(rows), payloads(f.Rows))
 	}
-	var marks []relay.Mark
+	var marks []storeapi.Mark
 	for _, r := range rows {
-		marks = append(marks, relay.Mark{Ref: r.Ref, Held: relay.HeldRetry})
+		marks = append(marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldRetry})
 	}
-	if out, err := s.Settle(t.Context(), relay.Settlement{Marks: marks}); err != nil || out.Missed != 0 {
+	if out, err := s.Settle(t.Context(), storeapi.Settlement{Marks: marks}); err != nil || out.Missed != 0 {
 		t.Errorf("marks: %+v, %v", out, err)
 	}
-	keys, err := s.ReadKeys(t.Context(), []relay.Key{{Topic: "t"}}, 10)
+	keys, err := s.ReadKeys(t.Context(), []storeapi.Key{{Topic: "t"}}, 10)
 	if err != nil || len(keys[0].Rows) != 2 {
 		t.Errorf("held: %+v, %v", keys, err)
 	}
-	if out, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(rows)}); err != nil || out.Missed != 0 {
+	if out, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(rows)}); err != nil || out.Missed != 0 {
 		t.Errorf("delivered: %+v, %v", out, err)
 	}
 }

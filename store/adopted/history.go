@@ -14,11 +14,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/ledger"
 	"github.com/postrider/postrider/store/adopted/internal/query"
@@ -51,7 +53,7 @@ func (w *settlement) addCopy(st *dialect.Stmt, id int64, r *settledRow, whole bo
 		if p.FromPath { // a document with nothing at the path is no tombstone
 			p.SQL = "coalesce(" + p.SQL + ", '')"
 		}
-		st.Add("(SELECT ", d.Blob(p.SQL, p.Kind), " FROM ", w.table.Name, " t WHERE ", w.table.ID.Among(st, []relay.Ref{r.Ref}),
+		st.Add("(SELECT ", d.Blob(p.SQL, p.Kind), " FROM ", w.table.Name, " t WHERE ", w.table.ID.Among(st, []storeapi.Ref{r.Ref}),
 			" AND ", w.table.ID.Raw(), " = ", d.Literal(r.RawID), ")")
 	case len(r.Payload) == 0:
 		st.Add(d.Blob("''", dialect.KindText))
@@ -186,7 +188,7 @@ func (w *settlement) copyAll(ctx context.Context, rows []*settledRow, retention 
 	case w.table.Dialect.RowFault(err): // its text may quote the row
 		err = fmt.Errorf("row %s: %w", rows[0].RawID, w.table.Dialect.Reason(err))
 	}
-	w.unkept = fmt.Errorf("%w: %w", relay.ErrNoHistory, err)
+	w.unkept = fmt.Errorf("%w: %w", errclass.ErrNoHistory, err)
 	return nil
 }
 
@@ -224,7 +226,7 @@ func (w *settlement) insertHistory(rows []*settledRow, at time.Time, retention t
 }
 
 // tryHistory returns a finding if the role may not write the history that it should.
-func (sess *session) tryHistory(ctx context.Context) *relay.Finding {
+func (sess *session) tryHistory(ctx context.Context) *driver.Finding {
 	if retention, _ := sess.history.policy(); retention <= 0 {
 		return nil
 	}
@@ -233,7 +235,7 @@ func (sess *session) tryHistory(ctx context.Context) *relay.Finding {
 	if !sess.table.Dialect.IsDenied(err) {
 		return nil
 	}
-	return &relay.Finding{
+	return &driver.Finding{
 		Problem: "the role may not insert into " + name + ": the sent rows of table " + sess.table.Source + " are deleted without a copy, and cannot be replayed",
 		Hint:    `run what "postrider grants" prints, or set retention: 0s to keep no history`,
 	}
@@ -273,7 +275,7 @@ func (w *settlement) deadLetter(ctx context.Context) error {
 			continue
 		}
 		if r.Flaw != "" {
-			return relay.Hint(fmt.Errorf("row %s cannot become a dead letter without losing its headers: %s", r.RawID, r.Flaw),
+			return errclass.Hint(fmt.Errorf("row %s cannot become a dead letter without losing its headers: %s", r.RawID, r.Flaw),
 				"correct the row's headers, or delete the row")
 		}
 		r.Attempts, r.LastError = query.Saturate(death.Attempts, math.MaxInt32), w.table.CleanText(death.Cause, 1000)
@@ -284,7 +286,7 @@ func (w *settlement) deadLetter(ctx context.Context) error {
 		} else if err = w.attempt(ctx, insert); w.table.Dialect.RowFault(err) {
 			// Our table cannot hold it, as jsonb cannot hold U+0000 in a header: it stays
 			// where it is, until an operator acts.
-			r.Held, r.RetryAt = relay.HeldBlocked, 0
+			r.Held, r.RetryAt = storeapi.HeldBlocked, 0
 			r.LastError = w.table.CleanText(death.Cause, 900) + "; no dead letter: " + w.table.Dialect.Reason(err).Error()
 			if err := w.saveHolds(ctx, []*settledRow{r}); err != nil {
 				return err
@@ -304,7 +306,7 @@ func (w *settlement) deadLetter(ctx context.Context) error {
 
 // nameEnding gives delivered and dying rows their identities. A relay has recorded them, while an
 // operator can withdraw an event that no relay has read.
-func (w *settlement) nameEnding(ctx context.Context, refs []relay.Ref) error {
+func (w *settlement) nameEnding(ctx context.Context, refs []storeapi.Ref) error {
 	var rows []*query.Row
 	for _, ref := range refs {
 		if r := w.find(ref); r != nil && r.Held != heldSent {

@@ -7,15 +7,17 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
 )
 
-func identities(rows []relay.Row) []string {
-	return xslices.Map(rows, func(r relay.Row) string {
+func identities(rows []storeapi.Row) []string {
+	return xslices.Map(rows, func(r storeapi.Row) string {
 		if r.Identity == "" {
 			return r.EventID.String()
 		}
@@ -40,34 +42,36 @@ func lifeOfIDs(t *testing.T, d *database, m Mapping, want []string) {
 	}
 	sorted := func(ids []string) []string { return slices.Sorted(slices.Values(ids)) }
 	s := open()
-	rows := fetch(t, s, relay.FetchQuery{}).Rows
+	rows := fetch(t, s, storeapi.FetchQuery{}).Rows
 	if same("fetched", identities(rows), want); len(rows) != len(want) {
 		t.FailNow()
 	}
-	same("not in flight", identities(fetch(t, s, relay.FetchQuery{Skip: xslices.Map(rows[1:], func(r relay.Row) relay.RowID { return r.ID })}).Rows), want[:1])
+	same("not in flight", identities(fetch(t, s, storeapi.FetchQuery{Skip: xslices.Map(rows[1:], func(r storeapi.Row) storeapi.RowID { return r.ID })}).Rows), want[:1])
 	same("listed", listed(list(t, open(), operate.Pending)), sorted(want))
 	if keyless := m; d.dialect != outbox.SQLite {
 		keyless.Key = ""
 		other := d.open(t, Config{Table: "events", Mapping: keyless})
 		for _, r := range rows {
-			var lane relay.Lanes
-			lane.Add(relay.LaneOf("", r.EventID))
-			if !slices.ContainsFunc(fetch(t, other, relay.FetchQuery{Lanes: &lane}).Rows, func(got relay.Row) bool { return got.ID == r.ID }) {
+			var lane driver.Lanes
+			lane.Add(storeapi.LaneOf("", r.EventID))
+			if !slices.ContainsFunc(fetch(t, other, storeapi.FetchQuery{Lanes: &lane}).Rows, func(got storeapi.Row) bool { return got.ID == r.ID }) {
 				t.Errorf("row %s is not in its lane", r.Identity)
 			}
 		}
 	}
 
-	settle(t, s, relay.Settlement{Marks: xslices.Map(rows, func(r relay.Row) relay.Mark { return relay.Mark{Ref: r.Ref, Held: relay.HeldRetry, Attempts: 1} })})
+	settle(t, s, storeapi.Settlement{Marks: xslices.Map(rows, func(r storeapi.Row) storeapi.Mark {
+		return storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldRetry, Attempts: 1}
+	})})
 	s = open()
-	held, err := s.ReadKeys(t.Context(), []relay.Key{rows[0].Key}, 100)
+	held, err := s.ReadKeys(t.Context(), []storeapi.Key{rows[0].Key}, 100)
 	must(t, err)
 	rows = held[0].Rows
 	if same("held", identities(rows), want); len(rows) != len(want) {
 		t.FailNow()
 	}
-	settle(t, s, relay.Settlement{Dead: slices.Concat(die(rows[0]).Dead, die(rows[1]).Dead), Delivered: refs(rows[2:])})
-	same("left", identities(fetch(t, s, relay.FetchQuery{}).Rows), nil)
+	settle(t, s, storeapi.Settlement{Dead: slices.Concat(die(rows[0]).Dead, die(rows[1]).Dead), Delivered: refs(rows[2:])})
+	same("left", identities(fetch(t, s, storeapi.FetchQuery{}).Rows), nil)
 	same("dead", listed(list(t, open(), operate.Dead)), sorted(want[:2]))
 	same("delivered", listed(list(t, open(), operate.Delivered)), sorted(want[2:]))
 
@@ -85,7 +89,7 @@ func lifeOfIDs(t *testing.T, d *database, m Mapping, want []string) {
 			t.Errorf("%s: generation %d, headers %v", r.Identity, r.Generation, r.Headers)
 		}
 	}
-	same("left at last", identities(fetch(t, s, relay.FetchQuery{}).Rows), nil)
+	same("left at last", identities(fetch(t, s, storeapi.FetchQuery{}).Rows), nil)
 }
 
 // eachMode runs a test for a flag, for deletion, and for a table that is never written.
@@ -154,7 +158,7 @@ func TestIDs_UUIDsAreNormalisedUnlessTheyAreText(t *testing.T) {
 	d.fill(t, "id, payload", "'0190C8E2000070008000000000000001', 'p'", "'evt_2', 'p'")
 	m := Mapping{ID: "id", Topic: "=t", Payload: "payload", Sent: Sent{Column: "sent", As: SentFlag}}
 	got := func() []string {
-		return identities(fetch(t, d.open(t, Config{Table: "events", Mapping: m}), relay.FetchQuery{}).Rows)
+		return identities(fetch(t, d.open(t, Config{Table: "events", Mapping: m}), storeapi.FetchQuery{}).Rows)
 	}
 	expect(t, "id", got(), "[0190c8e2-0000-7000-8000-000000000001 evt_2]")
 	m.IDAs = IDText
@@ -167,16 +171,16 @@ func TestIDs_UUIDsAreNormalisedUnlessTheyAreText(t *testing.T) {
 
 func TestSpellings_AnIDInFlightIsNotForgotten(t *testing.T) {
 	var s query.IDCache
-	inFlight := relay.RowID{Hi: 1}
+	inFlight := storeapi.RowID{Hi: 1}
 	s.Put(inFlight, query.CachedID{Raw: "slow"})
 	for n := range 3 * query.CachedIDs {
-		if s.Put(relay.IntID(int64(n)), query.CachedID{}); n%10_000 == 0 { // each fetch names the rows in flight
+		if s.Put(storeapi.IntID(int64(n)), query.CachedID{}); n%10_000 == 0 { // each fetch names the rows in flight
 			if sp, _ := s.Get(inFlight); sp.Raw != "slow" {
 				t.Fatalf("forgotten after %d other rows", n)
 			}
 		}
 	}
-	if _, ok := s.Get(relay.IntID(0)); ok {
+	if _, ok := s.Get(storeapi.IntID(0)); ok {
 		t.Error("the first of many settled rows is still remembered")
 	}
 }
@@ -259,7 +263,7 @@ func TestSettle_ADeleteByACompositeKeyWaitsForNoWriter(t *testing.T) {
 	s := d.open(t, Config{Table: "events", Mapping: compositeMapping})
 	commit := d.begin(t, fmt.Sprintf(insert, d.table("events"), 21))
 	defer commit()
-	if n, err := passes[relay.ClaimLanes](t, s); n != 20 || err != nil {
+	if n, err := passes[spec.ClaimLanes](t, s); n != 20 || err != nil {
 		t.Errorf("%d sent, %v", n, err)
 	}
 }

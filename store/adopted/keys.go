@@ -9,16 +9,16 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
-// ReadKeys implements relay.Store, all from one snapshot: a few queries, and one for
+// ReadKeys implements storeapi.Store, all from one snapshot: a few queries, and one for
 // each key.
-func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) (out []relay.KeyRead, err error) {
+func (s *Store) ReadKeys(ctx context.Context, keys []storeapi.Key, limit int) (out []storeapi.KeyRead, err error) {
 	sess, err := s.open()
 	if err != nil || len(keys) == 0 {
 		return nil, err
@@ -29,11 +29,11 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) (out 
 	return sess.readKeys(ctx, keys, limit)
 }
 
-func (sess *session) readKeys(ctx context.Context, keys []relay.Key, limit int) (out []relay.KeyRead, err error) {
+func (sess *session) readKeys(ctx context.Context, keys []storeapi.Key, limit int) (out []storeapi.KeyRead, err error) {
 	var r *keyReader
 	var loaded []query.Row
 	err = sess.floors.read(ctx, sess.floors.wanted.Load(), func(f *floor) error {
-		r = &keyReader{session: sess, floor: f, limit: max(limit, 1), reads: make([]relay.KeyRead, len(keys)), found: make([][]query.Row, len(keys))}
+		r = &keyReader{session: sess, floor: f, limit: max(limit, 1), reads: make([]storeapi.KeyRead, len(keys)), found: make([][]query.Row, len(keys))}
 		return sess.pool.Read(ctx, func(tx *sql.Tx) (err error) {
 			r.tx = tx
 			loaded, err = r.readAll(ctx, keys)
@@ -50,7 +50,7 @@ func (sess *session) readKeys(ctx context.Context, keys []relay.Key, limit int) 
 }
 
 // readAll returns the rows that may be sent, with as many payloads as there is room for.
-func (r *keyReader) readAll(ctx context.Context, keys []relay.Key) ([]query.Row, error) {
+func (r *keyReader) readAll(ctx context.Context, keys []storeapi.Key) ([]query.Row, error) {
 	if err := r.readClock(ctx); err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ type keyReader struct {
 	now     time.Time
 	longest time.Duration // a retry that lies further ahead is due
 	limit   int
-	reads   []relay.KeyRead
+	reads   []storeapi.KeyRead
 	found   [][]query.Row // the rows of each key that may be sent
 }
 
@@ -85,10 +85,10 @@ func (r *keyReader) readClock(ctx context.Context) (err error) {
 
 // state returns what a held row waits for.
 func (r *keyReader) state(f *query.Row) rules.Held {
-	if f.Held == relay.HeldRetry {
+	if f.Held == storeapi.HeldRetry {
 		return rules.Held{Wait: rules.RetryWait(time.UnixMicro(f.RetryAt).Sub(r.now), r.longest)}
 	}
-	return rules.Held{Blocked: f.Held == relay.HeldBlocked}
+	return rules.Held{Blocked: f.Held == storeapi.HeldBlocked}
 }
 
 // read reads the held rows of a key in order, up to the first that waits.
@@ -104,7 +104,7 @@ func (r *keyReader) read(ctx context.Context, i int) error {
 	}
 	st.Add("h.place, ", r.table.ID.Order(), " LIMIT ", strconv.Itoa(r.limit+1))
 	rows, err := sqldialect.Collect(ctx, r.tx, st.String(), st.Args, func(scan func(...any) error) (f query.Row, err error) {
-		var held relay.Held
+		var held storeapi.Held
 		var retryAt int64
 		f, _, err = r.reader.Scan(r.now, query.Inline(ctx), scan, &held, &retryAt)
 		f.Held, f.RetryAt = held, retryAt
@@ -132,7 +132,7 @@ func (r *keyReader) read(ctx context.Context, i int) error {
 func (r *keyReader) stopBeforeUnheld(ctx context.Context) error {
 	var names []string
 	var highest *query.Row
-	at := map[relay.Key]int{}
+	at := map[storeapi.Key]int{}
 	for i, rows := range r.found {
 		if len(rows) == 0 || r.reads[i].Key.Key == "" {
 			continue
@@ -209,7 +209,7 @@ func (r *keyReader) addUpTo(st *dialect.Stmt, last *query.Row) {
 }
 
 // fill distributes the result of readAll to the keys.
-func (r *keyReader) fill(loaded []query.Row) []relay.KeyRead {
+func (r *keyReader) fill(loaded []query.Row) []storeapi.KeyRead {
 	for i, rows := range r.found {
 		n := min(len(rows), len(loaded))
 		for _, f := range loaded[:n] {
@@ -224,27 +224,27 @@ func (r *keyReader) fill(loaded []query.Row) []relay.KeyRead {
 // keysLooked is how many held rows one HeldKeys looks at.
 const keysLooked = 5000
 
-// HeldKeys implements relay.Store.
-func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
+// HeldKeys implements storeapi.Store.
+func (s *Store) HeldKeys(ctx context.Context, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
 	sess, err := s.open()
 	if err != nil {
 		return nil, next, err
 	}
-	if keys, next, err = s.fetcher(sess).heldKeys(ctx, after, limit); err != nil || s.replays == nil || next != (relay.Key{}) {
+	if keys, next, err = s.fetcher(sess).heldKeys(ctx, after, limit); err != nil || s.replays == nil || next != (storeapi.Key{}) {
 		return keys, next, err
 	}
 	replayed, err := s.replays.heldKeys(ctx, limit)
 	return append(keys, replayed...), next, err
 }
 
-func (fe *fetcher) heldKeys(ctx context.Context, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
+func (fe *fetcher) heldKeys(ctx context.Context, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
 	st := fe.table.Dialect.NewStmt()
 	st.Add("SELECT h.topic, h.key, h.held, coalesce(h.retry_at, 0), ", fe.table.Dialect.NowText(), " FROM ", fe.table.HoldTable, " h WHERE ", fe.holds.Holding(),
 		" AND (h.topic > ", st.Arg(after.Topic))
 	st.Add(" OR h.topic = ", st.Arg(after.Topic))
 	st.Add(" AND h.key > ", st.Arg(after.Key), ") AND ", fe.holds.Alive(), " ORDER BY h.topic, h.key, h.place LIMIT ", strconv.Itoa(keysLooked))
 	type row struct {
-		relay.Key
+		storeapi.Key
 		ready bool
 	}
 	rows, err := pool.Collect(ctx, fe.pool, st.String(), st.Args, func(scan func(...any) error) (r row, err error) {

@@ -7,30 +7,33 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // Leases are Postrider's store's. What is added is the mapping: two relays that read the
 // same table in different ways would not agree on what an event is, or which rows
 // are, so the second stands by. Its claim mode carries a hash of the mapping.
 
-// Join implements relay.Leaser.
-func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
+// Join implements storeapi.Leaser.
+func (s *Store) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	// The ledger asks whether a relay was here before, so it begins before this one leaves a trace.
 	s.used.NoteOtherRelays(true) // until a renewal shows otherwise
 	if sess := s.session.Load(); sess != nil {
 		if err := sess.namer.Begin(ctx); err != nil {
-			return relay.Fence{}, s.pool.Wrap("record the used ids of", err)
+			return driver.Fence{}, s.pool.Wrap("record the used ids of", err)
 		}
 	}
 	m.Claim += " " + s.fingerprint()
 	fence, err := s.cfg.Own.Join(ctx, m)
-	if errors.Is(err, relay.ErrClaimMode) {
-		err = relay.Hint(err, "another relay reads this table with another claim, columns or where: give all the same configuration")
+	if errors.Is(err, errclass.ErrClaimMode) {
+		err = errclass.Hint(err, "another relay reads this table with another claim, columns or where: give all the same configuration")
 	}
 	if sess := s.session.Load(); err == nil && sess != nil {
 		if err := s.beginRelaying(ctx, sess); err != nil {
-			return relay.Fence{}, errors.Join(s.pool.Wrap("record the progress through", err), s.cfg.Own.Leave(ctx, fence))
+			return driver.Fence{}, errors.Join(s.pool.Wrap("record the progress through", err), s.cfg.Own.Leave(ctx, fence))
 		}
 	}
 	return fence, err
@@ -55,8 +58,8 @@ func (s *Store) fingerprint() string {
 	return fmt.Sprintf("%x", sum[:4])
 }
 
-// Renew implements relay.Leaser.
-func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) ([]relay.Member, error) {
+// Renew implements storeapi.Leaser.
+func (s *Store) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
 	members, err := s.cfg.Own.Renew(ctx, f, unreachable)
 	if s.pool.TimedOut(err) {
 		s.pool.Reconnect()
@@ -68,13 +71,13 @@ func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) 
 		members[i].Claim, _, _ = strings.Cut(members[i].Claim, " ")
 	}
 	// A competing relay needs no lanes, so it can come and go between two renewals.
-	s.used.NoteOtherRelays(len(members) != 1 || members[0].Claim == relay.ClaimCompeting)
+	s.used.NoteOtherRelays(len(members) != 1 || members[0].Claim == spec.ClaimCompeting)
 	return members, err
 }
 
-// Attend implements relay.Attender. It is unsupported if Config.Own is no Attender.
-func (s *Store) Attend(ctx context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
-	own, ok := s.cfg.Own.(relay.Attender)
+// Attend implements storeapi.Attender. It is unsupported if Config.Own is no Attender.
+func (s *Store) Attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
+	own, ok := s.cfg.Own.(storeapi.Attender)
 	if !ok {
 		return nil, errors.ErrUnsupported
 	}
@@ -85,28 +88,28 @@ func (s *Store) Attend(ctx context.Context, f relay.Fence, others []relay.Member
 	return absent, err
 }
 
-// Evict implements relay.Leaser.
-func (s *Store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (bool, error) {
+// Evict implements storeapi.Leaser.
+func (s *Store) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
 	return s.cfg.Own.Evict(ctx, f, dead)
 }
 
-// Claim implements relay.Leaser.
-func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (relay.Lanes, error) {
+// Claim implements storeapi.Leaser.
+func (s *Store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
 	return s.cfg.Own.Claim(ctx, f, lanes)
 }
 
-// RestoreLanes implements relay.LaneRestorer. It does nothing if Config.Own is no LaneRestorer.
+// RestoreLanes implements storeapi.LaneRestorer. It does nothing if Config.Own is no LaneRestorer.
 func (s *Store) RestoreLanes(ctx context.Context) error {
-	if own, ok := s.cfg.Own.(relay.LaneRestorer); ok {
+	if own, ok := s.cfg.Own.(storeapi.LaneRestorer); ok {
 		return own.RestoreLanes(ctx)
 	}
 	return nil
 }
 
-// Release implements relay.Leaser.
-func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) error {
+// Release implements storeapi.Leaser.
+func (s *Store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
 	return s.cfg.Own.Release(ctx, f, lanes)
 }
 
-// Leave implements relay.Leaser.
-func (s *Store) Leave(ctx context.Context, f relay.Fence) error { return s.cfg.Own.Leave(ctx, f) }
+// Leave implements storeapi.Leaser.
+func (s *Store) Leave(ctx context.Context, f driver.Fence) error { return s.cfg.Own.Leave(ctx, f) }

@@ -14,17 +14,17 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 )
 
-func deliverAll(_ context.Context, rows []relay.Row) relay.Settlement {
-	return relay.Settlement{Delivered: refs(rows)}
+func deliverAll(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+	return storeapi.Settlement{Delivered: refs(rows)}
 }
 
-func leaveAll(context.Context, []relay.Row) relay.Settlement { return relay.Settlement{} }
+func leaveAll(context.Context, []storeapi.Row) storeapi.Settlement { return storeapi.Settlement{} }
 
 // A scan marks the index entries of dead rows, so that the next one does not visit them.
 func TestCompete_ClaimsDoNotVisitSettledRows(t *testing.T) {
@@ -82,9 +82,9 @@ func TestCompete_WithoutRetriesLeavesReplaysToo(t *testing.T) {
 		_, err := s.Compete(t.Context(), 1, nil, deliverAll)
 		must(t, err)
 		expect(t, "replayed", act(t, s, operate.Replay), "1")
-		_, err = s.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: fetch(t, s, relay.FetchQuery{}).Rows[0].Ref, Held: relay.HeldRetry}}})
+		_, err = s.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: fetch(t, s, storeapi.FetchQuery{}).Rows[0].Ref, Held: storeapi.HeldRetry}}})
 		must(t, err)
-		for want, ctx := range []context.Context{relay.WithoutRetries(t.Context()), t.Context()} {
+		for want, ctx := range []context.Context{storeapi.WithoutRetries(t.Context()), t.Context()} {
 			if n, err := s.Compete(ctx, 1, nil, leaveAll); n != want || err != nil {
 				t.Errorf("claimed %d, want %d: %v", n, want, err)
 			}
@@ -98,12 +98,12 @@ func TestCompete_ALeaseOutlastsAShortLongestWait(t *testing.T) {
 	d.create(t, "events", plain, "")
 	d.insert(t, "events", 1)
 	s := d.open(t, Config{Table: "events", Mapping: plainMapping})
-	ctx := relay.WithLimits(t.Context(), relay.Limits{LongestWait: time.Second})
-	_, err := s.Compete(ctx, 1, nil, func(context.Context, []relay.Row) relay.Settlement {
+	ctx := storeapi.WithLimits(t.Context(), storeapi.Limits{LongestWait: time.Second})
+	_, err := s.Compete(ctx, 1, nil, func(context.Context, []storeapi.Row) storeapi.Settlement {
 		if n, err := s.Compete(ctx, 1, nil, leaveAll); n != 0 || err != nil {
 			t.Errorf("a second claim took %d rows, %v", n, err)
 		}
-		return relay.Settlement{}
+		return storeapi.Settlement{}
 	})
 	must(t, err)
 }
@@ -116,10 +116,10 @@ func TestFetch_LimitsOfPathsTemplatesAndHeaders(t *testing.T) {
 		c := deletingTable(t, d)
 		deep := `{"a":` + strings.Repeat("[", 20000) + strings.Repeat("]", 20000) + "}"
 		d.fill(t, "id, payload, headers", `1, '{"small":"s","large":"`+long+`"}', '`+deep+`'`)
-		ctx := relay.WithLimits(t.Context(), relay.Limits{RowBytes: 100000})
+		ctx := storeapi.WithLimits(t.Context(), storeapi.Limits{RowBytes: 100000})
 		for payload, want := range map[string]string{"payload->small": "s false", "payload->large": " true", "{subject}{payload}": " true"} {
 			c.Mapping.Payload = payload
-			f, err := d.open(t, c).Fetch(ctx, relay.FetchQuery{Rows: 1})
+			f, err := d.open(t, c).Fetch(ctx, storeapi.FetchQuery{Rows: 1})
 			must(t, err)
 			r := f.Rows[0]
 			expect(t, payload, fmt.Sprintf("%.9s %v", r.Payload, r.Unloaded >= 1<<19), want)
@@ -156,13 +156,13 @@ func TestSQLite_APathIntoAHugeDocumentIsNotEvaluated(t *testing.T) {
 	d.exec(t, `INSERT INTO events (subject, payload) VALUES ('k', zeroblob(?))`, huge)
 	for i, s := range stores {
 		cramp(t, s)
-		f, err := s.Fetch(relay.WithLimits(t.Context(), relay.Limits{RowBytes: 1 << 20}), relay.FetchQuery{Rows: 1})
+		f, err := s.Fetch(storeapi.WithLimits(t.Context(), storeapi.Limits{RowBytes: 1 << 20}), storeapi.FetchQuery{Rows: 1})
 		if err != nil || len(f.Rows) != 1 || f.Rows[0].Unloaded != huge {
 			t.Errorf("mapping %d: %+v, %v", i, f.Rows, err)
 		}
 	}
 	roomy := d.open(t, Config{Table: "events", Mapping: byPayload})
-	expect(t, "flaw without a limit", fetch(t, roomy, relay.FetchQuery{}).Rows[0].Flaw, "its document has nothing at the path of the payload")
+	expect(t, "flaw without a limit", fetch(t, roomy, storeapi.FetchQuery{}).Rows[0].Flaw, "its document has nothing at the path of the payload")
 }
 
 func TestSQLite_AHugeRowIsHeldWithoutLoadingIt(t *testing.T) {
@@ -175,19 +175,19 @@ func TestSQLite_AHugeRowIsHeldWithoutLoadingIt(t *testing.T) {
 	mapping.Headers, mapping.Attempts = "headers", "tries"
 	s := d.open(t, Config{Table: "events", Mapping: mapping})
 	cramp(t, s)
-	hold := func(_ context.Context, rows []relay.Row) (batch relay.Settlement) {
+	hold := func(_ context.Context, rows []storeapi.Row) (batch storeapi.Settlement) {
 		for _, r := range rows {
 			expect(t, "unloaded", r.Unloaded, fmt.Sprint(huge))
-			batch.Marks = append(batch.Marks, relay.Mark{Ref: r.Ref, Held: relay.HeldRetry, Attempts: 1})
+			batch.Marks = append(batch.Marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldRetry, Attempts: 1})
 		}
 		return batch
 	}
-	ctx := relay.WithLimits(t.Context(), relay.Limits{RowBytes: 1 << 20})
-	f, err := s.Fetch(ctx, relay.FetchQuery{Rows: 9})
+	ctx := storeapi.WithLimits(t.Context(), storeapi.Limits{RowBytes: 1 << 20})
+	f, err := s.Fetch(ctx, storeapi.FetchQuery{Rows: 9})
 	must(t, err)
 	_, err = s.Settle(ctx, hold(ctx, f.Rows))
 	must(t, err)
-	reads, err := s.ReadKeys(ctx, []relay.Key{{Topic: "t", Key: "k"}, {Topic: "t", Key: "l"}}, 9)
+	reads, err := s.ReadKeys(ctx, []storeapi.Key{{Topic: "t", Key: "k"}, {Topic: "t", Key: "l"}}, 9)
 	must(t, err)
 	expect(t, "held rows", len(hold(ctx, append(reads[0].Rows, reads[1].Rows...)).Marks), "2")
 	if n, err := s.Compete(ctx, 9, nil, hold); n != 2 || err != nil {
@@ -206,7 +206,7 @@ func TestFetch_TimesFarAway(t *testing.T) {
 		mapping := plainMapping
 		mapping.AvailableAt = column
 		s := d.open(t, Config{Table: "events", Mapping: mapping})
-		expect(t, column, payloads(fetch(t, s, relay.FetchQuery{}).Rows), "[past]")
+		expect(t, column, payloads(fetch(t, s, storeapi.FetchQuery{}).Rows), "[past]")
 		if r, err := s.Report(t.Context()); r.ScheduledEvents != 3 || err != nil {
 			t.Errorf("%s: %+v, %v", column, r, err)
 		}

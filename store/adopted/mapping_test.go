@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 func TestParseMapping(t *testing.T) {
@@ -152,7 +152,7 @@ func TestParseMapping_FindsEveryMistakeAtOnce(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := ParseMapping(c.tree)
-			if err == nil || !relay.IsMisconfigured(err) {
+			if err == nil || !errclass.IsMisconfigured(err) {
 				t.Fatalf("error %v", err)
 			}
 			for _, want := range c.want {

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/ledger"
 )
 
@@ -109,7 +109,7 @@ func (n *numbered) removeFrom(id int) {
 	}
 }
 
-func (n *numbered) receive(rows []relay.Row, want string) []relay.Row {
+func (n *numbered) receive(rows []storeapi.Row, want string) []storeapi.Row {
 	n.t.Helper()
 	if got := strings.Join(payloads(rows), " "); got != want {
 		n.t.Fatalf("received %q, want %q", got, want)
@@ -128,14 +128,14 @@ func (n *numbered) receive(rows []relay.Row, want string) []relay.Row {
 	return rows
 }
 
-func (n *numbered) fetch(s *Store, want string) []relay.Row {
+func (n *numbered) fetch(s *Store, want string) []storeapi.Row {
 	n.t.Helper()
-	return n.receive(fetch(n.t, s, relay.FetchQuery{}).Rows, want)
+	return n.receive(fetch(n.t, s, storeapi.FetchQuery{}).Rows, want)
 }
 
 func (n *numbered) deliver(s *Store, want string) {
 	n.t.Helper()
-	settle(n.t, s, relay.Settlement{Delivered: refs(n.fetch(s, want))})
+	settle(n.t, s, storeapi.Settlement{Delivered: refs(n.fetch(s, want))})
 }
 
 func TestNaming_IDsStayPlainUntilTheyAreReused(t *testing.T) {
@@ -200,7 +200,7 @@ func TestNaming_AnEditedRowKeepsItsID(t *testing.T) {
 		n.write(1, "a b c")
 		rows := n.fetch(s, "a b c")
 		n.exec(t, "UPDATE "+n.table("events")+" SET k = 'edited' WHERE id IN (1, 2)")
-		settled, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(rows[:1])})
+		settled, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(rows[:1])})
 		must(t, err)
 		expect(t, "missed", settled.Missed, "1")
 		n.deliver(n.relay(), "a b c")
@@ -217,15 +217,15 @@ func TestNaming_AnUncertainRowIsHeldUntilItIsRetried(t *testing.T) {
 		n.deliver(s, "a b")
 		n.removeFrom(1)
 		n.write(1, "a b")
-		row := fetch(t, s, relay.FetchQuery{}).Rows[0]
+		row := fetch(t, s, storeapi.FetchQuery{}).Rows[0]
 		expect(t, "flaw", row.Flaw, ledger.UncertainFlaw)
-		settle(t, s, relay.Settlement{Marks: []relay.Mark{{Ref: row.Ref, Held: relay.HeldBlocked, Error: row.Flaw}}})
+		settle(t, s, storeapi.Settlement{Marks: []storeapi.Mark{{Ref: row.Ref, Held: storeapi.HeldBlocked, Error: row.Flaw}}})
 		expect(t, "retried", act(t, s, operate.Retry, row.Identity), "1")
-		reads, err := s.ReadKeys(t.Context(), []relay.Key{row.Key}, 10)
+		reads, err := s.ReadKeys(t.Context(), []storeapi.Key{row.Key}, 10)
 		must(t, err)
 		expect(t, "after the retry", reads[0].Rows[0].Flaw+reads[0].Rows[0].Identity, "shop/main.events@1/1")
-		settle(t, s, relay.Settlement{Delivered: refs(reads[0].Rows)})
-		row = fetch(t, s, relay.FetchQuery{}).Rows[0]
+		settle(t, s, storeapi.Settlement{Delivered: refs(reads[0].Rows)})
+		row = fetch(t, s, storeapi.FetchQuery{}).Rows[0]
 		expect(t, "the next row", row.Flaw+row.Identity, "shop/main.events@1/2")
 	}
 }
@@ -240,8 +240,8 @@ func TestNaming_AFetchShowsThatAnIDInFlightWasReused(t *testing.T) {
 		rows := n.fetch(s, "a b")
 		n.removeFrom(2)
 		n.write(2, "c")
-		ids := []relay.RowID{rows[0].ID, rows[1].ID}
-		probed := fetch(t, s, relay.FetchQuery{Skip: ids, Probe: ids}).Probed
+		ids := []storeapi.RowID{rows[0].ID, rows[1].ID}
+		probed := fetch(t, s, storeapi.FetchQuery{Skip: ids, Probe: ids}).Probed
 		if !probed[ids[0]].Created.Equal(rows[0].Created) || !probed[ids[1]].Created.After(rows[1].Created) {
 			t.Errorf("probed %v of %v", probed, refs(rows))
 		}
@@ -268,10 +268,10 @@ func TestNaming_CompetingClaims(t *testing.T) {
 		for _, words := range []string{"a b", "c d e"} {
 			n.removeFrom(1)
 			n.write(1, words)
-			var claimed []relay.Row
-			_, err := n.relay().Compete(t.Context(), 10, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+			var claimed []storeapi.Row
+			_, err := n.relay().Compete(t.Context(), 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 				claimed = rows
-				return relay.Settlement{Delivered: refs(rows)}
+				return storeapi.Settlement{Delivered: refs(rows)}
 			})
 			must(t, err)
 			n.receive(claimed, words)
@@ -285,7 +285,7 @@ func TestNaming_NewRowsInheritNoHoldAndNoDeadLetter(t *testing.T) {
 		n.write(1, "a b")
 		rows := n.fetch(s, "a b")
 		settle(t, s, die(rows[0]))
-		settle(t, s, relay.Settlement{Marks: []relay.Mark{{Ref: rows[1].Ref, Held: relay.HeldBlocked, Attempts: 1, Error: "no"}}})
+		settle(t, s, storeapi.Settlement{Marks: []storeapi.Mark{{Ref: rows[1].Ref, Held: storeapi.HeldBlocked, Attempts: 1, Error: "no"}}})
 		n.removeFrom(1)
 		n.write(1, "c d e")
 		rows = n.fetch(s, "c d e")
@@ -325,10 +325,10 @@ func TestNaming_RelaysAgree(t *testing.T) {
 		for _, words := range []string{"a b c", "d e f"} {
 			n.removeFrom(1)
 			n.write(127, words) // on two pages
-			results, errs := make([]relay.Fetched, len(stores)), make([]error, len(stores))
+			results, errs := make([]storeapi.Fetched, len(stores)), make([]error, len(stores))
 			var wg sync.WaitGroup
 			for i, s := range stores {
-				wg.Go(func() { results[i], errs[i] = s.Fetch(t.Context(), relay.FetchQuery{Rows: 10}) })
+				wg.Go(func() { results[i], errs[i] = s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10}) })
 			}
 			wg.Wait()
 			for i := range results {
@@ -395,7 +395,7 @@ func TestNaming_ASwapMayAlsoChangeTheMapping(t *testing.T) {
 	n.exec(t, "DELETE FROM events; DELETE FROM postrider_relay")
 	n.config.Mapping.CreatedAt = ""
 	n.write(1, "b")
-	expect(t, "flaw", fetch(t, n.relay(), relay.FetchQuery{}).Rows[0].Flaw, ledger.UncertainFlaw)
+	expect(t, "flaw", fetch(t, n.relay(), storeapi.FetchQuery{}).Rows[0].Flaw, ledger.UncertainFlaw)
 }
 
 func TestNaming_KnowsTheMiddleOfALongPast(t *testing.T) {
@@ -464,14 +464,14 @@ func recycling(t *testing.T) (n *numbered, s *Store, write func()) {
 func TestNaming_ARepeatedSettlementSparesAnEqualRow(t *testing.T) {
 	t.Parallel()
 	_, s, write := recycling(t)
-	delivered := func(r relay.Row) relay.Settlement { return relay.Settlement{Delivered: []relay.Ref{r.Ref}} }
-	for _, end := range []func(relay.Row) relay.Settlement{delivered, die} {
+	delivered := func(r storeapi.Row) storeapi.Settlement { return storeapi.Settlement{Delivered: []storeapi.Ref{r.Ref}} }
+	for _, end := range []func(storeapi.Row) storeapi.Settlement{delivered, die} {
 		for _, fetchedMeanwhile := range []bool{false, true} {
 			write()
-			first := fetch(t, s, relay.FetchQuery{}).Rows[0]
+			first := fetch(t, s, storeapi.FetchQuery{}).Rows[0]
 			settle(t, s, end(first))
 			if write(); fetchedMeanwhile {
-				fetch(t, s, relay.FetchQuery{})
+				fetch(t, s, storeapi.FetchQuery{})
 			}
 			settled, err := s.Settle(t.Context(), end(first))
 			must(t, err)
@@ -486,7 +486,7 @@ func TestNaming_ARowAndItsRecordEndTogether(t *testing.T) {
 	t.Parallel()
 	n, s, write := recycling(t)
 	write()
-	batch := relay.Settlement{Delivered: refs(n.fetch(s, "same"))}
+	batch := storeapi.Settlement{Delivered: refs(n.fetch(s, "same"))}
 	n.exec(t, "CREATE TRIGGER fail BEFORE UPDATE ON postrider_progress BEGIN SELECT RAISE(ABORT, 'full'); END")
 	if _, err := s.Settle(t.Context(), batch); err == nil {
 		t.Error("the settlement has succeeded without its record")
@@ -506,7 +506,7 @@ func TestNaming_ARowThatVanishesInFlightEnds(t *testing.T) {
 		n.write(1, word)
 		rows := n.fetch(s, word)
 		n.removeFrom(1)
-		_, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(rows)})
+		_, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(rows)})
 		must(t, err)
 	}
 }

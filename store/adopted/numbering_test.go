@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 func TestCursor_RefusesANumberThatStartsAgain(t *testing.T) {
@@ -42,7 +42,7 @@ func TestCursor_RefusesANumberThatStartsAgain(t *testing.T) {
 				ID: "id", Topic: "=t", Key: "order-{k}", Payload: "payload", CreatedAt: "at", OrderBy: "seq", Sent: Sent{As: SentCursor}, Start: Start{From: StartNow},
 			}})
 			_, err := s.Open(t.Context())
-			refused := relay.IsMisconfigured(err) && strings.Contains(err.Error(), `order_by: column "seq"`)
+			refused := errclass.IsMisconfigured(err) && strings.Contains(err.Error(), `order_by: column "seq"`)
 			if refused != test.refused || !refused && err != nil {
 				t.Errorf("%s: %v", name, err)
 			}

@@ -7,7 +7,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 )
@@ -33,14 +33,14 @@ const queryEngine = `SELECT ENGINE FROM information_schema.TABLES JOIN informati
 WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) AND TABLE_NAME = ? AND TRANSACTIONS <> 'YES'`
 
 // engineFindings reports a MySQL or MariaDB table whose storage engine has no transactions.
-func (s *Store) engineFindings(ctx context.Context) ([]relay.Finding, error) {
+func (s *Store) engineFindings(ctx context.Context) ([]driver.Finding, error) {
 	if s.cfg.Dialect != outbox.MySQL {
 		return nil, nil
 	}
-	return sqldialect.Collect(ctx, s.pool.DB, queryEngine, []any{s.cfg.Schema, s.cfg.Table}, func(scan func(...any) error) (relay.Finding, error) {
+	return sqldialect.Collect(ctx, s.pool.DB, queryEngine, []any{s.cfg.Schema, s.cfg.Table}, func(scan func(...any) error) (driver.Finding, error) {
 		var engine string
 		err := scan(&engine)
-		return relay.Finding{
+		return driver.Finding{
 			Problem: "table " + s.source + " uses the engine " + engine + ", which has no transactions: events of rolled-back transactions are published",
 			Hint:    "ALTER TABLE " + dialect.Qualified(s.d, s.cfg.Schema, s.cfg.Table) + " ENGINE = InnoDB",
 		}, err

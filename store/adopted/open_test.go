@@ -9,10 +9,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	mystore "github.com/postrider/postrider/store/mysql"
 )
 
@@ -51,7 +53,7 @@ func TestOpen_ABrokenConnectionIsNoFinalError(t *testing.T) {
 				if err != nil {
 					failures++
 				}
-				if relay.IsMisconfigured(err) {
+				if errclass.IsMisconfigured(err) {
 					t.Errorf("cut at request %d: final error %v", n, err)
 				}
 				_ = s.Close()
@@ -73,9 +75,9 @@ func TestAltered_AWidenedIDNeedsNoRestart(t *testing.T) {
 			s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Payload: "id", Sent: Sent{Column: "done", As: SentFlag}}})
 			d.exec(t, fmt.Sprintf(alter, d.table("events"), wide))
 			d.fill(t, "id", "'5000000000'")
-			rows := fetch(t, s, relay.FetchQuery{}).Rows
-			expect(t, wide+" in flight", len(fetch(t, s, relay.FetchQuery{Skip: []relay.RowID{rows[0].ID}}).Rows), "0")
-			settle(t, s, relay.Settlement{Delivered: refs(rows)})
+			rows := fetch(t, s, storeapi.FetchQuery{}).Rows
+			expect(t, wide+" in flight", len(fetch(t, s, storeapi.FetchQuery{Skip: []storeapi.RowID{rows[0].ID}}).Rows), "0")
+			settle(t, s, storeapi.Settlement{Delivered: refs(rows)})
 			expect(t, wide+" marked", d.column(t, "done"), "1")
 		}
 	}
@@ -106,7 +108,7 @@ func TestOpen_RefusesAPoolThatReadsUncommittedRows(t *testing.T) {
 		return db
 	}
 	_, err = d.store(t, Config{Table: "events", Mapping: suiteMapping}).Open(t.Context())
-	if !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), "READ UNCOMMITTED") {
+	if !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), "READ UNCOMMITTED") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -125,7 +127,7 @@ func TestOpen_RefusesAPoolThatCannotReadBytes(t *testing.T) {
 		return db
 	}
 	_, err := d.store(t, Config{Table: "events", Mapping: suiteMapping}).Open(t.Context())
-	if !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), "bytea_output") {
+	if !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), "bytea_output") {
 		t.Errorf("with a plain pgx pool: %v", err)
 	}
 }
@@ -136,7 +138,7 @@ func TestOpen_ReportsATableWithoutTransactions(t *testing.T) {
 	d := newMariaDB(t)
 	d.create(t, "events", strings.Replace(suiteMySQL, "InnoDB", "MyISAM", 1), "SELECT, UPDATE")
 	server, err := d.store(t, Config{Table: "events", Mapping: suiteMapping}).Open(t.Context())
-	if err != nil || !slices.ContainsFunc(server.Findings, func(f relay.Finding) bool { return strings.Contains(f.Problem, "engine MyISAM") }) {
+	if err != nil || !slices.ContainsFunc(server.Findings, func(f driver.Finding) bool { return strings.Contains(f.Problem, "engine MyISAM") }) {
 		t.Errorf("findings %+v, %v", server.Findings, err)
 	}
 }
@@ -163,17 +165,17 @@ func TestUpgrade_HeldRowsOutliveTheMigrationToSchema3(t *testing.T) {
 		d.insert(t, "events", 2)
 		c := Config{Table: "events", Mapping: plainMapping}
 		s := d.open(t, c)
-		rows := fetch(t, s, relay.FetchQuery{}).Rows
-		settle(t, s, relay.Settlement{Marks: []relay.Mark{{Ref: rows[0].Ref, Held: relay.HeldBlocked, Attempts: 4}}})
+		rows := fetch(t, s, storeapi.FetchQuery{}).Rows
+		settle(t, s, storeapi.Settlement{Marks: []storeapi.Mark{{Ref: rows[0].Ref, Held: storeapi.HeldBlocked, Attempts: 4}}})
 		readOnly := c
 		readOnly.Mapping.Sent, readOnly.Mapping.Start = Sent{As: SentCursor}, Start{From: StartNow}
-		if _, err := d.store(t, readOnly).Open(t.Context()); !strings.Contains(relay.HintOf(err), "migrate up") {
+		if _, err := d.store(t, readOnly).Open(t.Context()); !strings.Contains(errclass.HintOf(err), "migrate up") {
 			t.Errorf("a read-only mapping on schema 2: %v", err)
 		}
 
 		d.exec(t, up)
 		for _, s := range []*Store{s, d.open(t, c)} {
-			f, r := fetch(t, s, relay.FetchQuery{}), report(t, s)
+			f, r := fetch(t, s, storeapi.FetchQuery{}), report(t, s)
 			expect(t, "fetched, behind, blocked keys", []int{len(f.Rows), len(f.Closed), int(r.BlockedKeys)}, "[0 1 1]")
 		}
 	})

@@ -11,8 +11,8 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/ledger"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
@@ -220,7 +220,7 @@ func (o *operated) events(ctx context.Context, q sqldialect.Querier, st *dialect
 			f.Identity = f.EventID.String()
 		}
 		e.Row, e.Identity, e.Created, e.At, e.Place = f.RawID, f.Identity, f.Created, o.table.Zone.Read(o.table.Column(o.timeColumn(state)), at), f.Place
-		e.Held, e.Attempts, e.Generation, e.Cause = relay.Held(held.String), f.Attempts, f.Generation, f.LastError
+		e.Held, e.Attempts, e.Generation, e.Cause = storeapi.Held(held.String), f.Attempts, f.Generation, f.LastError
 		switch due := o.table.Zone.Read(o.table.Column(o.table.Mapping.AvailableAt), available); {
 		case ended(state):
 			e.State = operate.Delivered

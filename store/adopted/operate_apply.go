@@ -10,8 +10,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 )
 
@@ -78,7 +79,7 @@ func (o *operated) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, 
 			err = o.remove(ctx, tx, done)
 		}
 		if o.table.Dialect.IsDenied(err) {
-			return nil, relay.Hint(err, "pruning needs DELETE on "+o.table.Source+", which a relay does not")
+			return nil, errclass.Hint(err, "pruning needs DELETE on "+o.table.Source+", which a relay does not")
 		}
 	default:
 		err = o.Allows(op.Action)
@@ -86,10 +87,10 @@ func (o *operated) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, 
 	return done, o.pool.Wrap("change", err)
 }
 
-func relayRefs(refs []operate.Ref) []relay.Ref {
-	out := make([]relay.Ref, len(refs))
+func relayRefs(refs []operate.Ref) []storeapi.Ref {
+	out := make([]storeapi.Ref, len(refs))
 	for i, r := range refs {
-		out[i] = relay.Ref{ID: r.ID, EventID: r.EventID, Generation: r.Generation, Created: time.UnixMicro(r.Created)}
+		out[i] = storeapi.Ref{ID: r.ID, EventID: r.EventID, Generation: r.Generation, Created: time.UnixMicro(r.Created)}
 	}
 	return out
 }
@@ -116,10 +117,10 @@ func (o *operated) release(ctx context.Context, tx *sql.Tx, op operate.Operation
 			continue
 		}
 		if op.Action == operate.Retry {
-			w.batch.Marks = append(w.batch.Marks, relay.Mark{Ref: r.Ref, Held: relay.HeldRetry, Keep: true})
+			w.batch.Marks = append(w.batch.Marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldRetry, Keep: true})
 		} else {
 			class, cause := op.Action.DeadLetter()
-			w.batch.Dead = append(w.batch.Dead, relay.Death{Ref: r.Ref, Attempts: r.Attempts, Class: class, Cause: cmp.Or(r.LastError, cause)})
+			w.batch.Dead = append(w.batch.Dead, storeapi.Death{Ref: r.Ref, Attempts: r.Attempts, Class: class, Cause: cmp.Or(r.LastError, cause)})
 		}
 		done = append(done, ref)
 	}
@@ -127,7 +128,7 @@ func (o *operated) release(ctx context.Context, tx *sql.Tx, op operate.Operation
 		return nil, nil
 	}
 	// Dead letters that have no other order are retried in the order in which they were made.
-	slices.SortStableFunc(w.batch.Dead, func(x, y relay.Death) int { return cmp.Compare(w.find(x.Ref).Place, w.find(y.Ref).Place) })
+	slices.SortStableFunc(w.batch.Dead, func(x, y storeapi.Death) int { return cmp.Compare(w.find(x.Ref).Place, w.find(y.Ref).Place) })
 	if err = w.run(ctx, tx); w.stuck != nil {
 		err = errUnchanged()
 	}
@@ -150,7 +151,7 @@ func (w *settlement) named(ref operate.Ref) *settledRow {
 	return nil
 }
 
-func errUnchanged() error { return relay.Hint(errSilent, "see the triggers and rules of the table") }
+func errUnchanged() error { return errclass.Hint(errSilent, "see the triggers and rules of the table") }
 
 // lockMarked locks and returns those of the rows that selectEvents selects for the state
 // and that meet a further condition.
@@ -249,7 +250,7 @@ func (o *operated) unmark(ctx context.Context, tx *sql.Tx, op operate.Operation,
 			return errUnchanged()
 		}
 		if slices.ContainsFunc(notes, func(other *settledRow) bool { return other.ID == r.ID }) {
-			return relay.Hint(errors.New("two rows have the id "+r.RawID), "send them one after the other, selected by time")
+			return errclass.Hint(errors.New("two rows have the id "+r.RawID), "send them one after the other, selected by time")
 		}
 		r.Held, r.RetryAt, r.Attempts, r.LastError, r.Generation = "", 0, 0, "", int(op.ID)
 		notes = append(notes, r)
@@ -261,7 +262,7 @@ func (o *operated) unmark(ctx context.Context, tx *sql.Tx, op operate.Operation,
 	return o.namer.End(ctx, tx, foundOf(notes))
 }
 
-func (o *operated) makePending(ctx context.Context, tx *sql.Tx, refs []relay.Ref) error {
+func (o *operated) makePending(ctx context.Context, tx *sql.Tx, refs []storeapi.Ref) error {
 	if o.cursor != nil {
 		return o.cursor.Record(ctx, tx, o.table.ID, refs, time.Time{})
 	}
@@ -286,7 +287,7 @@ func (o *operated) remove(ctx context.Context, tx *sql.Tx, refs []operate.Ref) e
 	}
 	removed, err := result.RowsAffected()
 	if err == nil && removed != int64(len(refs)) {
-		err = relay.Hint(fmt.Errorf("%d rows would be removed in place of %d", removed, len(refs)), "see the triggers and rules of the table")
+		err = errclass.Hint(fmt.Errorf("%d rows would be removed in place of %d", removed, len(refs)), "see the triggers and rules of the table")
 	}
 	return err
 }

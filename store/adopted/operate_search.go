@@ -8,7 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqlops"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/ledger"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
@@ -67,7 +67,7 @@ func (o *operated) addState(st *dialect.Stmt, s operate.Search) {
 // addNamed is for rows by their ids and events by their uuids, in any spelling in the
 // columns texts.
 func (o *operated) addNamed(st *dialect.Stmt, f operate.Filter, texts []string) {
-	ids := xslices.Map(f.Rows, relay.IntID)
+	ids := xslices.Map(f.Rows, storeapi.IntID)
 	add := func(raw string) {
 		if id, ok := o.table.ID.Parse(raw); ok {
 			ids = append(ids, id)

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/input"
-	"github.com/postrider/postrider/relay"
 )
 
 // Debezium is the mapping of the table that Debezium's outbox event router reads
@@ -28,11 +28,11 @@ func ParseMapping(tree any) (Mapping, error) {
 		if preset == "debezium" {
 			return Debezium(), nil
 		}
-		return Mapping{}, relay.Misconfigured(fmt.Errorf("%q is no preset: there is debezium", preset))
+		return Mapping{}, errclass.Misconfigured(fmt.Errorf("%q is no preset: there is debezium", preset))
 	}
 	fields, ok := tree.(map[string]any)
 	if !ok {
-		return Mapping{}, relay.Misconfigured(errors.New("neither fields nor the name of a preset"))
+		return Mapping{}, errclass.Misconfigured(errors.New("neither fields nor the name of a preset"))
 	}
 	var m Mapping
 	r := reader{fields: fields}
@@ -80,7 +80,7 @@ func ParseMapping(tree any) (Mapping, error) {
 	}
 	r.rest()
 	if len(r.errs) > 0 { // what could not be read would be called missing
-		return Mapping{}, relay.Misconfigured(errors.Join(r.errs...))
+		return Mapping{}, errclass.Misconfigured(errors.Join(r.errs...))
 	}
 	return m, m.Validate()
 }

@@ -4,14 +4,14 @@ import (
 	"context"
 	"errors"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
-var _ relay.Pinger = (*Store)(nil)
+var _ storeapi.Pinger = (*Store)(nil)
 
-// Ping implements relay.Pinger. A fetch adds its own queries to those of Config.Own.
+// Ping implements storeapi.Pinger. A fetch adds its own queries to those of Config.Own.
 func (s *Store) Ping(ctx context.Context) (fetchTrips int, err error) {
-	own, ok := s.cfg.Own.(relay.Pinger)
+	own, ok := s.cfg.Own.(storeapi.Pinger)
 	if !ok {
 		return 0, errors.ErrUnsupported
 	}

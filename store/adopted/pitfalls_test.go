@@ -12,9 +12,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestFetch_OddIdsAreLeftOutAndCounted(t *testing.T) {
@@ -29,17 +30,17 @@ func TestFetch_OddIdsAreLeftOutAndCounted(t *testing.T) {
 		}
 		s := d.store(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "topic", Payload: "payload", Sent: Sent{Column: "sent_at"}}})
 		server, err := s.Open(t.Context())
-		if err != nil || !slices.ContainsFunc(server.Findings, func(f relay.Finding) bool { return strings.Contains(f.Problem, ": 4 unsent rows are left out") }) {
+		if err != nil || !slices.ContainsFunc(server.Findings, func(f driver.Finding) bool { return strings.Contains(f.Problem, ": 4 unsent rows are left out") }) {
 			t.Errorf("%+v, %v", server.Findings, err)
 		}
-		rows := fetch(t, s, relay.FetchQuery{Rows: 2}).Rows
+		rows := fetch(t, s, storeapi.FetchQuery{Rows: 2}).Rows
 		if got := payloads(rows); !slices.Equal(got, []string{"upper", "bare"}) {
 			t.Errorf("got %v", got)
 		}
-		if f := fetch(t, s, relay.FetchQuery{Skip: []relay.RowID{rows[0].ID, rows[1].ID}}); len(f.Rows) != 0 {
+		if f := fetch(t, s, storeapi.FetchQuery{Skip: []storeapi.RowID{rows[0].ID, rows[1].ID}}); len(f.Rows) != 0 {
 			t.Errorf("in flight, and fetched: %v", payloads(f.Rows))
 		}
-		if out, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(rows)}); err != nil || out.Missed != 0 {
+		if out, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(rows)}); err != nil || out.Missed != 0 {
 			t.Errorf("%+v, %v", out, err)
 		}
 	})
@@ -61,9 +62,9 @@ func TestFetch_TimesAsTextInOrder(t *testing.T) {
 	s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Key: "=k", Payload: "payload", CreatedAt: "at", Sent: Sent{Column: "sent_at"}}})
 	var got []string
 	for len(got) < len(want) {
-		f := fetch(t, s, relay.FetchQuery{Rows: 3})
+		f := fetch(t, s, storeapi.FetchQuery{Rows: 3})
 		got = append(got, payloads(f.Rows)...)
-		if out, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(f.Rows)}); err != nil || out.Missed != 0 || len(f.Rows) == 0 {
+		if out, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(f.Rows)}); err != nil || out.Missed != 0 || len(f.Rows) == 0 {
 			t.Fatalf("%+v, %v", out, err)
 		}
 	}
@@ -83,16 +84,16 @@ func TestFetch_AnIdThatCameBackIsANewRow(t *testing.T) {
 	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload TEXT, at TEXT DEFAULT (strftime('%Y-%m-%d %H:%M:%f')))`, "")
 	s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Key: "=k", Payload: "payload", CreatedAt: "at", Sent: Sent{As: SentDelete}}})
 	d.exec(t, `INSERT INTO events (payload, at) VALUES ('old', '2026-01-01 00:00:00')`)
-	old := fetch(t, s, relay.FetchQuery{}).Rows
-	if _, err := s.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: old[0].Ref, Held: relay.HeldBlocked}}}); err != nil {
+	old := fetch(t, s, storeapi.FetchQuery{}).Rows
+	if _, err := s.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: old[0].Ref, Held: storeapi.HeldBlocked}}}); err != nil {
 		t.Fatal(err)
 	}
 	d.exec(t, `DELETE FROM events`)
 	d.exec(t, `INSERT INTO events (payload) VALUES ('new')`)
-	if got := payloads(fetch(t, s, relay.FetchQuery{}).Rows); !slices.Equal(got, []string{"new"}) {
+	if got := payloads(fetch(t, s, storeapi.FetchQuery{}).Rows); !slices.Equal(got, []string{"new"}) {
 		t.Errorf("got %v", got)
 	}
-	if out, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(old)}); err != nil || out.Missed != 1 {
+	if out, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(old)}); err != nil || out.Missed != 1 {
 		t.Errorf("a late settle of the old row: %+v, %v", out, err)
 	}
 }
@@ -108,12 +109,12 @@ func TestS14_AClaimNeverTakesMoreThanItsLimit(t *testing.T) {
 	d.exec(t, `INSERT INTO `+d.table("events")+` (id, subject, payload) SELECT n, 'k', 'p' FROM generate_series(2, 200) n`)
 	s := d.open(t, Config{Table: "events", Mapping: plainMapping})
 	for _, limit := range []int{1, 10} {
-		n, err := s.Compete(t.Context(), limit, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+		n, err := s.Compete(t.Context(), limit, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			free := d.count(t, `SELECT count(*) FROM (SELECT 1 FROM `+d.table("events")+` WHERE sent = 0 FOR UPDATE SKIP LOCKED) f`)
 			if locked := d.count(t, `SELECT count(*) FROM `+d.table("events")+` WHERE sent = 0`) - free; locked != limit || len(rows) != limit {
 				t.Errorf("limit %d: %d rows locked, %d claimed", limit, locked, len(rows))
 			}
-			return relay.Settlement{Delivered: refs(rows)}
+			return storeapi.Settlement{Delivered: refs(rows)}
 		})
 		if n != limit || err != nil {
 			t.Error(n, err)
@@ -147,7 +148,7 @@ func TestS22_TheIndexOfUnsentRowsIsUsed(t *testing.T) {
 		s := d.open(t, Config{Table: "events", Mapping: Mapping{
 			ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "at", Order: OrderCreated, Sent: Sent{Column: "sent_at"},
 		}})
-		st := fetchStatement(t, s, relay.FetchQuery{Skip: []relay.RowID{{Lo: 100}, {Lo: 200}}})
+		st := fetchStatement(t, s, storeapi.FetchQuery{Skip: []storeapi.RowID{{Lo: 100}, {Lo: 200}}})
 		if plan := d.plan(t, on.explain+st.String()+on.limit, st.Args); !strings.Contains(plan, on.used) {
 			t.Error(plan)
 		}
@@ -174,10 +175,10 @@ func TestFetch_AnIdleLookIsTwoQueries(t *testing.T) {
 	if _, err := s.Open(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	fetch(t, s, relay.FetchQuery{}) // also asks for retries, after a start
+	fetch(t, s, storeapi.FetchQuery{}) // also asks for retries, after a start
 	before := q.n.Load()
 	for range 10 {
-		fetch(t, s, relay.FetchQuery{})
+		fetch(t, s, storeapi.FetchQuery{})
 	}
 	if n := q.n.Load() - before; n != 10 { // and one each of our own store
 		t.Errorf("%d queries in 10 fetches", n)
@@ -193,12 +194,12 @@ func TestS27_ACounterAtItsLimitFailsNoBatch(t *testing.T) {
 	s := d.open(t, Config{Table: "events", Mapping: Mapping{
 		ID: "id", Topic: "=t", Payload: "payload", Attempts: "tries", RetryAt: "again", Sent: Sent{Column: "sent", As: SentFlag},
 	}})
-	rows := fetch(t, s, relay.FetchQuery{}).Rows
+	rows := fetch(t, s, storeapi.FetchQuery{}).Rows
 	if len(rows) != 100 || rows[0].Attempts != math.MaxInt16 {
 		t.Fatalf("%d rows, %d attempts", len(rows), rows[0].Attempts)
 	}
-	out, err := s.Settle(t.Context(), relay.Settlement{
-		Marks:     []relay.Mark{{Ref: rows[0].Ref, Held: relay.HeldRetry, After: time.Hour, Attempts: rows[0].Attempts + 1}},
+	out, err := s.Settle(t.Context(), storeapi.Settlement{
+		Marks:     []storeapi.Mark{{Ref: rows[0].Ref, Held: storeapi.HeldRetry, After: time.Hour, Attempts: rows[0].Attempts + 1}},
 		Delivered: refs(rows[1:]),
 	})
 	if err != nil || out.Missed != 0 {
@@ -218,14 +219,14 @@ func TestS51_TenantsAreApart(t *testing.T) {
 		tenant.create(t, "events", plain, "SELECT, UPDATE")
 		tenant.exec(t, fmt.Sprintf(`INSERT INTO %s (id, subject, payload) VALUES (1, 'k', '%s')`, tenant.table("events"), tenant.names.Schema))
 		s := tenant.open(t, Config{Table: "events", Mapping: plainMapping})
-		rows := fetch(t, s, relay.FetchQuery{}).Rows
+		rows := fetch(t, s, storeapi.FetchQuery{}).Rows
 		if got := payloads(rows); !slices.Equal(got, []string{tenant.names.Schema}) {
 			t.Errorf("%s: %v", tenant.names.Schema, got)
 		}
 		if want := "shop/" + tenant.names.Schema + ".events/1"; rows[0].Identity != want {
 			t.Errorf("identity %s, want %s", rows[0].Identity, want)
 		}
-		if out, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(rows)}); err != nil || out.Missed != 0 {
+		if out, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(rows)}); err != nil || out.Missed != 0 {
 			t.Errorf("%+v, %v", out, err)
 		}
 	}
@@ -257,7 +258,7 @@ func TestS65_S67_S68_PayloadsArriveAsWritten(t *testing.T) {
 				d.exec(t, `INSERT INTO `+d.table(name)+` (id, payload) VALUES ($1, $2)`, n, value)
 			}
 			s := d.open(t, Config{Table: name, Mapping: Mapping{ID: "id", Topic: "=t", Payload: "payload", Sent: Sent{Column: "sent", As: SentFlag}}})
-			if got := payloads(fetch(t, s, relay.FetchQuery{}).Rows); !slices.Equal(got, documents) {
+			if got := payloads(fetch(t, s, storeapi.FetchQuery{}).Rows); !slices.Equal(got, documents) {
 				t.Errorf("%s: %.300q", typ, got)
 			}
 		}
@@ -285,16 +286,16 @@ func TestFetch_LanesAreThoseOfTheRelay(t *testing.T) {
 			d.create(t, table, `CREATE TABLE %s (id `+typ+` PRIMARY KEY, subject text, payload text, sent_at timestamp NULL)`, "SELECT, UPDATE")
 			d.exec(t, `INSERT INTO `+d.table(table)+` SELECT `+id+`, CASE WHEN n > 50 THEN concat('clé ', n) END, n, NULL FROM `+c.rows)
 			s := d.open(t, Config{Table: table, Mapping: Mapping{ID: "id", Topic: "=t", Key: "subject", Payload: "payload", Sent: Sent{Column: "sent_at"}}})
-			all := fetch(t, s, relay.FetchQuery{}).Rows
-			var lanes relay.Lanes
+			all := fetch(t, s, storeapi.FetchQuery{}).Rows
+			var lanes driver.Lanes
 			for lane := range 100 {
 				lanes.Add(uint8(lane))
 			}
-			want := slices.DeleteFunc(slices.Clone(all), func(r relay.Row) bool { return !lanes.Has(relay.LaneOf(r.Key.Key, r.EventID)) })
-			if got := fetch(t, s, relay.FetchQuery{Lanes: &lanes}).Rows; len(all) != 100 || len(want) == 0 || !slices.Equal(payloads(got), payloads(want)) {
+			want := slices.DeleteFunc(slices.Clone(all), func(r storeapi.Row) bool { return !lanes.Has(storeapi.LaneOf(r.Key.Key, r.EventID)) })
+			if got := fetch(t, s, storeapi.FetchQuery{Lanes: &lanes}).Rows; len(all) != 100 || len(want) == 0 || !slices.Equal(payloads(got), payloads(want)) {
 				t.Errorf("%s, %s: %d rows, want %d of %d", name, typ, len(got), len(want), len(all))
 			}
-			if out, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(all)}); err != nil || out.Missed != 0 {
+			if out, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(all)}); err != nil || out.Missed != 0 {
 				t.Errorf("%s, %s: %+v, %v", name, typ, out, err)
 			}
 		}
@@ -318,14 +319,14 @@ func TestFetch_ARowWithoutAnEventIDHasALane(t *testing.T) {
 				d.exec(t, fmt.Sprintf(`INSERT INTO %s (id, event_id, payload) VALUES (%d, %s, 'p')`, d.table(table), n+1, event))
 			}
 			s := d.open(t, Config{Table: table, Mapping: Mapping{ID: "id", EventID: "event_id", Topic: "=t", Payload: "payload", Sent: Sent{Column: "sent", As: SentFlag}}})
-			var lanes [2]relay.Lanes
+			var lanes [2]driver.Lanes
 			for lane := range 256 {
 				lanes[lane%2].Add(uint8(lane))
 			}
 			got := 0
 			for i := range lanes {
-				for _, r := range fetch(t, s, relay.FetchQuery{Lanes: &lanes[i]}).Rows {
-					if got++; !lanes[i].Has(relay.LaneOf("", r.EventID)) {
+				for _, r := range fetch(t, s, storeapi.FetchQuery{Lanes: &lanes[i]}).Rows {
+					if got++; !lanes[i].Has(storeapi.LaneOf("", r.EventID)) {
 						t.Errorf("%s, %s: row %d is of another lane", name, typ, r.ID.Int())
 					}
 				}

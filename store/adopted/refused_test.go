@@ -10,11 +10,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // A plain table, in both dialects.
@@ -52,17 +55,17 @@ func TestSettle_ARowThatCannotBeMarkedIsSentOnce(t *testing.T) {
 		d.insert(t, "events", 20)
 		d.exec(t, strings.ReplaceAll(strings.ReplaceAll(triggers[d.dialect], "%%", "%"), "%s", d.names.Schema))
 		s := d.open(t, Config{Table: "events", Mapping: plainMapping})
-		all := fetch(t, s, relay.FetchQuery{}).Rows
-		_, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(all)})
+		all := fetch(t, s, storeapi.FetchQuery{}).Rows
+		_, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(all)})
 		if err == nil || !strings.Contains(err.Error(), "row 7 ") || !strings.Contains(err.Error(), "row 8 ") || strings.Contains(err.Error(), "p7") {
 			t.Errorf("S69 error: %v", err)
 		}
 		// The relay repeats it.
-		if out, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(all)}); err != nil || out.Missed != 18 {
+		if out, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(all)}); err != nil || out.Missed != 18 {
 			t.Errorf("again: %+v, %v", out, err)
 		}
 		d.exec(t, fmt.Sprintf(`INSERT INTO %s (id, subject, payload) VALUES (21, 'k', 'later')`, d.table("events")))
-		f := fetch(t, s, relay.FetchQuery{})
+		f := fetch(t, s, storeapi.FetchQuery{})
 		if got := payloads(f.Rows); len(got) != 1 || got[0] != "later" || len(f.Closed) != 0 {
 			t.Errorf("then %v, closed %v: a row that was sent holds nobody", got, f.Closed)
 		}
@@ -95,12 +98,12 @@ func TestOpen_RefusesWhatCannotWork(t *testing.T) {
 			change(&c)
 		}
 		_, err := d.store(t, c).Open(t.Context())
-		if !relay.IsMisconfigured(err) || relay.HintOf(err) == "" {
-			t.Errorf("%s: %v, hint %q", name, err, relay.HintOf(err))
+		if !errclass.IsMisconfigured(err) || errclass.HintOf(err) == "" {
+			t.Errorf("%s: %v, hint %q", name, err, errclass.HintOf(err))
 			return
 		}
 		for _, want := range wants {
-			if text := err.Error() + relay.HintOf(err); !strings.Contains(text, want) {
+			if text := err.Error() + errclass.HintOf(err); !strings.Contains(text, want) {
 				t.Errorf("%s: no %q in %s", name, want, text)
 			}
 		}
@@ -118,7 +121,7 @@ func TestOpen_RefusesWhatCannotWork(t *testing.T) {
 	refused("emptied", emptied, "SELECT, DELETE", func(c *Config) { c.Mapping = Debezium() }, "always empty", "remove-after-insert")
 
 	_, err := d.store(t, Config{Table: "nowhere", Mapping: plainMapping}).Open(t.Context())
-	if !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), "nowhere: not found") {
+	if !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), "nowhere: not found") {
 		t.Errorf("missing table: %v", err)
 	}
 }
@@ -139,7 +142,7 @@ func TestOpen_RefusesIdsThatComeBackAsAnotherEvent(t *testing.T) {
 			m.CreatedAt = "at"
 		}
 		_, err := d.store(t, Config{Table: "events", Mapping: m}).Open(t.Context())
-		if ok != (err == nil) || !ok && (!relay.IsMisconfigured(err) || relay.HintOf(err) == "") {
+		if ok != (err == nil) || !ok && (!errclass.IsMisconfigured(err) || errclass.HintOf(err) == "") {
 			t.Errorf("%s: %v", create, err)
 		}
 		d.exec(t, "DROP TABLE events")
@@ -149,10 +152,10 @@ func TestOpen_RefusesIdsThatComeBackAsAnotherEvent(t *testing.T) {
 func TestNew_RefusesOurOwnName(t *testing.T) {
 	t.Parallel()
 	_, err := New(Config{Dialect: outbox.SQLite, Table: "outbox", Mapping: plainMapping})
-	if !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), "prefix: ") || !strings.Contains(err.Error(), "database: empty") {
+	if !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), "prefix: ") || !strings.Contains(err.Error(), "database: empty") {
 		t.Error(err)
 	}
-	if _, err := New(Config{Dialect: "oracle"}); !relay.IsMisconfigured(err) {
+	if _, err := New(Config{Dialect: "oracle"}); !errclass.IsMisconfigured(err) {
 		t.Error(err)
 	}
 }
@@ -165,10 +168,10 @@ func TestJoin_AnotherMappingStandsBy(t *testing.T) {
 		join := func(name string, c Config) error {
 			c.Table = "events"
 			s := d.open(t, c)
-			fence, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: name}, Claim: relay.ClaimLanes})
+			fence, err := s.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: name}, Claim: spec.ClaimLanes})
 			if err == nil {
 				members, err := s.Renew(t.Context(), fence, nil)
-				if err != nil || members[0].Claim != relay.ClaimLanes {
+				if err != nil || members[0].Claim != spec.ClaimLanes {
 					t.Errorf("%+v, %v", members, err)
 				}
 			}
@@ -178,7 +181,7 @@ func TestJoin_AnotherMappingStandsBy(t *testing.T) {
 		if err := join("b", Config{Mapping: plainMapping}); err != nil {
 			t.Errorf("the same mapping: %v", err)
 		}
-		if err := join("c", Config{Mapping: plainMapping, Where: "id > 10"}); err == nil || relay.HintOf(err) == "" {
+		if err := join("c", Config{Mapping: plainMapping, Where: "id > 10"}); err == nil || errclass.HintOf(err) == "" {
 			t.Errorf("another filter: %v", err)
 		}
 	})
@@ -192,15 +195,15 @@ func TestSettle_ADeadLetterThatCannotBeKeptIsBlocked(t *testing.T) {
 	d.create(t, "events", `CREATE TABLE %s (id int PRIMARY KEY, payload text, headers json, sent boolean DEFAULT false)`, "SELECT, UPDATE")
 	d.exec(t, `INSERT INTO `+d.table("events")+` VALUES (1, 'p1', '{"name": "a\u0000b"}'), (2, 'p2', '{"name": "b"}'), (3, 'p3', NULL)`)
 	s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Payload: "payload", Headers: "headers", Sent: Sent{Column: "sent", As: SentFlag}}})
-	rows := fetch(t, s, relay.FetchQuery{}).Rows
-	batch := relay.Settlement{Delivered: refs(rows[2:])}
+	rows := fetch(t, s, storeapi.FetchQuery{}).Rows
+	batch := storeapi.Settlement{Delivered: refs(rows[2:])}
 	for _, r := range rows[:2] {
-		batch.Dead = append(batch.Dead, relay.Death{Ref: r.Ref, Attempts: 1, Class: "permanent", Cause: "bad header"})
+		batch.Dead = append(batch.Dead, storeapi.Death{Ref: r.Ref, Attempts: 1, Class: "permanent", Cause: "bad header"})
 	}
 	if out, err := s.Settle(t.Context(), batch); err != nil || out.Missed != 0 {
 		t.Errorf("%+v, %v", out, err)
 	}
-	if f := fetch(t, s, relay.FetchQuery{}); len(f.Rows) != 0 {
+	if f := fetch(t, s, storeapi.FetchQuery{}); len(f.Rows) != 0 {
 		t.Errorf("to be sent again: %v", payloads(f.Rows))
 	}
 	if n := d.count(t, "SELECT count(*) FROM "+d.table("postrider_dead")+" WHERE topic = 't' AND payload = 'p2'"); n != 1 {
@@ -228,14 +231,14 @@ func TestSettle_ErrorsThatTheDatabaseCannotSpell(t *testing.T) {
 	d.create(t, "events", plain, "SELECT, UPDATE")
 	d.exec(t, `INSERT INTO `+d.table("events")+` (id, subject, payload) VALUES (1, 'clé', 'é'), (2, 'k', 'p')`)
 	s := d.open(t, Config{Table: "events", Mapping: plainMapping})
-	rows := fetch(t, s, relay.FetchQuery{}).Rows
+	rows := fetch(t, s, storeapi.FetchQuery{}).Rows
 	if got := payloads(rows); !slices.Equal(got, []string{"é", "p"}) {
 		t.Fatalf("%q", got)
 	}
 	const text = "refusé … \uFFFD"
-	out, err := s.Settle(t.Context(), relay.Settlement{
-		Marks: []relay.Mark{{Ref: rows[0].Ref, Held: relay.HeldRetry, Error: text}},
-		Dead:  []relay.Death{{Ref: rows[1].Ref, Class: "permanent", Cause: text}},
+	out, err := s.Settle(t.Context(), storeapi.Settlement{
+		Marks: []storeapi.Mark{{Ref: rows[0].Ref, Held: storeapi.HeldRetry, Error: text}},
+		Dead:  []storeapi.Death{{Ref: rows[1].Ref, Class: "permanent", Cause: text}},
 	})
 	if err != nil || out.Missed != 0 {
 		t.Errorf("%+v, %v", out, err)
@@ -252,9 +255,9 @@ func TestFetch_S69_ErrorsQuoteNoRow(t *testing.T) {
 	d.create(t, "events", plain, "SELECT, UPDATE")
 	s := d.open(t, Config{Table: "events", Mapping: plainMapping, Where: "CAST(payload AS integer) > 0"})
 	d.exec(t, `INSERT INTO `+d.table("events")+` (id, payload) VALUES (1, 'secret')`)
-	_, err := s.Fetch(t.Context(), relay.FetchQuery{Rows: 1})
-	if err == nil || strings.Contains(err.Error(), "secret") || !strings.Contains(err.Error(), "22P02") || relay.HintOf(err) == "" {
-		t.Errorf("%v, hint %q", err, relay.HintOf(err))
+	_, err := s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1})
+	if err == nil || strings.Contains(err.Error(), "secret") || !strings.Contains(err.Error(), "22P02") || errclass.HintOf(err) == "" {
+		t.Errorf("%v, hint %q", err, errclass.HintOf(err))
 	}
 }
 
@@ -264,7 +267,7 @@ func TestOpen_AcceptsAPolicyThatShowsEveryRow(t *testing.T) {
 	d.create(t, "events", plain+`; ALTER TABLE %s ENABLE ROW LEVEL SECURITY; CREATE POLICY reads ON %s FOR SELECT USING (true)`, "SELECT, UPDATE")
 	d.insert(t, "events", 1)
 	c := Config{Table: "events", Mapping: plainMapping}
-	if _, err := d.store(t, c).Open(t.Context()); !strings.Contains(relay.HintOf(err), "CREATE POLICY") {
+	if _, err := d.store(t, c).Open(t.Context()); !strings.Contains(errclass.HintOf(err), "CREATE POLICY") {
 		t.Errorf("without a policy for UPDATE: %v", err)
 	}
 	d.exec(t, "CREATE POLICY writes ON "+d.table("events")+" FOR UPDATE USING (true)")
@@ -279,10 +282,10 @@ func TestKeep_NoticesRowLevelSecurityThatComesAfterOpen(t *testing.T) {
 	s := d.open(t, Config{Table: "events", Mapping: plainMapping})
 	d.exec(t, "ALTER TABLE "+d.table("events")+" ENABLE ROW LEVEL SECURITY")
 	_, keepErr := s.Keep(t.Context())
-	_, fetchErr := s.Fetch(t.Context(), relay.FetchQuery{Rows: 1})
+	_, fetchErr := s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1})
 	_, claimErr := s.Compete(t.Context(), 1, nil, nil)
 	for i, err := range []error{keepErr, fetchErr, claimErr} {
-		if err == nil || relay.IsMisconfigured(err) || !strings.Contains(relay.HintOf(err), "CREATE POLICY") {
+		if err == nil || errclass.IsMisconfigured(err) || !strings.Contains(errclass.HintOf(err), "CREATE POLICY") {
 			t.Errorf("call %d: %v", i, err)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 )
 
@@ -24,18 +24,18 @@ type replays struct {
 	prefix string // of identities
 
 	mu      sync.Mutex
-	after   relay.Key // where the next look for held keys begins
-	claimed bool      // the last competing claim was of replayed events
+	after   storeapi.Key // where the next look for held keys begins
+	claimed bool         // the last competing claim was of replayed events
 }
 
 // replayMark is in the upper half of the ids of Postrider's own rows, so that none is also
 // the id of a row of the table.
 const replayMark = 0x7265706c61796564
 
-func isReplay(id relay.RowID) bool { return id.Hi == replayMark }
+func isReplay(id storeapi.RowID) bool { return id.Hi == replayMark }
 
 // restore makes rows of Postrider's own outbox the events that they are copies of.
-func (r *replays) restore(rows []relay.Row) []relay.Row {
+func (r *replays) restore(rows []storeapi.Row) []storeapi.Row {
 	for i := range rows {
 		row := &rows[i]
 		row.ID.Hi, row.Identity = replayMark, row.Headers[operate.IdentityHeader]
@@ -50,14 +50,14 @@ func (r *replays) restore(rows []relay.Row) []relay.Row {
 }
 
 // query is what a fetch asks of Postrider's own store: half of the fetch at most.
-func (r *replays) query(q relay.FetchQuery) relay.FetchQuery {
+func (r *replays) query(q storeapi.FetchQuery) storeapi.FetchQuery {
 	if r == nil {
-		return relay.FetchQuery{Rows: 1}
+		return storeapi.FetchQuery{Rows: 1}
 	}
-	own := relay.FetchQuery{Lanes: q.Lanes, Without: q.Without, WithoutKeys: q.WithoutKeys, Rows: max(q.Rows/2, 1), Bytes: (q.Bytes + 1) / 2}
+	own := storeapi.FetchQuery{Lanes: q.Lanes, Without: q.Without, WithoutKeys: q.WithoutKeys, Rows: max(q.Rows/2, 1), Bytes: (q.Bytes + 1) / 2}
 	for _, id := range q.Skip {
 		if isReplay(id) {
-			own.Skip = append(own.Skip, relay.IntID(id.Int()))
+			own.Skip = append(own.Skip, storeapi.IntID(id.Int()))
 		}
 	}
 	return own
@@ -65,7 +65,7 @@ func (r *replays) query(q relay.FetchQuery) relay.FetchQuery {
 
 // take puts the answer to query into out. It returns the query for the table, and whether
 // the fetch has room for it.
-func (r *replays) take(own relay.Fetched, q relay.FetchQuery, out *relay.Fetched) (rest relay.FetchQuery, room bool) {
+func (r *replays) take(own storeapi.Fetched, q storeapi.FetchQuery, out *storeapi.Fetched) (rest storeapi.FetchQuery, room bool) {
 	if r == nil {
 		return q, true
 	}
@@ -86,9 +86,9 @@ func (r *replays) take(own relay.Fetched, q relay.FetchQuery, out *relay.Fetched
 
 // readKeys answers for a key with its held replays, and when there are none with the rows
 // of the table. Events without a key are independent, and come from both.
-func (r *replays) readKeys(ctx context.Context, keys []relay.Key, limit int,
-	table func(context.Context, []relay.Key, int) ([]relay.KeyRead, error),
-) ([]relay.KeyRead, error) {
+func (r *replays) readKeys(ctx context.Context, keys []storeapi.Key, limit int,
+	table func(context.Context, []storeapi.Key, int) ([]storeapi.KeyRead, error),
+) ([]storeapi.KeyRead, error) {
 	own, err := r.own.ReadKeys(ctx, keys, limit)
 	if err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func (r *replays) readKeys(ctx context.Context, keys []relay.Key, limit int,
 }
 
 // heldKeys returns the next page of keys with a held replay that nobody waits for.
-func (r *replays) heldKeys(ctx context.Context, limit int) (keys []relay.Key, err error) {
+func (r *replays) heldKeys(ctx context.Context, limit int) (keys []storeapi.Key, err error) {
 	r.mu.Lock()
 	after := r.after
 	r.mu.Unlock()
@@ -121,21 +121,21 @@ func (r *replays) heldKeys(ctx context.Context, limit int) (keys []relay.Key, er
 }
 
 // settle records the outcomes of replayed events, and returns the rest of the batch.
-func (r *replays) settle(ctx context.Context, batch relay.Settlement) (rest relay.Settlement, _ relay.Settled, _ error) {
+func (r *replays) settle(ctx context.Context, batch storeapi.Settlement) (rest storeapi.Settlement, _ storeapi.Settled, _ error) {
 	if r == nil {
-		return batch, relay.Settled{}, nil
+		return batch, storeapi.Settled{}, nil
 	}
 	own := ownPart(batch)
-	rest = only(batch, func(id relay.RowID) bool { return !isReplay(id) })
+	rest = only(batch, func(id storeapi.RowID) bool { return !isReplay(id) })
 	if len(own.Delivered)+len(own.Marks)+len(own.Dead) == 0 {
-		return rest, relay.Settled{}, nil
+		return rest, storeapi.Settled{}, nil
 	}
 	settled, err := r.own.Settle(ctx, own)
 	return rest, settled, err
 }
 
 // ownPart is what a settlement says about replayed events, under their own ids.
-func ownPart(batch relay.Settlement) relay.Settlement {
+func ownPart(batch storeapi.Settlement) storeapi.Settlement {
 	own := only(batch, isReplay)
 	for i := range own.Delivered {
 		own.Delivered[i].ID.Hi = 0
@@ -155,9 +155,9 @@ func ownPart(batch relay.Settlement) relay.Settlement {
 // compete takes turns between replayed events and the table, so that neither waits for
 // all of the other.
 func (r *replays) compete(ctx context.Context, limit int, without []string,
-	publish func(context.Context, []relay.Row) relay.Settlement, table func() (int, error),
+	publish func(context.Context, []storeapi.Row) storeapi.Settlement, table func() (int, error),
 ) (n int, err error) {
-	claimer, ok := r.own.(relay.Claimer)
+	claimer, ok := r.own.(storeapi.Claimer)
 	if !ok {
 		return table()
 	}
@@ -170,7 +170,7 @@ func (r *replays) compete(ctx context.Context, limit int, without []string,
 			return n, err
 		}
 	}
-	n, err = claimer.Compete(ctx, limit, without, func(ctx context.Context, rows []relay.Row) relay.Settlement {
+	n, err = claimer.Compete(ctx, limit, without, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
 		return ownPart(publish(ctx, r.restore(slices.Clone(rows))))
 	})
 	if n == 0 && err == nil && !tableFirst {

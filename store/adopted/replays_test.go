@@ -9,10 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
 )
 
@@ -31,8 +33,8 @@ func TestDelete_AReplayIsTheSameEvent(t *testing.T) {
 	everyKindWith(t, "postgres mariadb", func(t *testing.T, d *database) {
 		s := d.open(t, deletingTable(t, d))
 		d.fill(t, "id, payload, headers", `7, 'small', '{"a": "b", "Content-Type": "text/plain"}'`, "8, '', NULL", "9, NULL, NULL", "10, '"+strings.Repeat("x", 2*keptPayload)+"', NULL")
-		describe := func(rows []relay.Row) string {
-			return fmt.Sprint(xslices.Map(rows, func(r relay.Row) string {
+		describe := func(rows []storeapi.Row) string {
+			return fmt.Sprint(xslices.Map(rows, func(r storeapi.Row) string {
 				return fmt.Sprint(r.Identity, r.EventID, r.Key, r.Type, r.ContentType, r.Headers, r.Created.Unix(), len(r.Payload), r.Payload == nil)
 			}))
 		}
@@ -60,11 +62,11 @@ func TestDelete_DroppedRowsAndReplaysHaveTheNoteInTheHistory(t *testing.T) {
 	s := d.open(t, deletingTable(t, d))
 	d.fill(t, "id, payload", "1, 'a'", "2, 'b'")
 	settleAndDrop := func(dropped int) {
-		rows := refs(fetch(t, s, relay.FetchQuery{}).Rows)
-		_, err := s.Settle(t.Context(), relay.Settlement{Delivered: rows, Dropped: rows[dropped : dropped+1]})
+		rows := refs(fetch(t, s, storeapi.FetchQuery{}).Rows)
+		_, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: rows, Dropped: rows[dropped : dropped+1]})
 		must(t, err)
 		causes := xslices.Map(list(t, s, operate.Delivered), func(e operate.Event) string { return e.Cause })
-		if len(causes) != 2 || causes[dropped] != relay.DroppedNote || causes[1-dropped] != "" {
+		if len(causes) != 2 || causes[dropped] != storeapi.DroppedNote || causes[1-dropped] != "" {
 			t.Errorf("row %d was dropped, and the history has the notes %q", dropped, causes)
 		}
 	}
@@ -78,32 +80,32 @@ func TestDelete_RowsWaitBehindAHeldReplay(t *testing.T) {
 	everyKind(t, func(t *testing.T, d *database) {
 		s := d.open(t, deletingTable(t, d))
 		d.fill(t, "id, payload", "1, 'old'")
-		settle(t, s, die(fetch(t, s, relay.FetchQuery{}).Rows[0]))
+		settle(t, s, die(fetch(t, s, storeapi.FetchQuery{}).Rows[0]))
 		expect(t, "retried", act(t, s, operate.RetryDead), "1")
 		d.fill(t, "id, at, payload, subject", "1, 1700000001, 'new', 'k'", "2, 1700000001, 'other key', 'j'")
 
-		rows := fetch(t, s, relay.FetchQuery{}).Rows
+		rows := fetch(t, s, storeapi.FetchQuery{}).Rows
 		expect(t, "fetched", payloads(rows), "[old new other key]")
-		expect(t, "beside the replay in flight", payloads(fetch(t, s, relay.FetchQuery{Skip: []relay.RowID{rows[0].ID}}).Rows), "[new other key]")
-		settle(t, s, relay.Settlement{Marks: []relay.Mark{{Ref: rows[0].Ref, Held: relay.HeldBlocked, Attempts: 1}}})
-		f := fetch(t, s, relay.FetchQuery{})
+		expect(t, "beside the replay in flight", payloads(fetch(t, s, storeapi.FetchQuery{Skip: []storeapi.RowID{rows[0].ID}}).Rows), "[new other key]")
+		settle(t, s, storeapi.Settlement{Marks: []storeapi.Mark{{Ref: rows[0].Ref, Held: storeapi.HeldBlocked, Attempts: 1}}})
+		f := fetch(t, s, storeapi.FetchQuery{})
 		if expect(t, "beside the blocked replay", fmt.Sprint(payloads(f.Rows), len(f.Closed)), "[other key] 1"); len(f.Closed) != 1 {
 			return
 		}
-		settle(t, s, relay.Settlement{Marks: []relay.Mark{{Ref: f.Closed[0].Ref, Held: relay.HeldBehind, Keep: true}}})
-		read := func() relay.KeyRead {
-			reads, err := s.ReadKeys(t.Context(), []relay.Key{rows[0].Key}, 10)
+		settle(t, s, storeapi.Settlement{Marks: []storeapi.Mark{{Ref: f.Closed[0].Ref, Held: storeapi.HeldBehind, Keep: true}}})
+		read := func() storeapi.KeyRead {
+			reads, err := s.ReadKeys(t.Context(), []storeapi.Key{rows[0].Key}, 10)
 			must(t, err)
 			return reads[0]
 		}
 		expect(t, "blocked", fmt.Sprint(read().Blocked, payloads(read().Rows)), "true []")
 
 		expect(t, "retried by an operator", act(t, s, operate.Retry), "1")
-		expect(t, "due", fetch(t, s, relay.FetchQuery{}).Due, "[{t k}]")
+		expect(t, "due", fetch(t, s, storeapi.FetchQuery{}).Due, "[{t k}]")
 		for _, want := range []string{"[old]", "[new]"} {
 			next := read().Rows
 			expect(t, "next of the key", payloads(next), want)
-			settle(t, s, relay.Settlement{Delivered: refs(next)})
+			settle(t, s, storeapi.Settlement{Delivered: refs(next)})
 		}
 		expect(t, "open", read().Open, "true")
 	})
@@ -116,9 +118,9 @@ func TestDelete_CompetingClaimsSendReplaysToo(t *testing.T) {
 		claim := func() (sent []string) {
 			for n := 1; n > 0; {
 				var err error
-				n, err = s.Compete(t.Context(), 1, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+				n, err = s.Compete(t.Context(), 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 					sent = append(sent, string(rows[0].Payload)+strings.TrimPrefix(rows[0].Identity, s.table.IdentityPrefix))
-					return relay.Settlement{Delivered: refs(rows)}
+					return storeapi.Settlement{Delivered: refs(rows)}
 				})
 				must(t, err)
 			}
@@ -152,11 +154,11 @@ func TestDelete_GoesOnWithoutThePrivilegeForTheHistory(t *testing.T) {
 		d.exec(t, "REVOKE INSERT ON "+d.table("postrider_delivered")+" FROM "+d.quote(d.role))
 		d.fill(t, "id, payload", "1, 'a'")
 		server, err := s.Open(t.Context())
-		if err != nil || !slices.ContainsFunc(server.Findings, func(f relay.Finding) bool { return strings.Contains(f.Problem, "cannot be replayed") }) {
+		if err != nil || !slices.ContainsFunc(server.Findings, func(f driver.Finding) bool { return strings.Contains(f.Problem, "cannot be replayed") }) {
 			t.Fatalf("%+v, %v", server.Findings, err)
 		}
-		out, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(fetch(t, s, relay.FetchQuery{}).Rows)})
-		if err != nil || !errors.Is(out.History, relay.ErrNoHistory) || d.column(t, "id") != "" {
+		out, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(fetch(t, s, storeapi.FetchQuery{}).Rows)})
+		if err != nil || !errors.Is(out.History, errclass.ErrNoHistory) || d.column(t, "id") != "" {
 			t.Errorf("%s: %+v, %v", d.dialect, out, err)
 		}
 	}
@@ -167,8 +169,8 @@ func TestDelete_ARowThatTheHistoryRefusesCostsNoOtherItsCopy(t *testing.T) {
 	d := migratedPostgres(t)
 	s := d.open(t, deletingTable(t, d))
 	d.fill(t, "id, payload, headers", "1, 'a', NULL", `2, 'b', '{"nul": "\u0000"}'`, "3, 'c', NULL")
-	out, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(fetch(t, s, relay.FetchQuery{}).Rows)})
-	if err != nil || !errors.Is(out.History, relay.ErrNoHistory) {
+	out, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(fetch(t, s, storeapi.FetchQuery{}).Rows)})
+	if err != nil || !errors.Is(out.History, errclass.ErrNoHistory) {
 		t.Errorf("%+v, %v", out, err)
 	}
 	expect(t, "in the history", xslices.Map(list(t, s, operate.Delivered), func(e operate.Event) string { return e.Row }), "[1 3]")

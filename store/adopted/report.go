@@ -11,8 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/cursor"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
@@ -23,17 +25,17 @@ import (
 // reportRows bounds each count.
 const reportRows = 100_000
 
-// Report implements relay.Reporter: the counts of the adopted table, with Postrider's dead letters.
-func (s *Store) Report(ctx context.Context) (relay.Report, error) {
+// Report implements storeapi.Reporter: the counts of the adopted table, with Postrider's dead letters.
+func (s *Store) Report(ctx context.Context) (driver.Report, error) {
 	sess, err := s.open()
 	if err != nil {
-		return relay.Report{}, err
+		return driver.Report{}, err
 	}
 	own, err := s.cfg.Own.Report(ctx)
 	if err != nil {
 		return own, err
 	}
-	var report relay.Report
+	var report driver.Report
 	err = sess.floors.read(ctx, sess.floors.wanted.Load(), func(f *floor) error {
 		report = own
 		report.Topics, report.LeftOut = slices.Clone(own.Topics), slices.Clone(own.LeftOut)
@@ -45,7 +47,7 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 	if err == nil {
 		err = sess.counter.countHeld(ctx, &report)
 	}
-	slices.SortFunc(report.Topics, func(a, b relay.TopicReport) int { return cmp.Compare(a.Topic, b.Topic) })
+	slices.SortFunc(report.Topics, func(a, b driver.TopicReport) int { return cmp.Compare(a.Topic, b.Topic) })
 	return report, s.pool.Wrap("report on", err)
 }
 
@@ -61,16 +63,16 @@ type counter struct {
 }
 
 // topicOf returns a topic's part of a report.
-func topicOf(r *relay.Report, name string) *relay.TopicReport {
-	i := slices.IndexFunc(r.Topics, func(t relay.TopicReport) bool { return t.Topic == name })
+func topicOf(r *driver.Report, name string) *driver.TopicReport {
+	i := slices.IndexFunc(r.Topics, func(t driver.TopicReport) bool { return t.Topic == name })
 	if i < 0 {
 		i = len(r.Topics)
-		r.Topics = append(r.Topics, relay.TopicReport{Topic: name})
+		r.Topics = append(r.Topics, driver.TopicReport{Topic: name})
 	}
 	return &r.Topics[i]
 }
 
-func (ct *counter) countPending(ctx context.Context, f *floor, report *relay.Report) error {
+func (ct *counter) countPending(ctx context.Context, f *floor, report *driver.Report) error {
 	now, err := ct.pool.Now(ctx, ct.pool.DB)
 	if err != nil {
 		return err
@@ -84,7 +86,7 @@ func (ct *counter) countPending(ctx context.Context, f *floor, report *relay.Rep
 	return err
 }
 
-func (ct *counter) countScan(ctx context.Context, way query.Scan, now time.Time, report *relay.Report) error {
+func (ct *counter) countScan(ctx context.Context, way query.Scan, now time.Time, report *driver.Report) error {
 	m := ct.table.Mapping
 	st := ct.table.Dialect.NewStmt()
 	st.Add("SELECT topic, past, available, min(created), count(*) FROM (SELECT ", ct.table.Topic(), " AS topic, CASE WHEN ")
@@ -122,7 +124,7 @@ func (ct *counter) countScan(ctx context.Context, way query.Scan, now time.Time,
 	return err
 }
 
-func (ct *counter) countHeld(ctx context.Context, report *relay.Report) error {
+func (ct *counter) countHeld(ctx context.Context, report *driver.Report) error {
 	text := "SELECT topic, held, count(*), count(DISTINCT name) FROM (SELECT h.topic, h.held, h.key AS name FROM " + ct.table.HoldTable + " h WHERE h.source = " +
 		ct.table.Dialect.Literal(ct.table.Source) + " AND h.held IS NOT NULL AND " + ct.holds.Alive() + " LIMIT " + strconv.Itoa(reportRows) + ") o GROUP BY topic, held"
 	type group struct {
@@ -136,7 +138,7 @@ func (ct *counter) countHeld(ctx context.Context, report *relay.Report) error {
 	for _, g := range groups {
 		topicOf(report, g.topic).HeldEvents += g.rows
 		report.HeldEvents += g.rows
-		if g.held == string(relay.HeldBlocked) {
+		if g.held == string(storeapi.HeldBlocked) {
 			report.BlockedKeys += g.keys
 		}
 	}
@@ -219,7 +221,7 @@ func (ct *counter) omissions(ctx context.Context, f *floor, all bool) (list []om
 }
 
 // countLeftOut adds the rows that are left out to a report.
-func (ct *counter) countLeftOut(ctx context.Context, f *floor, report *relay.Report, all bool) error {
+func (ct *counter) countLeftOut(ctx context.Context, f *floor, report *driver.Report, all bool) error {
 	list, err := ct.omissions(ctx, f, all)
 	if err != nil {
 		return err
@@ -233,7 +235,7 @@ func (ct *counter) countLeftOut(ctx context.Context, f *floor, report *relay.Rep
 		report.Estimated = report.Estimated || t.incomplete
 		if t.rows > 0 {
 			report.LeftOutEvents += t.rows
-			report.LeftOut = append(report.LeftOut, relay.LeftOut{Events: t.rows, Reason: o.reason, Hint: o.hint})
+			report.LeftOut = append(report.LeftOut, driver.LeftOut{Events: t.rows, Reason: o.reason, Hint: o.hint})
 		}
 		oldest = earlier(oldest, t.oldest)
 	}
@@ -322,7 +324,7 @@ type Preview struct {
 func Check(ctx context.Context, c Config) (Preview, error) {
 	d, err := dialect.Of(c.Dialect)
 	if err != nil {
-		return Preview{}, relay.Misconfigured(err)
+		return Preview{}, errclass.Misconfigured(err)
 	}
 	c = c.withDefaults()
 	if err := c.validate(); err != nil {

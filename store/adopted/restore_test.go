@@ -8,9 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/adopted/internal/ledger"
 )
 
@@ -49,11 +53,11 @@ func afterRestore(t *testing.T, test func(t *testing.T, n *numbered, witness, id
 
 func TestRestore_RelaysWaitForOneThatRemembers(t *testing.T) {
 	afterRestore(t, func(t *testing.T, n *numbered, witness, idle *Store) {
-		if f, err := idle.Fetch(t.Context(), relay.FetchQuery{Rows: 10}); !errors.Is(err, ledger.ErrMoved) {
+		if f, err := idle.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10}); !errors.Is(err, ledger.ErrMoved) {
 			t.Fatalf("the idle relay has fetched %q (%v), want it to wait", payloads(f.Rows), err)
 		}
 		newcomer := n.open(t, n.config)
-		if _, err := newcomer.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "new"}, Claim: relay.ClaimLanes}); !errors.Is(err, ledger.ErrMoved) {
+		if _, err := newcomer.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "new"}, Claim: spec.ClaimLanes}); !errors.Is(err, ledger.ErrMoved) {
 			t.Fatalf("a new relay joins with %v, want it to wait", err)
 		}
 		_, err := witness.Open(t.Context())
@@ -67,14 +71,14 @@ func TestRestore_RelaysWaitForOneThatRemembers(t *testing.T) {
 func TestRestore_ALoneDrainWarnsAndGoesOn(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	for _, db := range []relay.Database{{Claim: relay.ClaimLanes}, {Claim: relay.ClaimCompeting}} {
+	for _, db := range []spec.Database{{Claim: spec.ClaimLanes}, {Claim: spec.ClaimCompeting}} {
 		t.Run(fmt.Sprint(db.Claim), func(t *testing.T) {
 			afterRestore(t, func(t *testing.T, n *numbered, _, _ *Store) {
 				n.exec(t, "DELETE FROM "+n.table("postrider_relay"))
 				var log strings.Builder
-				r, err := relay.New(relay.Config{
-					Databases: []relay.Database{{Name: "shop", Store: n.store(t, n.config), Claim: db.Claim}},
-					Brokers:   map[string]relay.Broker{"default": new(discardingBroker)}, Routes: []relay.Route{{}},
+				r, err := relay.New(spec.Config{
+					Databases: []spec.Database{{Name: "shop", Store: n.store(t, n.config), Claim: db.Claim}},
+					Brokers:   map[string]driver.Broker{"default": new(discardingBroker)}, Routes: []spec.Route{{}},
 					Logger: slog.New(slog.NewTextHandler(&log, nil)),
 				})
 				must(t, err)
@@ -101,7 +105,7 @@ func TestRestore_OptimizeTableIsNoRestore(t *testing.T) {
 		n.exec(t, "OPTIMIZE TABLE "+n.table("postrider_progress"))
 	}
 	s := n.open(t, n.config)
-	fence, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "first"}, Claim: relay.ClaimLanes})
+	fence, err := s.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "first"}, Claim: spec.ClaimLanes})
 	must(t, err)
 	_, err = s.Renew(t.Context(), fence, nil)
 	must(t, err)
@@ -118,8 +122,8 @@ func TestRestore_OptimizeTableIsNoRestore(t *testing.T) {
 	must(t, err)
 	optimize()
 	n.write(3, "c")
-	_, err = s.Fetch(t.Context(), relay.FetchQuery{Rows: 10})
-	expect(t, "beside another relay", relay.TroubleOf(err), "database: restored or moved")
+	_, err = s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10})
+	expect(t, "beside another relay", errclass.TroubleOf(err), "database: restored or moved")
 }
 
 // A relay that still finds its last entry knows nothing of the entries that others made later.
@@ -141,14 +145,14 @@ func TestRestore_IsNotTakenForOptimizeTable(t *testing.T) {
 			n := newNumbered(t, newMariaDB(t))
 			n.reset(t, SentFlag, "at")
 			n.write(1001, "a") // beyond the page that a relay reads when it joins
-			s, fence := n.open(t, n.config), relay.Fence{Instance: "first"}
+			s, fence := n.open(t, n.config), driver.Fence{Instance: "first"}
 			for step := range strings.FieldsSeq(steps) {
 				var err error
 				switch step {
 				case "join":
-					fence, err = s.Join(t.Context(), relay.Member{Fence: fence, Claim: relay.ClaimLanes})
+					fence, err = s.Join(t.Context(), driver.Member{Fence: fence, Claim: spec.ClaimLanes})
 				case "compete":
-					fence, err = s.Join(t.Context(), relay.Member{Fence: fence, Claim: relay.ClaimCompeting})
+					fence, err = s.Join(t.Context(), driver.Member{Fence: fence, Claim: spec.ClaimCompeting})
 				case "renew":
 					_, err = s.Renew(t.Context(), fence, nil)
 				case "publish":
@@ -166,9 +170,9 @@ func TestRestore_IsNotTakenForOptimizeTable(t *testing.T) {
 			time.Sleep(time.Second) // MySQL dates tables in whole seconds
 			n.exec(t, "OPTIMIZE TABLE "+n.table("postrider_progress"))
 			n.write(1002, "c")
-			f, err := s.Fetch(t.Context(), relay.FetchQuery{Rows: 10})
-			if !errors.Is(err, ledger.ErrMoved) || !strings.Contains(relay.HintOf(err), "set the table's sequence") {
-				t.Errorf("fetched %q (%v; %s), want a warning of a restore", payloads(f.Rows), err, relay.HintOf(err))
+			f, err := s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10})
+			if !errors.Is(err, ledger.ErrMoved) || !strings.Contains(errclass.HintOf(err), "set the table's sequence") {
+				t.Errorf("fetched %q (%v; %s), want a warning of a restore", payloads(f.Rows), err, errclass.HintOf(err))
 			}
 		})
 	}

@@ -7,15 +7,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/retention"
 )
 
 // keep keeps house once, without waiting for the rest after the last time.
-func keep(t testing.TB, s *Store) relay.Kept {
+func keep(t testing.TB, s *Store) storeapi.Kept {
 	t.Helper()
 	s.pruning.Next = time.Time{}
 	kept, err := s.Keep(t.Context())
@@ -45,11 +46,11 @@ func (d *database) left(t testing.TB, table string) string {
 // bury makes a dead letter of each row with that payload.
 func bury(t testing.TB, s *Store, payload string) {
 	t.Helper()
-	for _, r := range fetch(t, s, relay.FetchQuery{}).Rows {
+	for _, r := range fetch(t, s, storeapi.FetchQuery{}).Rows {
 		if string(r.Payload) != payload {
 			continue
 		}
-		if _, err := s.Settle(t.Context(), relay.Settlement{Dead: []relay.Death{{Ref: r.Ref, Class: "permanent", Cause: "no"}}}); err != nil {
+		if _, err := s.Settle(t.Context(), storeapi.Settlement{Dead: []storeapi.Death{{Ref: r.Ref, Class: "permanent", Cause: "no"}}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -185,7 +186,7 @@ func TestPrune_RefusesWhatCannotWork(t *testing.T) {
 		c := pruned("events", PrunePartitions)
 		c.Dialect = outbox.Postgres
 		change(&c)
-		if _, err := New(c); !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), want) {
+		if _, err := New(c); !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("no %q in %v", want, err)
 		}
 	}
@@ -202,8 +203,8 @@ func TestPrune_RefusesWhatCannotWork(t *testing.T) {
 		cfg := pruned(want[:3], c.how)
 		cfg.Mapping.CreatedAt = "at"
 		d.create(t, cfg.Table, "CREATE TABLE %s (id int, at date, PRIMARY KEY (id, at), payload text, sent_at "+c.rest, "SELECT, UPDATE")
-		if _, err := d.store(t, cfg).Open(t.Context()); !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), want) || relay.HintOf(err) == "" {
-			t.Errorf("no %q in %v, hint %q", want, err, relay.HintOf(err))
+		if _, err := d.store(t, cfg).Open(t.Context()); !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), want) || errclass.HintOf(err) == "" {
+			t.Errorf("no %q in %v, hint %q", want, err, errclass.HintOf(err))
 		}
 	}
 }
@@ -225,7 +226,7 @@ func TestOpen_RefusesToDeleteWhereThatCascadesToOtherEvents(t *testing.T) {
 		deleting := pruned("chained", "")
 		deleting.Mapping.Sent = Sent{As: SentDelete}
 		for _, c := range []Config{pruned("chained", PruneRows), deleting} {
-			if _, err := d.store(t, c).Open(t.Context()); !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), "CASCADE") {
+			if _, err := d.store(t, c).Open(t.Context()); !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), "CASCADE") {
 				t.Errorf("%+v: %v", c.Mapping.Sent, err)
 			}
 		}

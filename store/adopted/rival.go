@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 	"github.com/postrider/postrider/store/adopted/internal/recent"
@@ -24,13 +25,13 @@ type rivalDetector struct {
 	seen recent.Flag
 
 	mu     sync.Mutex
-	shared bool                    // other relays are alive
-	lanes  relay.Lanes             // this relay's share
-	failed bool                    // a settlement failed, and may have committed all the same
-	marked map[relay.RowID]bool    // the last sample, or nil if it no longer applies
-	lowest *query.Row              // the last row of that sample, if the table had more
-	had    [2]map[relay.RowID]bool // the rows settled since the last sample, and before it
-	next   time.Time               // when the next sample is allowed
+	shared bool                       // other relays are alive
+	lanes  driver.Lanes               // this relay's share
+	failed bool                       // a settlement failed, and may have committed all the same
+	marked map[storeapi.RowID]bool    // the last sample, or nil if it no longer applies
+	lowest *query.Row                 // the last row of that sample, if the table had more
+	had    [2]map[storeapi.RowID]bool // the rows settled since the last sample, and before it
+	next   time.Time                  // when the next sample is allowed
 }
 
 const (
@@ -53,8 +54,8 @@ func (r *rivalDetector) setMembers(n int) {
 }
 
 // setLanes records the lanes of a fetch; nil is all of them.
-func (r *rivalDetector) setLanes(of *relay.Lanes) {
-	lanes := relay.AllLanes
+func (r *rivalDetector) setLanes(of *driver.Lanes) {
+	lanes := storeapi.AllLanes
 	if of != nil {
 		lanes = *of
 	}
@@ -67,14 +68,14 @@ func (r *rivalDetector) setLanes(of *relay.Lanes) {
 }
 
 // settling records rows before this relay marks them.
-func (r *rivalDetector) settling(refs []relay.Ref) {
+func (r *rivalDetector) settling(refs []storeapi.Ref) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.had[0]) > maxHad {
 		r.marked, r.had[0], r.had[1] = nil, nil, r.had[0]
 	}
 	if r.had[0] == nil {
-		r.had[0] = map[relay.RowID]bool{}
+		r.had[0] = map[storeapi.RowID]bool{}
 	}
 	for _, ref := range refs {
 		r.had[0][ref.ID] = true
@@ -92,14 +93,14 @@ func (r *rivalDetector) settled(vanished bool, err error) {
 }
 
 // findings takes a sample if one is due, and reports a recent sign.
-func (r *rivalDetector) findings(ctx context.Context, sess *session, joined bool) ([]relay.Finding, error) {
+func (r *rivalDetector) findings(ctx context.Context, sess *session, joined bool) ([]driver.Finding, error) {
 	if sess.cursor != nil || !joined {
 		return nil, nil
 	}
 	if err := r.sample(ctx, sess); err != nil || !r.seen.Raised() {
 		return nil, err
 	}
-	return []relay.Finding{{
+	return []driver.Finding{{
 		Problem: "table " + sess.table.Source + ": something else marks its rows as sent or deletes them, and rows that it marks or deletes first are never sent",
 		Hint:    "turn off the application's own dispatcher or completion of events, or exclude its rows with where",
 	}}, nil
@@ -134,12 +135,12 @@ func (r *rivalDetector) sample(ctx context.Context, sess *session) (err error) {
 
 // compare looks for rows that were marked since the last sample, and keeps the new one.
 func (r *rivalDetector) compare(rows []query.Row) {
-	marked := map[relay.RowID]bool{}
+	marked := map[storeapi.RowID]bool{}
 	for _, f := range rows {
 		marked[f.ID] = f.Label != ""
 		was, sampled := r.marked[f.ID]
 		fresh := r.marked != nil && f.Label == labelSent && !was && (sampled || r.lowest == nil || f.Place > r.lowest.Place)
-		ours := !r.shared || r.lanes.Has(relay.LaneOf(f.Key.Key, f.EventID))
+		ours := !r.shared || r.lanes.Has(storeapi.LaneOf(f.Key.Key, f.EventID))
 		if fresh && ours && !r.had[0][f.ID] && !r.had[1][f.ID] {
 			r.seen.Raise()
 		}

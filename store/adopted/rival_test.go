@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // contestedTable creates a table for the relay and its rival, and returns its configuration.
@@ -48,9 +50,9 @@ func TestRival_DeletesARowInFlight(t *testing.T) {
 	s := d.open(t, config)
 	join(t, s)
 	d.fill(t, "id, payload, at", "1, 'a', '2020-01-01 00:00:01'")
-	rows := fetch(t, s, relay.FetchQuery{}).Rows
+	rows := fetch(t, s, storeapi.FetchQuery{}).Rows
 	d.exec(t, "DELETE FROM events")
-	_, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(rows)})
+	_, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(rows)})
 	must(t, err)
 	expect(t, "warning", warnsOfRival(t, s), "true")
 }
@@ -60,13 +62,13 @@ func TestRival_IsNotAnotherRelay(t *testing.T) {
 	d := newSQLite(t)
 	config := contestedTable(t, d, Sent{Column: "done", As: SentFlag})
 	s := d.open(t, config)
-	fence, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "first"}, Claim: relay.ClaimLanes})
+	fence, err := s.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "first"}, Claim: spec.ClaimLanes})
 	must(t, err)
 	other := d.open(t, config)
 	join(t, other)
 	_, err = s.Renew(t.Context(), fence, nil)
 	must(t, err)
-	fetch(t, s, relay.FetchQuery{Lanes: &relay.Lanes{}})
+	fetch(t, s, storeapi.FetchQuery{Lanes: &driver.Lanes{}})
 	expect(t, "before", warnsOfRival(t, s), "false")
 	d.fill(t, "id, payload, at", "1, 'a', '2020-01-01 00:00:01'")
 	expect(t, "delivered", payloads(deliver(t, other)), "[a]")

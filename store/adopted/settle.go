@@ -11,9 +11,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 	"github.com/postrider/postrider/store/adopted/internal/query"
@@ -21,16 +22,16 @@ import (
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
-// Settle implements relay.Store, in one transaction: it reads the rows that are
+// Settle implements storeapi.Store, in one transaction: it reads the rows that are
 // named, leaves alone those that are not as named, and writes the outcomes of the
 // others: into the adopted table what shows that an event was sent, into ours the rest.
 //
 // If a trigger or a constraint of the adopted table refuses a row, it is done once more
 // with care.
-func (s *Store) Settle(ctx context.Context, batch relay.Settlement) (relay.Settled, error) {
+func (s *Store) Settle(ctx context.Context, batch storeapi.Settlement) (storeapi.Settled, error) {
 	sess, err := s.open()
 	if err != nil {
-		return relay.Settled{}, err
+		return storeapi.Settled{}, err
 	}
 	s.pool.Settling(len(batch.Delivered) + len(batch.Marks) + len(batch.Dead))
 	sess.recordLateGap(ctx)
@@ -45,7 +46,7 @@ func (s *Store) Settle(ctx context.Context, batch relay.Settlement) (relay.Settl
 	}
 	s.rival.settled(w.vanished, errors.Join(err, w.stuck))
 	if err != nil {
-		return relay.Settled{}, s.pool.Wrap("settle events of", err)
+		return storeapi.Settled{}, s.pool.Wrap("settle events of", err)
 	}
 	sess.cursor.Settled(ctx, len(batch.Delivered))
 	if len(w.batch.Marks) > 0 {
@@ -53,13 +54,13 @@ func (s *Store) Settle(ctx context.Context, batch relay.Settlement) (relay.Settl
 	}
 	// All is committed, and when the caller repeats the settlement there is nothing
 	// left to do. The error is for its log.
-	return relay.Settled{Missed: replayed.Missed + w.missed, History: cmp.Or(w.unkept, replayed.History)}, s.pool.Wrap("settle events of", w.stuck)
+	return storeapi.Settled{Missed: replayed.Missed + w.missed, History: cmp.Or(w.unkept, replayed.History)}, s.pool.Wrap("settle events of", w.stuck)
 }
 
 // settlement is one settlement under way.
 type settlement struct {
 	*session
-	batch   relay.Settlement
+	batch   storeapi.Settlement
 	careful bool
 	fetched bool // of a relay's fetch
 	claimed bool // of a competing claim: if it fails, its events are sent again
@@ -67,7 +68,7 @@ type settlement struct {
 	refused bool // attempt has met a refusal
 
 	tx       *sql.Tx
-	rows     map[relay.RowID][]*settledRow
+	rows     map[storeapi.RowID][]*settledRow
 	now      time.Time
 	missed   int
 	ended    []*query.Row // delivered or dead
@@ -115,7 +116,7 @@ func (w *settlement) run(ctx context.Context, tx *sql.Tx) error {
 		return err
 	}
 	// A dead row without a digest is compared with nothing, and may be too large to load.
-	whole, unseen := slices.Clone(w.batch.Delivered), []relay.Ref(nil)
+	whole, unseen := slices.Clone(w.batch.Delivered), []storeapi.Ref(nil)
 	for _, d := range w.batch.Dead {
 		if d.Digest == 0 {
 			unseen = append(unseen, d.Ref)
@@ -129,8 +130,8 @@ func (w *settlement) run(ctx context.Context, tx *sql.Tx) error {
 	if err := w.readEnded(ctx, unseen, query.ForCopy); err != nil {
 		return err
 	}
-	marked := xslices.Map(w.batch.Marks, func(m relay.Mark) relay.Ref { return m.Ref })
-	if err := w.readRows(ctx, slices.DeleteFunc(marked, func(ref relay.Ref) bool { return w.find(ref) != nil }), query.Inline(ctx), ""); err != nil {
+	marked := xslices.Map(w.batch.Marks, func(m storeapi.Mark) storeapi.Ref { return m.Ref })
+	if err := w.readRows(ctx, slices.DeleteFunc(marked, func(ref storeapi.Ref) bool { return w.find(ref) != nil }), query.Inline(ctx), ""); err != nil {
 		return err
 	}
 	if err := w.nameEnding(ctx, slices.Concat(whole, unseen)); err != nil {
@@ -160,7 +161,7 @@ func (w *settlement) run(ctx context.Context, tx *sql.Tx) error {
 	}
 	for _, ref := range w.batch.Dropped {
 		if row := w.find(ref); row != nil && row.Held != heldSent {
-			row.LastError = relay.DroppedNote
+			row.LastError = storeapi.DroppedNote
 		}
 	}
 	if err := w.keepHistory(ctx, gone); err != nil {
@@ -176,7 +177,7 @@ func (w *settlement) run(ctx context.Context, tx *sql.Tx) error {
 }
 
 // changed reports whether a row holds other content than was read, or a later event with its id.
-func (w *settlement) changed(r *settledRow, read relay.Ref) bool {
+func (w *settlement) changed(r *settledRow, read storeapi.Ref) bool {
 	digest := r.Digest
 	if w.fetched || w.claimed {
 		digest = r.Event().Digest
@@ -185,13 +186,13 @@ func (w *settlement) changed(r *settledRow, read relay.Ref) bool {
 }
 
 // read reads the named rows that are unsent, with what we know of them.
-func (w *settlement) read(ctx context.Context, refs []relay.Ref) error {
+func (w *settlement) read(ctx context.Context, refs []storeapi.Ref) error {
 	w.rows = nil
 	return w.readRows(ctx, refs, query.Inline(ctx), "")
 }
 
 // readEnded reads delivered or dead rows, and keeps them as they are until the commit.
-func (w *settlement) readEnded(ctx context.Context, refs []relay.Ref, e query.Projection) error {
+func (w *settlement) readEnded(ctx context.Context, refs []storeapi.Ref, e query.Projection) error {
 	if len(refs) == 0 {
 		return nil
 	}
@@ -214,7 +215,7 @@ func (w *settlement) readEnded(ctx context.Context, refs []relay.Ref, e query.Pr
 // keptPayload is the size up to which a settlement keeps a payload in memory.
 const keptPayload = 64 << 10
 
-func (w *settlement) readRows(ctx context.Context, refs []relay.Ref, e query.Projection, lock string) error {
+func (w *settlement) readRows(ctx context.Context, refs []storeapi.Ref, e query.Projection, lock string) error {
 	if len(refs) == 0 {
 		return nil
 	}
@@ -222,12 +223,12 @@ func (w *settlement) readRows(ctx context.Context, refs []relay.Ref, e query.Pro
 	st.Add("SELECT ", w.reader.Columns(w.holds.Note(), e), ", ", d.NowText(), ", h.id IS NOT NULL, coalesce(h.held, ''), coalesce(h.retry_at, 0)",
 		" FROM (SELECT * FROM ", w.table.Name, " t WHERE ", w.table.ID.Among(st, refs), " AND ", w.table.ID.Recheck(w.backlog.Filtered()), lock, ") t", w.holds.LeftJoin())
 	if w.rows == nil {
-		w.rows = make(map[relay.RowID][]*settledRow, len(refs))
+		w.rows = make(map[storeapi.RowID][]*settledRow, len(refs))
 	}
 	var now string
 	_, err := sqldialect.Collect(ctx, w.tx, st.String(), st.Args, func(scan func(...any) error) (struct{}, error) {
 		var r settledRow
-		var held relay.Held
+		var held storeapi.Held
 		var retryAt int64
 		f, ok, err := w.reader.Scan(time.Time{}, e, scan, &now, &r.known, &held, &retryAt)
 		if err != nil || !ok {
@@ -247,7 +248,7 @@ func (w *settlement) readRows(ctx context.Context, refs []relay.Ref, e query.Pro
 }
 
 // find returns the row that ref names in full, or nil.
-func (w *settlement) find(ref relay.Ref) (named *settledRow) {
+func (w *settlement) find(ref storeapi.Ref) (named *settledRow) {
 	for _, r := range w.rows[ref.ID] {
 		if r.EventID != ref.EventID || r.Generation != ref.Generation || w.table.KnownByTime() && !r.Created.Equal(ref.Created) {
 			continue
@@ -259,8 +260,8 @@ func (w *settlement) find(ref relay.Ref) (named *settledRow) {
 	return named
 }
 
-func refsOf(rows []*settledRow) []relay.Ref {
-	return xslices.Map(rows, func(r *settledRow) relay.Ref { return r.Ref })
+func refsOf(rows []*settledRow) []storeapi.Ref {
+	return xslices.Map(rows, func(r *settledRow) storeapi.Ref { return r.Ref })
 }
 
 func foundOf(rows []*settledRow) []*query.Row {
@@ -277,20 +278,20 @@ func (w *settlement) mark(ctx context.Context) error {
 			w.missed++
 			continue
 		}
-		if m.Held == relay.HeldBehind && r.Held != "" {
+		if m.Held == storeapi.HeldBehind && r.Held != "" {
 			continue // a late mark must not free a blocked row
 		}
 		if m.Held != "" {
 			r.Held, r.RetryAt = m.Held, 0
 		}
-		if m.Held == relay.HeldRetry {
+		if m.Held == storeapi.HeldRetry {
 			r.RetryAt = w.now.Add(max(m.After, 0)).UnixMicro()
 		}
 		if !m.Keep {
 			r.Attempts, r.LastError = query.Saturate(m.Attempts, math.MaxInt32), w.table.CleanText(m.Error, 1000)
 		}
 		changed = append(changed, r)
-		if m.Held == relay.HeldBehind {
+		if m.Held == storeapi.HeldBehind {
 			continue
 		}
 		again := w.now
@@ -311,7 +312,7 @@ func (w *settlement) writeFailure(ctx context.Context, r *settledRow, again time
 	if st == nil || w.table.Dialect.InProcess && max(r.Size, r.Unloaded) > limits.Rewritable(ctx) {
 		return nil
 	}
-	st.Add(" AND ", w.table.ID.Among(st, []relay.Ref{r.Ref}))
+	st.Add(" AND ", w.table.ID.Among(st, []storeapi.Ref{r.Ref}))
 	do := func() error {
 		_, err := w.tx.ExecContext(ctx, st.String(), st.Args...)
 		return err
@@ -346,7 +347,7 @@ func (w *settlement) saveHolds(ctx context.Context, rows []*settledRow) error {
 			}
 			st.Add("(", w.table.Dialect.Literal(w.table.Source))
 			for _, v := range []any{
-				r.RawID, r.Guard, r.Topic, r.Key.Key, int(relay.LaneOf(r.Key.Key, r.EventID)), r.Place,
+				r.RawID, r.Guard, r.Topic, r.Key.Key, int(storeapi.LaneOf(r.Key.Key, r.EventID)), r.Place,
 				orNull(string(r.Held)), orNull(r.RetryAt), r.Attempts, orNull(r.LastError), r.Generation,
 			} {
 				st.Add(", ", st.Arg(v))
@@ -399,7 +400,7 @@ func (w *settlement) markListed(rows []*settledRow, how marking) *dialect.Stmt {
 func (w *settlement) exactly(rows []*settledRow) query.IDSQL {
 	id := w.table.ID
 	if id.Texts() {
-		id.Exact = make(map[relay.RowID]string, len(rows))
+		id.Exact = make(map[storeapi.RowID]string, len(rows))
 		for _, r := range rows {
 			id.Exact[r.ID] = r.RawID
 		}
@@ -455,7 +456,7 @@ func (w *settlement) markEnded(ctx context.Context, open []*settledRow, how mark
 		if stuck = append(stuck, r); len(stuck) > namedRows {
 			continue
 		}
-		w.stuck = errors.Join(w.stuck, relay.Trouble(relay.Hint(
+		w.stuck = errors.Join(w.stuck, errclass.Trouble(errclass.Hint(
 			fmt.Errorf("row %s %s but cannot be marked: %w", r.RawID, r.outcome(), cause),
 			"see the triggers and constraints of the table, then mark or delete the row by hand; it is not sent again"), "database: row cannot be marked as sent"))
 	}
@@ -484,7 +485,7 @@ func (w *settlement) refuses(err error) bool {
 }
 
 // heldSent is the state of a row that was sent and does not show it.
-const heldSent relay.Held = "sent"
+const heldSent storeapi.Held = "sent"
 
 var errSilent = errors.New("the table left the row as it was")
 
@@ -550,11 +551,11 @@ func (w *settlement) savepoint(ctx context.Context, do func() error) error {
 }
 
 // unmarked finds the rows that are unsent after all, with their guards.
-func (w *settlement) unmarked(ctx context.Context, rows []*settledRow, refused map[*settledRow]error) (map[relay.RowID]string, error) {
+func (w *settlement) unmarked(ctx context.Context, rows []*settledRow, refused map[*settledRow]error) (map[storeapi.RowID]string, error) {
 	st := w.table.Dialect.NewStmt()
 	st.Add("SELECT ", w.table.ID.Raw(), ", ", w.table.Guard(), " FROM ", w.table.Name, " t WHERE ", w.table.ID.Recheck(w.backlog.Unsent()),
 		" AND ", w.exactly(rows).Among(st, refsOf(rows)))
-	left := map[relay.RowID]string{}
+	left := map[storeapi.RowID]string{}
 	_, err := sqldialect.Collect(ctx, w.tx, st.String(), st.Args, func(scan func(...any) error) (struct{}, error) {
 		var raw, guard string
 		err := scan(&raw, &guard)

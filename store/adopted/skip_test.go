@@ -6,18 +6,19 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
 )
 
 // blockAll blocks every row that a fetch finds.
 func blockAll(t *testing.T, s *Store) {
 	t.Helper()
-	settle(t, s, relay.Settlement{Marks: xslices.Map(fetch(t, s, relay.FetchQuery{}).Rows, func(r relay.Row) relay.Mark {
-		return relay.Mark{Ref: r.Ref, Held: relay.HeldBlocked, Error: "beyond a limit"}
+	settle(t, s, storeapi.Settlement{Marks: xslices.Map(fetch(t, s, storeapi.FetchQuery{}).Rows, func(r storeapi.Row) storeapi.Mark {
+		return storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldBlocked, Error: "beyond a limit"}
 	})})
 }
 
@@ -66,8 +67,8 @@ func TestSkip_RefusesToLoseHeaders(t *testing.T) {
 		_, err := operator(t, s).Backend.(sqlops.Backend).Table.Apply(t.Context(), tx, operate.Operation{Action: operate.Skip}, []operate.Ref{list(t, s, operate.Held)[0].Ref})
 		return err
 	})
-	if err == nil || !strings.Contains(err.Error(), "row 1 cannot become a dead letter") || relay.HintOf(err) == "" {
-		t.Errorf("%v, hint %q", err, relay.HintOf(err))
+	if err == nil || !strings.Contains(err.Error(), "row 1 cannot become a dead letter") || errclass.HintOf(err) == "" {
+		t.Errorf("%v, hint %q", err, errclass.HintOf(err))
 	}
 	expect(t, "rows", d.count(t, "SELECT count(*) FROM events"), "1")
 }
@@ -80,9 +81,9 @@ func TestSkip_LeavesALargePayloadOnTheServer(t *testing.T) {
 		s := d.open(t, deletingTable(t, d))
 		d.fill(t, "id, payload", "1, '"+long+"'", "2, ''", "3, NULL")
 		w := &settlement{session: s.session.Load()}
-		for _, r := range fetch(t, s, relay.FetchQuery{}).Rows {
+		for _, r := range fetch(t, s, storeapi.FetchQuery{}).Rows {
 			r.Digest = 0
-			w.batch.Dead = append(w.batch.Dead, relay.Death{Ref: r.Ref, Class: operate.SkippedClass, Cause: "too large"})
+			w.batch.Dead = append(w.batch.Dead, storeapi.Death{Ref: r.Ref, Class: operate.SkippedClass, Cause: "too large"})
 		}
 		must(t, s.pool.Write(t.Context(), func(tx *sql.Tx) error { return w.run(t.Context(), tx) }))
 		if w.find(w.batch.Dead[0].Ref).Digest != 0 {

@@ -8,10 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
 )
 
@@ -38,7 +40,7 @@ func (d *database) fill(t testing.TB, columns string, rows ...string) {
 	d.exec(t, "INSERT INTO "+d.table("events")+" ("+columns+") VALUES ("+strings.Join(rows, "), (")+")")
 }
 
-func settle(t testing.TB, s *Store, batch relay.Settlement) {
+func settle(t testing.TB, s *Store, batch storeapi.Settlement) {
 	t.Helper()
 	if out, err := s.Settle(t.Context(), batch); err != nil || out.Missed != 0 || out.History != nil {
 		t.Fatalf("settle: %+v, %v", out, err)
@@ -46,10 +48,10 @@ func settle(t testing.TB, s *Store, batch relay.Settlement) {
 }
 
 // deliver settles all that a fetch finds, and returns it.
-func deliver(t testing.TB, s *Store) []relay.Row {
+func deliver(t testing.TB, s *Store) []storeapi.Row {
 	t.Helper()
-	rows := fetch(t, s, relay.FetchQuery{}).Rows
-	settle(t, s, relay.Settlement{Delivered: refs(rows)})
+	rows := fetch(t, s, storeapi.FetchQuery{}).Rows
+	settle(t, s, storeapi.Settlement{Delivered: refs(rows)})
 	return rows
 }
 
@@ -110,15 +112,15 @@ func list(t testing.TB, s *Store, state operate.State) (all []operate.Event) {
 	return all
 }
 
-func report(t testing.TB, s *Store) relay.Report {
+func report(t testing.TB, s *Store) driver.Report {
 	t.Helper()
 	r, err := s.Report(t.Context())
 	must(t, err)
 	return r
 }
 
-func die(row relay.Row) relay.Settlement {
-	return relay.Settlement{Dead: []relay.Death{{Ref: row.Ref, Attempts: 3, Class: "rejected", Cause: "the broker says no"}}}
+func die(row storeapi.Row) storeapi.Settlement {
+	return storeapi.Settlement{Dead: []storeapi.Death{{Ref: row.Ref, Attempts: 3, Class: "rejected", Cause: "the broker says no"}}}
 }
 
 func TestStatus_EachKindOfColumn(t *testing.T) {
@@ -151,9 +153,9 @@ func TestStatus_EachKindOfColumn(t *testing.T) {
 			expect(t, typ+": preview", fmt.Sprintf("%+v %v", preview, err), "{Send:3 Sent:1 Ignored:2 Processing:1 LeftOut:1 Estimated:false} <nil>")
 
 			s := d.open(t, c)
-			rows := fetch(t, s, relay.FetchQuery{}).Rows
+			rows := fetch(t, s, storeapi.FetchQuery{}).Rows
 			expect(t, typ+": fetched", payloads(rows), "[p0 p6 p7]")
-			settle(t, s, relay.Settlement{Delivered: refs(rows[1:]), Dead: die(rows[0]).Dead})
+			settle(t, s, storeapi.Settlement{Delivered: refs(rows[1:]), Dead: die(rows[0]).Dead})
 			expect(t, typ+": statuses", d.column(t, "status"), strings.Join([]string{v[3], v[1], v[2], v[3], v[4], v[5], v[2], v[2]}, " "))
 			r := report(t, s)
 			expect(t, typ+": pending, left out, reasons", []int64{r.PendingEvents, r.LeftOutEvents, int64(len(r.LeftOut))}, "[0 2 2]")
@@ -180,7 +182,7 @@ func TestStatus_OnlySentRowsArePruned(t *testing.T) {
 			ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "made", Sent: Sent{Prune: PruneRows},
 			Status: Status{Column: "status", Pending: []string{"new"}, Sent: "sent", Ignore: []string{"failed"}},
 		}})
-		settle(t, s, die(fetch(t, s, relay.FetchQuery{}).Rows[0])) // marked as sent: the mapping has no value for a dead letter
+		settle(t, s, die(fetch(t, s, storeapi.FetchQuery{}).Rows[0])) // marked as sent: the mapping has no value for a dead letter
 		if _, err := s.Keep(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -207,7 +209,7 @@ func TestStatus_TheTeamsIndexIsUsed(t *testing.T) {
 		st := fetchStatement(t, d.open(t, Config{Table: "events", Mapping: Mapping{
 			ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "at", Order: OrderCreated,
 			Status: Status{Column: "status", Pending: []string{"PENDING"}, Sent: "SENT"},
-		}}), relay.FetchQuery{Skip: []relay.RowID{{Lo: 100}}})
+		}}), storeapi.FetchQuery{Skip: []storeapi.RowID{{Lo: 100}}})
 		if plan := d.plan(t, on.explain+st.String()+on.limit, st.Args); !strings.Contains(plan, on.used) {
 			t.Error(plan)
 		}
@@ -244,7 +246,7 @@ func TestOpen_RefusesMarksThatTheColumnsCannotHold(t *testing.T) {
 			_, err := d.store(t, Config{Table: "events", Mapping: m}).Open(t.Context())
 			_, previewed := Check(t.Context(), Config{DB: d.DB, Dialect: d.dialect, Names: d.names, Database: "shop", Table: "events", Mapping: m})
 			for _, err := range []error{err, previewed} {
-				if !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), want) || relay.HintOf(err) == "" {
+				if !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), want) || errclass.HintOf(err) == "" {
 					t.Errorf("want %q: %v", want, err)
 				}
 			}
@@ -275,11 +277,11 @@ func TestMarks_ARowLooksAsTheApplicationsRelayLeavesIt(t *testing.T) {
 			OnSent: map[string]string{"owner": "", "acked": "=1"}, OnDead: map[string]string{"failed_at": "now"},
 		}})
 		is := func(condition string) string { return d.column(t, "CASE WHEN "+condition+" THEN 'y' ELSE 'n' END") }
-		rows := fetch(t, s, relay.FetchQuery{}).Rows
-		settle(t, s, relay.Settlement{Marks: []relay.Mark{{Ref: rows[0].Ref, Held: relay.HeldRetry, Attempts: 1, Error: "at first no"}}})
+		rows := fetch(t, s, storeapi.FetchQuery{}).Rows
+		settle(t, s, storeapi.Settlement{Marks: []storeapi.Mark{{Ref: rows[0].Ref, Held: storeapi.HeldRetry, Attempts: 1, Error: "at first no"}}})
 		expect(t, "after a failure", d.column(t, "error")+", "+is("changed IS NOT NULL"), "at first no - -, y n n")
 
-		settle(t, s, relay.Settlement{Delivered: refs(rows[:1]), Dead: die(rows[1]).Dead})
+		settle(t, s, storeapi.Settlement{Delivered: refs(rows[:1]), Dead: die(rows[1]).Dead})
 		expect(t, "sent", is("done AND done_at IS NOT NULL AND changed = done_at AND error IS NULL AND owner IS NULL AND acked = 1 AND NOT blocked"), "y n n")
 		expect(t, "dead", is("blocked AND NOT done AND done_at IS NULL AND failed_at IS NOT NULL AND error LIKE 'the broke%' AND tries = 3 AND acked = 0"), "n y n")
 
@@ -350,7 +352,7 @@ func TestMarks_TheFlagMayBePartOfThePrimaryKey(t *testing.T) {
 		}[d.dialect], "SELECT, UPDATE")
 		d.fill(t, "id, payload", "1, 'a'", "2, 'b'")
 		s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Payload: "payload", Sent: Sent{Column: "done", As: SentFlag}}})
-		settle(t, s, relay.Settlement{Delivered: refs(fetch(t, s, relay.FetchQuery{}).Rows[:1])})
-		expect(t, "unsent", payloads(fetch(t, s, relay.FetchQuery{}).Rows), "[b]")
+		settle(t, s, storeapi.Settlement{Delivered: refs(fetch(t, s, storeapi.FetchQuery{}).Rows[:1])})
+		expect(t, "unsent", payloads(fetch(t, s, storeapi.FetchQuery{}).Rows), "[b]")
 	})
 }

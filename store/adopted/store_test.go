@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/silencetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
 	mystore "github.com/postrider/postrider/store/mysql"
 )
@@ -67,16 +68,16 @@ func TestSettle_WaitsForNoOpenWriter(t *testing.T) {
 		if _, err := writer.ExecContext(t.Context(), insert+`seq_4_to_4) s`); err != nil {
 			t.Fatal(err)
 		}
-		rows := fetch(t, s, relay.FetchQuery{}).Rows
+		rows := fetch(t, s, storeapi.FetchQuery{}).Rows
 		// The writer commits when this is over: the server ends a wait for it with an error.
-		out, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(rows)})
+		out, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(rows)})
 		if len(rows) != 3 || err != nil || out.Missed != 0 {
 			t.Errorf("%s: %d rows, %+v, %v", name, len(rows), out, err)
 		}
 		if err := writer.Commit(); err != nil {
 			t.Error(err)
 		}
-		if left := payloads(fetch(t, s, relay.FetchQuery{}).Rows); len(left) != 1 || left[0] != "4" {
+		if left := payloads(fetch(t, s, storeapi.FetchQuery{}).Rows); len(left) != 1 || left[0] != "4" {
 			t.Errorf("%s: %v is left", name, left)
 		}
 	}
@@ -93,7 +94,7 @@ func TestS37_ABacklogIsReadThroughOneSessionOfAPoolerAndLeavesNoSetting(t *testi
 	var all sync.WaitGroup
 	for range 2 * pool.Size {
 		all.Go(func() {
-			if f, err := s.Fetch(t.Context(), relay.FetchQuery{Rows: 100}); err != nil || len(f.Rows) != 100 || !f.More {
+			if f, err := s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 100}); err != nil || len(f.Rows) != 100 || !f.More {
 				t.Errorf("fetched %d rows, more %t: %v", len(f.Rows), f.More, err)
 			}
 			if r, err := s.Report(t.Context()); err != nil || r.PendingEvents != 200 {
@@ -154,9 +155,9 @@ func TestTail_AnInsertIntoAPartitionRings(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	rung := false
-	err := s.Tail(ctx, relay.Tail{
+	err := s.Tail(ctx, storeapi.Tail{
 		Bytes: 1, Timeout: patience, Waiting: func(error) {}, Ring: func() { rung = true; cancel() },
-		Started: func(stream relay.Stream) {
+		Started: func(stream storeapi.Stream) {
 			if stream != nil {
 				t.Error("a stream of rows that no mapping was applied to")
 			}
@@ -168,7 +169,7 @@ func TestTail_AnInsertIntoAPartitionRings(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The table has no replica identity, and its rows can still be deleted.
-	if n, err := passes[relay.ClaimLanes](t, s); n != 1 || err != nil {
+	if n, err := passes[spec.ClaimLanes](t, s); n != 1 || err != nil {
 		t.Errorf("%d sent, %v", n, err)
 	}
 }
@@ -182,9 +183,9 @@ func TestTail_AnInsertRingsInMariaDB(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	rung := false
-	err := s.Tail(ctx, relay.Tail{
+	err := s.Tail(ctx, storeapi.Tail{
 		Bytes: 1, Timeout: patience, Waiting: func(why error) { t.Error(why) }, Ring: func() { rung = true; cancel() },
-		Started: func(relay.Stream) { d.exec(t, "INSERT INTO "+d.table("events")+" VALUES (1, 'p', '2020-01-01')") },
+		Started: func(storeapi.Stream) { d.exec(t, "INSERT INTO "+d.table("events")+" VALUES (1, 'p', '2020-01-01')") },
 	})
 	if !rung {
 		t.Fatal(err)
@@ -213,16 +214,16 @@ func testResolve(t *testing.T, d *database, id, asked string) {
 	d.create(t, "theirs", "CREATE TABLE %s ("+id+", name text, sent_at text)", "SELECT, UPDATE")
 	d.exec(t, "INSERT INTO "+d.table("theirs")+" (name) VALUES ('a'), ('b'), ('c')")
 	s := d.open(t, Config{Table: "theirs", Mapping: Mapping{ID: "id", Topic: "=t", Payload: "name", Sent: Sent{Column: "sent_at", As: SentTime}}})
-	f, err := s.Fetch(t.Context(), relay.FetchQuery{Rows: 10})
+	f, err := s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10})
 	if err != nil || len(f.Rows) != 3 {
 		t.Fatalf("fetched %d rows, %v", len(f.Rows), err)
 	}
-	want := map[relay.RowID]string{}
-	var ids []relay.RowID
+	want := map[storeapi.RowID]string{}
+	var ids []storeapi.RowID
 	for _, r := range f.Rows[:2] {
 		ids, want[r.ID] = append(ids, r.ID), "resolved "+string(r.Payload)
 	}
-	server, err := s.Resolve(t.Context(), "SELECT id, 'resolved ' || name FROM theirs WHERE id "+asked, ids, func(id relay.RowID, payload []byte) error {
+	server, err := s.Resolve(t.Context(), "SELECT id, 'resolved ' || name FROM theirs WHERE id "+asked, ids, func(id storeapi.RowID, payload []byte) error {
 		if want[id] != string(payload) {
 			t.Errorf("payload %q, want %q", payload, want[id])
 		}

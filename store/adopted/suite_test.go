@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/query"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // The conformance suite of all stores, on a table that has a column for everything
@@ -163,7 +163,7 @@ func (h *hashedIDs) tell(s *Store, events ...outbox.ID) {
 	}
 }
 
-func hashedID(event outbox.ID) relay.RowID {
+func hashedID(event outbox.ID) storeapi.RowID {
 	sum := sha256.Sum256([]byte(textID(event)))
 	return query.RowIDOf(outbox.ID(sum[:16]))
 }
@@ -173,7 +173,7 @@ type hashingTx struct {
 	ids *hashedIDs
 }
 
-func (x hashingTx) Insert(t testing.TB, rows ...relay.Row) []relay.Row {
+func (x hashingTx) Insert(t testing.TB, rows ...storeapi.Row) []storeapi.Row {
 	rows = x.Tx.Insert(t, rows...)
 	for i := range rows {
 		rows[i].ID = hashedID(rows[i].EventID)
@@ -190,7 +190,7 @@ func suiteHarness(t *testing.T, db *database, create string, v suiteTable) store
 	}
 	mapping, ids := suiteMapping, &hashedIDs{}
 	v.change(&mapping)
-	open := func(t testing.TB, timeout time.Duration) relay.Store {
+	open := func(t testing.TB, timeout time.Duration) storeapi.Store {
 		s := db.open(t, Config{Table: table, Mapping: mapping, PublishTimeout: timeout})
 		ids.tell(s)
 		return s
@@ -203,7 +203,7 @@ func suiteHarness(t *testing.T, db *database, create string, v suiteTable) store
 		lockRow = nil
 	}
 	return storetest.Harness{
-		Connect: func(t testing.TB) relay.Store { return open(t, 0) },
+		Connect: func(t testing.TB) storeapi.Store { return open(t, 0) },
 		Begin: func(t testing.TB) storetest.Tx {
 			if v.rawID != "" {
 				return hashingTx{theirs.Begin(t), ids}
@@ -221,7 +221,7 @@ func suiteHarness(t *testing.T, db *database, create string, v suiteTable) store
 		},
 		Caps: storetest.Caps{
 			Adopted: true, AnyKey: true, WithoutKeys: true, Lanes: server, Writers: server, LockDead: own.LockDead, LockRow: lockRow,
-			ShortClaim: func(t testing.TB) relay.Store { return open(t, time.Second) },
+			ShortClaim: func(t testing.TB) storeapi.Store { return open(t, time.Second) },
 		},
 	}
 }
@@ -242,7 +242,7 @@ func rowsOf(t testing.TB, s storetest.SQL, v suiteTable, where string) (out []st
 		var id, retryAt int64
 		var event, headers string
 		must(t, rows.Scan(&id, &event, &r.Topic, &r.Key.Key, &r.Type, &r.Payload, &headers, &r.Held, &retryAt, &r.Attempts, &r.LastError))
-		r.ID = relay.IntID(id)
+		r.ID = storeapi.IntID(id)
 		if r.EventID, _ = query.ParseUUID(event); v.rawID != "" {
 			r.ID = hashedID(r.EventID)
 		}

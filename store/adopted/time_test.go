@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 )
 
@@ -27,7 +27,7 @@ func TestFetch_TimesAsIntegersOfAnyUnit(t *testing.T) {
 				d.exec(t, fmt.Sprintf(`INSERT INTO %s (id, payload, at) VALUES (%d, 'p%d', %d)`, d.table(unit), id, id, count(at)))
 			}
 			s := d.open(t, Config{Table: unit, Mapping: Mapping{ID: "id", Topic: "=t", Payload: "payload", AvailableAt: "at", Sent: Sent{Column: "sent", As: SentFlag}}})
-			if got := payloads(fetch(t, s, relay.FetchQuery{Rows: 1}).Rows); !slices.Equal(got, []string{"p1"}) {
+			if got := payloads(fetch(t, s, storeapi.FetchQuery{Rows: 1}).Rows); !slices.Equal(got, []string{"p1"}) {
 				t.Errorf("%s: due are %v", unit, got)
 			}
 		}
@@ -42,7 +42,7 @@ func TestSettle_AnIntegerBesideATimestampIsInMilliseconds(t *testing.T) {
 	d.create(t, "events", `CREATE TABLE %s (id INTEGER PRIMARY KEY, payload TEXT, at timestamptz DEFAULT now(), sent_at BIGINT)`, "SELECT, UPDATE")
 	d.exec(t, "INSERT INTO "+d.table("events")+" (id, payload) VALUES (1, 'p')")
 	s := d.open(t, Config{Table: "events", Mapping: Mapping{ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "at", Sent: Sent{Column: "sent_at"}}})
-	if _, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(fetch(t, s, relay.FetchQuery{}).Rows)}); err != nil {
+	if _, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(fetch(t, s, storeapi.FetchQuery{}).Rows)}); err != nil {
 		t.Fatal(err)
 	}
 	if n := d.count(t, "SELECT count(*) FROM "+d.table("events")+" WHERE to_timestamp(sent_at / 1000) BETWEEN now() - interval '1 day' AND now() + interval '1 day'"); n != 1 {
@@ -61,7 +61,7 @@ func TestReport_ATimeThatNeverComesIsScheduled(t *testing.T) {
 		ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "at", AvailableAt: "ready", Sent: Sent{Column: "sent_at"},
 	}})
 	report, err := s.Report(t.Context())
-	if err != nil || report.ScheduledEvents != 2 || report.PendingEvents != 2 || len(fetch(t, s, relay.FetchQuery{}).Rows) != 2 {
+	if err != nil || report.ScheduledEvents != 2 || report.PendingEvents != 2 || len(fetch(t, s, storeapi.FetchQuery{}).Rows) != 2 {
 		t.Errorf("%+v, %v", report, err)
 	}
 }
@@ -113,10 +113,10 @@ func TestZone_TimesAreReadAndWrittenInIt(t *testing.T) {
 			c.Mapping.TimeZone = name
 			expect(t, "warning with the zone", warnsOfZone(t, d, c), "false")
 			s := d.open(t, c)
-			rows := fetch(t, s, relay.FetchQuery{}).Rows
+			rows := fetch(t, s, storeapi.FetchQuery{}).Rows
 			expect(t, "fetched", payloads(rows), "[due]")
 			expect(t, "created and queued", []time.Duration{rows[0].Created.Sub(now), rows[0].Queued.Sub(now)}, "[0s 0s]")
-			settle(t, s, relay.Settlement{Delivered: refs(rows)})
+			settle(t, s, storeapi.Settlement{Delivered: refs(rows)})
 			_, err := s.Keep(t.Context())
 			must(t, err)
 			expect(t, "rows marked in local time", d.count(t, "SELECT count(*) FROM "+d.table("events")+" WHERE sent BETWEEN "+wall(0)+" AND "+wall(time.Hour)), "1")

@@ -8,9 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/adopted/internal/cursor"
 )
 
@@ -49,8 +52,8 @@ func TestCursor_TheStartWaitsForATransactionFarBehindIt(t *testing.T) {
 		s := d.open(t, logTable(t, d, Start{From: StartNow}))
 		tx := d.openTx(t, "INSERT INTO "+d.table("events")+" (id, payload) VALUES (0, 'open')")
 		d.exec(t, "INSERT INTO "+d.table("events")+" (id, payload) SELECT n, n FROM "+d.numbers(cursor.KeptEntries+10))
-		_, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "first"}, Claim: relay.ClaimLanes})
-		if err == nil || relay.IsMisconfigured(err) || !strings.Contains(err.Error(), "open transaction") || progressOf(t, d, "count(*)") != 0 {
+		_, err := s.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "first"}, Claim: spec.ClaimLanes})
+		if err == nil || errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), "open transaction") || progressOf(t, d, "count(*)") != 0 {
 			t.Errorf("%s: started before the transaction had ended: %v", d.dialect, err)
 		}
 		commit(t, tx)
@@ -114,7 +117,7 @@ func TestCursor_SQLiteKeepsAnythingInAnInteger(t *testing.T) {
 		ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "at", Order: OrderCreated, Sent: Sent{As: SentCursor}, Start: Start{From: StartBeginning},
 	}}
 	s := d.open(t, c)
-	settle(t, s, relay.Settlement{Delivered: refs(fetch(t, s, relay.FetchQuery{Rows: 1}).Rows)})
+	settle(t, s, storeapi.Settlement{Delivered: refs(fetch(t, s, storeapi.FetchQuery{Rows: 1}).Rows)})
 	housekeep(t, d, s)
 	expect(t, "the other fraction of the second", payloads(deliver(t, s)), "[b]")
 
@@ -136,12 +139,12 @@ func TestCursor_AFetchReadsTheHeadOfAnImportOnly(t *testing.T) {
 	s := d.open(t, Config{Table: "events", Where: "nextval('" + looks + "') <> 0", Mapping: Mapping{
 		ID: "id", Topic: "=t", Payload: "payload", CreatedAt: "at", Sent: Sent{As: SentCursor}, Start: Start{From: StartBeginning},
 	}})
-	settle(t, s, relay.Settlement{Delivered: refs(fetch(t, s, relay.FetchQuery{Rows: 10}).Rows)})
+	settle(t, s, storeapi.Settlement{Delivered: refs(fetch(t, s, storeapi.FetchQuery{Rows: 10}).Rows)})
 	for progressOf(t, d, "watermark") < 0 { // a transaction of the server's own may hold it for a moment
 		housekeep(t, d, s)
 	}
 	d.exec(t, "ALTER SEQUENCE "+looks+" RESTART")
-	if rows, n := len(fetch(t, s, relay.FetchQuery{Rows: 100}).Rows), d.count(t, "SELECT last_value FROM "+looks); rows != 100 || n > 400 {
+	if rows, n := len(fetch(t, s, storeapi.FetchQuery{Rows: 100}).Rows), d.count(t, "SELECT last_value FROM "+looks); rows != 100 || n > 400 {
 		t.Errorf("%d rows read to return %d", n, rows)
 	}
 }
@@ -239,7 +242,7 @@ func TestRewind_HoldsRowsThatItCannotTellApart(t *testing.T) {
 		n.deliver(s, "a b")
 		n.exec(t, "DELETE FROM events")
 		n.write(1, "c d e")
-		if _, err := s.Fetch(t.Context(), relay.FetchQuery{Rows: 10}); !strings.Contains(relay.HintOf(err), "'bookmarks of main.events'") {
+		if _, err := s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10}); !strings.Contains(errclass.HintOf(err), "'bookmarks of main.events'") {
 			t.Fatalf("fetch: %v", err)
 		}
 		n.exec(t, remedy)
@@ -267,7 +270,7 @@ func TestRewind_NewTimesDoNotUndoTheStart(t *testing.T) {
 	s := n.relay()
 	n.deliver(s, "c")
 	n.exec(t, "UPDATE events SET at = '2021-01-01 00:00:00.5'")
-	if f, err := s.Fetch(t.Context(), relay.FetchQuery{Rows: 10}); !strings.Contains(relay.HintOf(err), "if the rows were updated") {
+	if f, err := s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10}); !strings.Contains(errclass.HintOf(err), "if the rows were updated") {
 		t.Fatalf("fetched %v, %v", payloads(f.Rows), err)
 	}
 }
@@ -285,7 +288,7 @@ func TestCursor_ARelayJoinsWhileTheProgressIsLocked(t *testing.T) {
 	s := d.open(t, c)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	_, err = s.Join(ctx, relay.Member{Fence: relay.Fence{Instance: outbox.NewID().String()}, Claim: relay.ClaimLanes})
+	_, err = s.Join(ctx, driver.Member{Fence: driver.Fence{Instance: outbox.NewID().String()}, Claim: spec.ClaimLanes})
 	must(t, err)
 }
 

@@ -5,14 +5,14 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongoops"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/archive"
 )
 
-var _ relay.Archiver = (*Store)(nil)
+var _ storeapi.Archiver = (*Store)(nil)
 
-// Archive implements relay.Archiver.
-func (s *Store) Archive() relay.Archive {
+// Archive implements storeapi.Archiver.
+func (s *Store) Archive() storeapi.Archive {
 	return archive.Archive{
 		Use:   func(_ context.Context, f func(operate.Backend) error) error { return f(s.OperatorBackend()) },
 		Lacks: mongoops.Lacks, Retention: s.db.cfg.Retention,

@@ -12,7 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/sql/silence"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 var (
@@ -174,7 +174,7 @@ func (c *client) connect(ctx context.Context) (*mongobase.DB, error) {
 }
 
 // follow checks for a switchover.
-func (c *client) follow(ctx context.Context) (news relay.Switchover, err error) {
+func (c *client) follow(ctx context.Context) (news driver.Switchover, err error) {
 	conn, err := c.acquire(ctx)
 	if err != nil {
 		return news, err

@@ -8,9 +8,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/conn/connpool"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/retention"
 )
 
@@ -45,8 +46,8 @@ type Config struct {
 	// DeadRetention is how long dead letters are kept. Default 0, for ever.
 	DeadRetention time.Duration
 	// MaxBackoff is the longest wait that the relay gives a retry. A retry_at further ahead was
-	// written before the clock was set back, and counts as due. Default relay.LongestWait, which
-	// stands for the relay's own relay.Limits.LongestWait.
+	// written before the clock was set back, and counts as due. Default storeapi.LongestWait, which
+	// stands for the relay's own storeapi.Limits.LongestWait.
 	MaxBackoff time.Duration
 	// StatementTimeout bounds each call. Default 30s.
 	StatementTimeout time.Duration
@@ -65,7 +66,7 @@ func (c Config) pooledConns() int { return max(c.MaxConnections-1, 0) }
 func (c Config) withDefaults() Config {
 	c.Retention = cmp.Or(c.Retention, 24*time.Hour)
 	c.History = cmp.Or(c.History, HistoryFull)
-	c.MaxBackoff = cmp.Or(c.MaxBackoff, relay.LongestWait)
+	c.MaxBackoff = cmp.Or(c.MaxBackoff, storeapi.LongestWait)
 	c.StatementTimeout = cmp.Or(c.StatementTimeout, 30*time.Second)
 	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 5*time.Second)
 	return c
@@ -96,5 +97,5 @@ func (c Config) validate() error {
 	if err := connpool.CheckLimit(c.MaxConnections, connpool.Least); err != nil {
 		errs = append(errs, fmt.Errorf("max_connections: %w", err))
 	}
-	return relay.Misconfigured(errors.Join(append(errs, mongobase.CheckNames(c.Names))...))
+	return errclass.Misconfigured(errors.Join(append(errs, mongobase.CheckNames(c.Names))...))
 }

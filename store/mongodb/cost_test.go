@@ -7,11 +7,11 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/costtest"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestCost(t *testing.T) {
@@ -24,13 +24,13 @@ func TestCost(t *testing.T) {
 	})
 }
 
-func (s *setup) markBehind(t testing.TB, rows []relay.Row) (rollback func()) {
+func (s *setup) markBehind(t testing.TB, rows []storeapi.Row) (rollback func()) {
 	session, err := s.Outbox.Database().Client().StartSession()
 	testutil.Must(t, err)
 	testutil.Must(t, session.StartTransaction())
 	_, err = s.Outbox.UpdateMany(mongo.NewSessionContext(t.Context(), session),
 		bson.M{"seq": bson.M{"$gte": mongobase.SeqOf(rows[0].ID), "$lte": mongobase.SeqOf(rows[len(rows)-1].ID)}},
-		bson.A{bson.M{"$set": bson.M{"held": relay.HeldBehind, "lane": mongobase.LaneWhenHeld()}}})
+		bson.A{bson.M{"$set": bson.M{"held": storeapi.HeldBehind, "lane": mongobase.LaneWhenHeld()}}})
 	testutil.Must(t, err)
 	return func() { session.EndSession(t.Context()) }
 }
@@ -38,7 +38,7 @@ func (s *setup) markBehind(t testing.TB, rows []relay.Row) (rollback func()) {
 func (s *setup) writeEvents(t testing.TB, events []outbox.Event) {
 	docs := make([]any, len(events))
 	for i, e := range events {
-		docs[i] = document(&relay.Row{Key: relay.Key{Topic: e.Topic, Key: e.Key}, Payload: e.Payload, Available: e.AvailableAt})
+		docs[i] = document(&storeapi.Row{Key: storeapi.Key{Topic: e.Topic, Key: e.Key}, Payload: e.Payload, Available: e.AvailableAt})
 	}
 	_, err := s.Outbox.InsertMany(t.Context(), docs)
 	testutil.Must(t, err)

@@ -7,7 +7,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/branches"
 )
 
@@ -40,7 +40,7 @@ func (sp splitter) moveFence(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	records, err := sp.db.Control.CountDocuments(ctx, bson.M{"_id.kind": relay.ControlBranches}, options.Count().SetLimit(1))
+	records, err := sp.db.Control.CountDocuments(ctx, bson.M{"_id.kind": storeapi.ControlBranches}, options.Count().SetLimit(1))
 	if err != nil || records == 0 && !format.Fenced {
 		return err
 	}
@@ -48,8 +48,8 @@ func (sp splitter) moveFence(ctx context.Context) error {
 }
 
 // anyRecord returns one record of branches, or the zero Control.
-func anyRecord(ctx context.Context, db *mongobase.DB) (record relay.Control, _ error) {
-	cursor, err := db.Control.Find(ctx, bson.M{"_id.kind": relay.ControlBranches})
+func anyRecord(ctx context.Context, db *mongobase.DB) (record storeapi.Control, _ error) {
+	cursor, err := db.Control.Find(ctx, bson.M{"_id.kind": storeapi.ControlBranches})
 	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
 		record = decodePause(doc)
 		return false

@@ -9,11 +9,14 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // fenced reads the version as the releases without branches do.
@@ -67,12 +70,12 @@ func TestVersionFence_OnlyBranchesNeedThePrivilege(t *testing.T) {
 	server.Run(t, "shop", bson.D{{Key: "createUser", Value: "relay"}, {Key: "pwd", Value: testenv.Password}, {Key: "roles", Value: bson.A{"relay"}}})
 	store := s.open(t, func(c *Config) { c.URL = server.URL("relay", "shop") })
 
-	if err := store.CheckBranches(t.Context()); !relay.IsMisconfigured(err) {
+	if err := store.CheckBranches(t.Context()); !errclass.IsMisconfigured(err) {
 		t.Errorf("the check: %v", err)
 	}
 	testutil.Must(t, s.open(t).CheckBranches(t.Context()))
 	_, err := store.SetBranches(t.Context(), "t", []string{"a"})
-	if !strings.Contains(fmt.Sprint(err), "action update") || relay.HintOf(err) != `run "postrider grants"` || len(s.controls(t)) > 0 {
+	if !strings.Contains(fmt.Sprint(err), "action update") || errclass.HintOf(err) != `run "postrider grants"` || len(s.controls(t)) > 0 {
 		t.Errorf("%v, controls %v", err, s.controls(t))
 	}
 	_, err = s.open(t).SetBranches(t.Context(), "t", []string{"a"})
@@ -85,11 +88,11 @@ func TestVersionFence_OnlyBranchesNeedThePrivilege(t *testing.T) {
 func TestHeldCopies_AreStoredWithTheNextLane(t *testing.T) {
 	s := newSetup(t)
 	store := s.open(t)
-	rows := s.write(t, relay.Row{Key: relay.Key{Topic: "t", Key: "k"}}, relay.Row{Key: relay.Key{Topic: relay.CopyTopic("t", "a"), Key: "k"}})
-	for _, held := range []relay.Held{relay.HeldBehind, relay.HeldRetry, relay.HeldBlocked} {
-		_, err := store.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: rows[0].Ref, Held: held}, {Ref: rows[1].Ref, Held: held}}})
+	rows := s.write(t, storeapi.Row{Key: storeapi.Key{Topic: "t", Key: "k"}}, storeapi.Row{Key: storeapi.Key{Topic: naming.CopyTopic("t", "a"), Key: "k"}})
+	for _, held := range []storeapi.Held{storeapi.HeldBehind, storeapi.HeldRetry, storeapi.HeldBlocked} {
+		_, err := store.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: rows[0].Ref, Held: held}, {Ref: rows[1].Ref, Held: held}}})
 		testutil.Must(t, err)
-		lane, stored := relay.LaneOf("k", rows[0].EventID), s.events(t, s.Outbox)
+		lane, stored := storeapi.LaneOf("k", rows[0].EventID), s.events(t, s.Outbox)
 		if stored[0].Lane != int(lane) || stored[1].Lane != int(lane+1) {
 			t.Errorf("%s: the event has the lane %d and its copy %d, but the key has %d", held, stored[0].Lane, stored[1].Lane, lane)
 		}
@@ -101,28 +104,28 @@ func TestHeldCopies_RetriesOfOtherLanesHideNone(t *testing.T) {
 	s := newSetup(t)
 	store := s.open(t)
 	keyIn := func(lane uint8) (key string) {
-		for i := 0; key == "" || relay.LaneOf(key, [16]byte{}) != lane; i++ {
+		for i := 0; key == "" || storeapi.LaneOf(key, [16]byte{}) != lane; i++ {
 			key = fmt.Sprint(i)
 		}
 		return key
 	}
-	hold := func(topic string, lane uint8, n int) relay.Key {
-		key := relay.Key{Topic: topic, Key: keyIn(lane)}
-		var batch relay.Settlement
-		for _, r := range s.write(t, slices.Repeat([]relay.Row{{Key: key}}, n)...) {
-			batch.Marks = append(batch.Marks, relay.Mark{Ref: r.Ref, Held: relay.HeldRetry})
+	hold := func(topic string, lane uint8, n int) storeapi.Key {
+		key := storeapi.Key{Topic: topic, Key: keyIn(lane)}
+		var batch storeapi.Settlement
+		for _, r := range s.write(t, slices.Repeat([]storeapi.Row{{Key: key}}, n)...) {
+			batch.Marks = append(batch.Marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldRetry})
 		}
 		_, err := store.Settle(t.Context(), batch)
 		testutil.Must(t, err)
 		return key
 	}
-	var lanes relay.Lanes
+	var lanes driver.Lanes
 	lanes.Add(255)
-	fetch := func(want ...relay.Key) (examined int64) {
+	fetch := func(want ...storeapi.Key) (examined int64) {
 		t.Helper()
 		s.profile(t, func() {
-			f, err := store.Fetch(t.Context(), relay.FetchQuery{Lanes: &lanes, Rows: 10, Bytes: 1 << 20})
-			if err != nil || len(f.Due) != len(want) || slices.ContainsFunc(want, func(k relay.Key) bool { return !slices.Contains(f.Due, k) }) {
+			f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Lanes: &lanes, Rows: 10, Bytes: 1 << 20})
+			if err != nil || len(f.Due) != len(want) || slices.ContainsFunc(want, func(k storeapi.Key) bool { return !slices.Contains(f.Due, k) }) {
 				t.Errorf("due %q, want %q: %v", f.Due, want, err)
 			}
 		}, func(operation bson.Raw) {
@@ -136,6 +139,6 @@ func TestHeldCopies_RetriesOfOtherLanesHideNone(t *testing.T) {
 	if examined := fetch(event); examined > maxDue/8 {
 		t.Errorf("without copies, a fetch examined %d documents", examined)
 	}
-	hold(relay.CopyTopic("t", "a"), 254, maxDue)
-	fetch(event, hold(relay.CopyTopic("t", "a"), 255, 1))
+	hold(naming.CopyTopic("t", "a"), 254, maxDue)
+	fetch(event, hold(naming.CopyTopic("t", "a"), 255, 1))
 }

@@ -13,7 +13,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -40,10 +40,10 @@ type floorer struct {
 	watch *floorWatch // nil if there are no floors, or if the tail has them
 }
 
-// Floors implements relay.Floorer. There are none without a change stream.
-func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (floors map[string]relay.RowID, upTo relay.RowID, err error) {
+// Floors implements storeapi.Floorer. There are none without a change stream.
+func (s *Store) Floors(ctx context.Context, q storeapi.FloorQuery) (floors map[string]storeapi.RowID, upTo storeapi.RowID, err error) {
 	if s.pace.crowded.Load() || s.pace.earlyInDrain() && !s.floorer.hasStream() { // they would cost more than they save
-		return nil, relay.RowID{}, nil
+		return nil, storeapi.RowID{}, nil
 	}
 	err = s.db.run(ctx, "floors", func(ctx context.Context, db *mongobase.DB) (err error) {
 		if routed, err := mongobase.Routed(ctx, db); routed || err != nil {
@@ -103,13 +103,13 @@ func searchFloors(ctx context.Context, db *mongobase.DB, last func(context.Conte
 // nextHigh chooses the High of the floors of a snapshot. Any value is correct. It lies just below
 // the first event since the last floors, so that reads pass few deleted entries, and the topics of
 // the events in flight need no floor of their own.
-func nextHigh(ctx context.Context, db *mongobase.DB, last, snapshot bson.Timestamp) (relay.RowID, error) {
+func nextHigh(ctx context.Context, db *mongobase.DB, last, snapshot bson.Timestamp) (storeapi.RowID, error) {
 	recent := and(mongobase.Hot(), bson.M{"seq": bson.M{"$gt": last, "$lte": snapshot}})
 	first, err := query{mongobase.IndexSeq, recent, 1}.fields(ctx, db, "seq")
-	if len(first) == 0 || first[0].ID == (relay.RowID{}) {
+	if len(first) == 0 || first[0].ID == (storeapi.RowID{}) {
 		return mongobase.IDOf(snapshot), err
 	}
-	return relay.IntID(first[0].ID.Int() - 1), err
+	return storeapi.IntID(first[0].ID.Int() - 1), err
 }
 
 // lastFound returns the time of the last floors before a snapshot, or else that of the snapshot.
@@ -221,13 +221,13 @@ func (fl *floorer) advance(ctx context.Context, db *mongobase.DB, to bson.Timest
 // findFloors finds each topic's first hot event up to high. It reads nothing below the old floors,
 // which may be nil. It passes events that were scheduled beyond the second of their insert, since
 // those get a new seq before they are ready.
-func findFloors(ctx context.Context, db *mongobase.DB, old *horizon.Floors, high relay.RowID) (*horizon.Floors, error) {
+func findFloors(ctx context.Context, db *mongobase.DB, old *horizon.Floors, high storeapi.RowID) (*horizon.Floors, error) {
 	// With $not, the range includes values of a wrong type.
 	upToHigh := bson.M{"$not": bson.M{"$gt": mongobase.SeqOf(high)}}
 	from := func(id int64) bson.M {
-		return bson.M{"$gte": mongobase.SeqOf(relay.IntID(id)), "$lte": mongobase.SeqOf(high)}
+		return bson.M{"$gte": mongobase.SeqOf(storeapi.IntID(id)), "$lte": mongobase.SeqOf(high)}
 	}
-	floors, ranges := &horizon.Floors{Topics: map[string]relay.RowID{}, High: high}, map[string]bson.M{}
+	floors, ranges := &horizon.Floors{Topics: map[string]storeapi.RowID{}, High: high}, map[string]bson.M{}
 	if old == nil {
 		topics, err := waitingTopics(ctx, db, upToHigh)
 		if err != nil {
@@ -297,7 +297,7 @@ func addOtherTopics(ctx context.Context, db *mongobase.DB, floors *horizon.Floor
 // addFloors takes the first events of some topics.
 func addFloors(floors *horizon.Floors, firsts []mongobase.Event) error {
 	for _, e := range firsts {
-		if e.ID == (relay.RowID{}) || e.Topic == "" || len(floors.Topics) == floorTopics {
+		if e.ID == (storeapi.RowID{}) || e.Topic == "" || len(floors.Topics) == floorTopics {
 			return errNoFloors
 		}
 		floors.Topics[e.Topic] = e.ID
@@ -316,7 +316,7 @@ func scheduledAhead() bson.M {
 
 // aboveFloors adds a lower bound to the conditions on seq of a search for the ready events of some
 // keys, and returns the index to use. floors may be nil.
-func aboveFloors(floors *horizon.Floors, keys []relay.Key, seq bson.M) (index string) {
+func aboveFloors(floors *horizon.Floors, keys []storeapi.Key, seq bson.M) (index string) {
 	if floors == nil {
 		return mongobase.IndexHot
 	}
@@ -326,6 +326,6 @@ func aboveFloors(floors *horizon.Floors, keys []relay.Key, seq bson.M) (index st
 			lowest, index = floor, mongobase.IndexHot
 		}
 	}
-	seq["$gte"] = mongobase.SeqOf(relay.IntID(lowest))
+	seq["$gte"] = mongobase.SeqOf(storeapi.IntID(lowest))
 	return index
 }

@@ -8,7 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -25,8 +25,8 @@ type tailFloors struct {
 	advanced chan struct{}  // closed when the proof changes; nil while nobody waits
 
 	// These describe the changes since the last search began.
-	lowest relay.RowID // of the events that have become ready; zero if none has
-	lost   bool        // the place of such an event is unknown
+	lowest storeapi.RowID // of the events that have become ready; zero if none has
+	lost   bool           // the place of such an event is unknown
 }
 
 func (f *tailFloors) latest() floorProof {
@@ -43,7 +43,7 @@ func (f *tailFloors) apply(changes []change, reached bson.Timestamp) {
 		f.applied = c.at
 		switch id, readies := c.readies(); {
 		case !readies:
-		case id == relay.RowID{}:
+		case id == storeapi.RowID{}:
 			f.proof.floors, f.lost = nil, true
 		default:
 			f.proof.lowerTo(id)
@@ -119,7 +119,7 @@ func (f *tailFloors) renew(ctx context.Context, db *mongobase.DB) (*horizon.Floo
 func (f *tailFloors) beginSearch() (old floorProof, applied bson.Timestamp) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.lowest, f.lost = relay.RowID{}, false
+	f.lowest, f.lost = storeapi.RowID{}, false
 	return f.proof, f.applied
 }
 
@@ -129,7 +129,7 @@ func (f *tailFloors) endSearch(found *horizon.Floors, at bson.Timestamp) {
 	if f.lost {
 		return
 	}
-	if f.proof.floors, f.proof.since = found, at; f.lowest != (relay.RowID{}) {
+	if f.proof.floors, f.proof.since = found, at; f.lowest != (storeapi.RowID{}) {
 		f.proof.lowerTo(f.lowest)
 	}
 }

@@ -15,24 +15,25 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/horizon"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // floorsAbove returns a query whose floors were found after all events so far.
-func (s *setup) floorsAbove(t testing.TB, store *Store) relay.FetchQuery {
+func (s *setup) floorsAbove(t testing.TB, store *Store) storeapi.FetchQuery {
 	t.Helper()
 	last := s.write(t, event("delivered", ""))[0]
 	_, err := s.Outbox.DeleteOne(t.Context(), mongobase.Match(last.Ref))
 	testutil.Must(t, err)
-	return storetest.RaiseFloors(t, store, relay.FetchQuery{Rows: 1000}, last.ID)
+	return storetest.RaiseFloors(t, store, storeapi.FetchQuery{Rows: 1000}, last.ID)
 }
 
-func wantFetched(t testing.TB, store *Store, q relay.FetchQuery, want ...string) {
+func wantFetched(t testing.TB, store *Store, q storeapi.FetchQuery, want ...string) {
 	t.Helper()
 	f, err := store.Fetch(t.Context(), q)
 	var got []string
@@ -113,7 +114,7 @@ func TestFloors_ChangeNoCount(t *testing.T) {
 		"an import":   func() { s.smuggle(t, event("k", "0"), bson.M{"seq": bson.Timestamp{T: 1000}}) },
 		"a backlog before another topic": func() {
 			s.fill(t, 11000, 10, 1)
-			s.write(t, relay.Row{Key: relay.Key{Topic: "quiet"}})
+			s.write(t, storeapi.Row{Key: storeapi.Key{Topic: "quiet"}})
 		},
 	} {
 		change()
@@ -123,7 +124,7 @@ func TestFloors_ChangeNoCount(t *testing.T) {
 		testutil.Must(t, err)
 		want, err := s.Report(t.Context())
 		testutil.Must(t, err)
-		sameCounts := func(a, b relay.TopicReport) bool {
+		sameCounts := func(a, b driver.TopicReport) bool {
 			a.OldestPendingSeconds = b.OldestPendingSeconds
 			return a == b
 		}
@@ -144,7 +145,7 @@ func TestFloors_LetNoCountReadTheParkedEventsTwice(t *testing.T) {
 	q := s.floorsAbove(t, store)
 	wantFetched(t, store, q, "waits")
 
-	var r relay.Report
+	var r driver.Report
 	var examined int64
 	s.profile(t, func() {
 		r, err = store.Report(ctx)
@@ -162,8 +163,8 @@ func TestFloors_HideNoMalformedEvent(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t)
 	store := s.open(t)
-	lane := relay.LaneOf("k", [16]byte{})
-	var mine relay.Lanes
+	lane := storeapi.LaneOf("k", [16]byte{})
+	var mine driver.Lanes
 	mine.Add(lane)
 	for _, c := range []struct {
 		fields bson.M
@@ -177,7 +178,7 @@ func TestFloors_HideNoMalformedEvent(t *testing.T) {
 			_, err = s.Outbox.InsertOne(t.Context(), and(document(new(event("k", "1"))), c.fields), options.InsertOne().SetBypassDocumentValidation(true))
 			testutil.Must(t, err)
 			for range raises {
-				_, _, err := store.Floors(t.Context(), relay.FloorQuery{Lanes: q.Lanes, Floors: q.Floors, High: q.High})
+				_, _, err := store.Floors(t.Context(), storeapi.FloorQuery{Lanes: q.Lanes, Floors: q.Floors, High: q.High})
 				testutil.Must(t, err)
 			}
 			s.write(t, event("k", "2"))
@@ -190,14 +191,14 @@ func TestFloors_AreGivenUpForTooManyTopics(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t)
 	store := s.open(t)
-	q, rows := s.floorsAbove(t, store), make([]relay.Row, 10*floorTopics)
+	q, rows := s.floorsAbove(t, store), make([]storeapi.Row, 10*floorTopics)
 	for i := range rows {
 		rows[i].Topic = fmt.Sprint("t", i)
 	}
 	s.write(t, rows...)
 	for range 3 {
 		wantFetched(t, store, q, make([]string, len(rows))...)
-		_, _, err := store.Floors(t.Context(), relay.FloorQuery{Floors: q.Floors, High: q.High})
+		_, _, err := store.Floors(t.Context(), storeapi.FloorQuery{Floors: q.Floors, High: q.High})
 		testutil.Must(t, err)
 	}
 }
@@ -208,7 +209,7 @@ func TestFindFloors_TakesFewRoundTripsForManyTopics(t *testing.T) {
 		_, err := s.Outbox.DeleteMany(t.Context(), bson.M{})
 		testutil.Must(t, err)
 		s.backlog(t, 2000, func(i int) int { return i * topics / 2000 })
-		all, want := s.events(t, s.Outbox), map[string]relay.RowID{}
+		all, want := s.events(t, s.Outbox), map[string]storeapi.RowID{}
 		for _, e := range slices.Backward(all) {
 			want[e.Topic] = e.ID
 		}
@@ -227,7 +228,7 @@ func TestFindFloors_TakesFewRoundTripsForManyTopics(t *testing.T) {
 			}
 		}
 		check("topics from scratch", nil, 10*min(topics, floorTopics))
-		check("new topics", &horizon.Floors{High: relay.IntID(all[0].ID.Int() - 1)}, 2*len(all))
+		check("new topics", &horizon.Floors{High: storeapi.IntID(all[0].ID.Int() - 1)}, 2*len(all))
 		if topics <= floorTopics {
 			check("known topics", &horizon.Floors{Topics: want, High: high}, 10*topics)
 		}
@@ -257,18 +258,18 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 		_, err := s.Outbox.DeleteMany(t.Context(), bson.M{})
 		testutil.Must(t, err)
 		q, start := s.floorsAbove(t, store), skipped()
-		wantFetched(t, store, relay.FetchQuery{Rows: 10})
+		wantFetched(t, store, storeapi.FetchQuery{Rows: 10})
 		without := skipped() - start
 		wantFetched(t, store, q)
-		row := s.write(t, relay.Row{Key: relay.Key{Topic: "bench", Key: "k"}, Payload: []byte("1")})[0]
+		row := s.write(t, storeapi.Row{Key: storeapi.Key{Topic: "bench", Key: "k"}, Payload: []byte("1")})[0]
 		split := splitForA(t, store, row)
 		start = skipped()
-		q.Lanes = new(relay.Lanes)
-		q.Lanes.Add(relay.LaneOf("k", row.EventID))
+		q.Lanes = new(driver.Lanes)
+		q.Lanes.Add(storeapi.LaneOf("k", row.EventID))
 		wantFetched(t, store, q, "1")
-		_, err = store.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: row.Ref, Held: relay.HeldRetry}}})
+		_, err = store.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: row.Ref, Held: storeapi.HeldRetry}}})
 		testutil.Must(t, err)
-		_, err = store.ReadKeys(t.Context(), []relay.Key{row.Key}, 10)
+		_, err = store.ReadKeys(t.Context(), []storeapi.Key{row.Key}, 10)
 		testutil.Must(t, err)
 		wantFetched(t, store, storetest.RaiseFloors(t, store, q, row.ID))
 		_, err = store.Report(t.Context())
@@ -295,9 +296,9 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 			}()
 		}
 		start := skipped()
-		x.fetch(t, relay.FetchQuery{})
-		x.fetch(t, relay.FetchQuery{Sweep: true})
-		_, _, err = x.store.Floors(t.Context(), relay.FloorQuery{})
+		x.fetch(t, storeapi.FetchQuery{})
+		x.fetch(t, storeapi.FetchQuery{Sweep: true})
+		_, _, err = x.store.Floors(t.Context(), storeapi.FloorQuery{})
 		if n := skipped() - start; err != nil || n > deleted/10 {
 			t.Errorf("%d entries skipped: %v", n, err)
 		}
@@ -323,7 +324,7 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 		server.Run(t, s.Name(), bson.D{{Key: "createRole", Value: "relay"}, {Key: "roles", Value: bson.A{}}, {Key: "privileges", Value: bson.A{may}}})
 		server.Run(t, s.Name(), bson.D{{Key: "createUser", Value: "relay"}, {Key: "pwd", Value: testenv.Password}, {Key: "roles", Value: bson.A{"relay"}}})
 		limited := s.store(t, func(c *Config) { c.URL = server.URL("relay", s.Name()) })
-		if _, high, err := limited.Floors(t.Context(), relay.FloorQuery{}); err != nil || high != (relay.RowID{}) {
+		if _, high, err := limited.Floors(t.Context(), storeapi.FloorQuery{}); err != nil || high != (storeapi.RowID{}) {
 			t.Errorf("floors up to %v, %v", high, err)
 		}
 	})
@@ -385,7 +386,7 @@ func TestFloors_KeepTheOrderOfConcurrentWriters(t *testing.T) {
 	last, below := map[string]int64{}, 0
 	for done := false; !done; {
 		done = writing.Err() != nil
-		q = storetest.RaiseFloors(t, store, q, relay.RowID{})
+		q = storetest.RaiseFloors(t, store, q, storeapi.RowID{})
 		for range 3 {
 			f, err := store.Fetch(t.Context(), q)
 			testutil.Must(t, err)
@@ -413,9 +414,9 @@ func TestFloors_EndJustBelowTheEventsInFlight(t *testing.T) {
 	store := s.open(t)
 	q := s.floorsAbove(t, store)
 	rows := s.write(t, event("k", "1"), event("k", "2"))
-	_, err := store.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}})
+	_, err := store.Settle(t.Context(), storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}})
 	testutil.Must(t, err)
-	q.Floors, q.High, err = store.Floors(t.Context(), relay.FloorQuery{Floors: q.Floors, High: q.High})
+	q.Floors, q.High, err = store.Floors(t.Context(), storeapi.FloorQuery{Floors: q.Floors, High: q.High})
 	if err != nil || len(q.Floors) > 0 || q.High.Int() != rows[1].ID.Int()-1 {
 		t.Errorf("floors %v up to %v with the event %v: %v", q.Floors, q.High, rows[1].ID, err)
 	}

@@ -13,7 +13,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -91,7 +91,7 @@ func (w *floorWatch) readUpTo(ctx context.Context, at bson.Timestamp, replies in
 				continue // the snapshot has it
 			}
 			id := mongobase.Decode(w.stream.Current).ID
-			if id == (relay.RowID{}) { // the change does not say where the event lies
+			if id == (storeapi.RowID{}) { // the change does not say where the event lies
 				return false
 			}
 			w.lowerTo(id)
@@ -109,13 +109,13 @@ func (w *floorWatch) readUpTo(ctx context.Context, at bson.Timestamp, replies in
 }
 
 // lowerTo makes reads of all topics begin at an id, or below it.
-func (p *floorProof) lowerTo(id relay.RowID) {
+func (p *floorProof) lowerTo(id storeapi.RowID) {
 	if p.floors == nil || id.Int() > p.floors.High.Int() {
 		return
 	}
 	topics := maps.Clone(p.floors.Topics)
-	maps.DeleteFunc(topics, func(_ string, floor relay.RowID) bool { return floor.Int() >= id.Int() })
-	p.floors = &horizon.Floors{Topics: topics, High: relay.IntID(id.Int() - 1)}
+	maps.DeleteFunc(topics, func(_ string, floor storeapi.RowID) bool { return floor.Int() >= id.Int() })
+	p.floors = &horizon.Floors{Topics: topics, High: storeapi.IntID(id.Int() - 1)}
 }
 
 // closeStream closes a stream, also after ctx has ended. The server drops a forgotten cursor.

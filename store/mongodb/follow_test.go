@@ -9,7 +9,7 @@ import (
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/mongodb"
 )
 
@@ -33,7 +33,7 @@ func TestFollow_AnotherReplicaSet(t *testing.T) {
 	tx, err := writer.Write(t.Context(), outbox.Event{Topic: "orders", Payload: []byte("{}")})
 	testutil.Must(t, err)
 	testutil.Must(t, tx.Commit())
-	if news, err := store.Follow(t.Context()); err != nil || news != (relay.Switchover{}) {
+	if news, err := store.Follow(t.Context()); err != nil || news != (driver.Switchover{}) {
 		t.Fatalf("before the move: %+v, %v", news, err)
 	}
 

@@ -8,9 +8,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
 )
 
@@ -23,7 +23,7 @@ func TestSettle_StopsAtAFailedCommandAndCanBeRepeated(t *testing.T) {
 	const outOfDisk = 14031
 	for i, command := range []string{"aggregate", "insert", "delete", "update"} {
 		rows := s.write(t, event(command, "delivered"), event(command, "blocked"))
-		st := relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}, Marks: []relay.Mark{{Ref: rows[1].Ref, Held: relay.HeldBlocked}}}
+		st := storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}, Marks: []storeapi.Mark{{Ref: rows[1].Ref, Held: storeapi.HeldBlocked}}}
 		fail := func(mode string) {
 			data := bson.M{"failCommands": bson.A{command}, "errorCode": outOfDisk}
 			server.Run(t, "admin", bson.D{{Key: "configureFailPoint", Value: "failCommand"}, {Key: "mode", Value: mode}, {Key: "data", Value: data}})

@@ -12,11 +12,11 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // setup is a migrated database, and a client of the test's own.
@@ -103,14 +103,14 @@ func (s *setup) open(t testing.TB, changes ...func(*Config)) *Store {
 }
 
 func (s *setup) harness() storetest.Harness {
-	with := func(change func(*Config)) func(testing.TB) relay.Store {
-		return func(t testing.TB) relay.Store { return s.open(t, change) }
+	with := func(change func(*Config)) func(testing.TB) storeapi.Store {
+		return func(t testing.TB) storeapi.Store { return s.open(t, change) }
 	}
 	return storetest.Harness{
 		Connect: with(func(*Config) {}),
 		Begin:   func(t testing.TB) storetest.Tx { return s.begin(t) },
 		Look:    s.look,
-		Pause: func(t testing.TB, c relay.Control) {
+		Pause: func(t testing.TB, c storeapi.Control) {
 			_, err := s.Control.InsertOne(t.Context(), mongobase.Pause{ID: mongobase.PauseID{Kind: c.Kind, Name: c.Name}, By: c.By, Reason: c.Reason, Since: time.Now()})
 			testutil.Must(t, err)
 		},
@@ -123,7 +123,7 @@ func (s *setup) harness() storetest.Harness {
 	}
 }
 
-func (s *setup) lockRow(t testing.TB, row relay.Row) (unlock func()) {
+func (s *setup) lockRow(t testing.TB, row storeapi.Row) (unlock func()) {
 	session, err := s.Client().StartSession()
 	testutil.Must(t, err)
 	testutil.Must(t, session.StartTransaction())
@@ -133,10 +133,10 @@ func (s *setup) lockRow(t testing.TB, row relay.Row) (unlock func()) {
 }
 
 // document returns a row as a writer inserts it.
-func document(r *relay.Row) bson.M {
+func document(r *storeapi.Row) bson.M {
 	r.EventID, r.ContentType = cmp.Or(r.EventID, outbox.NewID()), cmp.Or(r.ContentType, "application/json")
 	doc := bson.M{
-		"_id": bson.NewObjectID(), "seq": bson.Timestamp{}, "event_id": mongobase.UUID(r.EventID), "lane": int32(relay.LaneOf(r.Key.Key, r.EventID)),
+		"_id": bson.NewObjectID(), "seq": bson.Timestamp{}, "event_id": mongobase.UUID(r.EventID), "lane": int32(storeapi.LaneOf(r.Key.Key, r.EventID)),
 		"topic": r.Topic, "key": r.Key.Key, "payload": r.Payload, "content_type": r.ContentType, "created_at": time.Now(),
 	}
 	optional := func(present bool, name string, value any) {
@@ -171,7 +171,7 @@ func (x tx) context(t testing.TB) context.Context {
 	return mongo.NewSessionContext(t.Context(), x.session)
 }
 
-func (x tx) Insert(t testing.TB, rows ...relay.Row) []relay.Row {
+func (x tx) Insert(t testing.TB, rows ...storeapi.Row) []storeapi.Row {
 	t.Helper()
 	rows, err := x.insertRows(x.context(t), rows)
 	testutil.Must(t, err)
@@ -179,8 +179,8 @@ func (x tx) Insert(t testing.TB, rows ...relay.Row) []relay.Row {
 }
 
 // insertRows returns a copy of the rows with their ids.
-func (s *setup) insertRows(ctx context.Context, rows []relay.Row) ([]relay.Row, error) {
-	rows = append([]relay.Row{}, rows...)
+func (s *setup) insertRows(ctx context.Context, rows []storeapi.Row) ([]storeapi.Row, error) {
+	rows = append([]storeapi.Row{}, rows...)
 	docs, ids, places := make([]any, len(rows)), make(bson.A, len(rows)), map[outbox.ID]int{}
 	for i := range rows {
 		doc := document(&rows[i])
@@ -208,7 +208,7 @@ func (x tx) Rollback(t testing.TB) {
 
 // write commits rows in one transaction. Like an application, it repeats that after a transient error,
 // such as a cache that other tests have filled.
-func (s *setup) write(t testing.TB, rows ...relay.Row) (written []relay.Row) {
+func (s *setup) write(t testing.TB, rows ...storeapi.Row) (written []storeapi.Row) {
 	t.Helper()
 	session, err := s.Client().StartSession()
 	testutil.Must(t, err)

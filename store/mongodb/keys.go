@@ -9,7 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
@@ -23,20 +23,20 @@ var heldFields = []string{"topic", "key", "seq", "held", "retry_at"}
 const heldPage = 128
 
 // ordered sorts keys, and removes the repeated and the empty ones.
-func ordered(keys []relay.Key) []relay.Key {
-	keys = slices.DeleteFunc(keys, func(k relay.Key) bool { return k.Key == "" })
+func ordered(keys []storeapi.Key) []storeapi.Key {
+	keys = slices.DeleteFunc(keys, func(k storeapi.Key) bool { return k.Key == "" })
 	slices.SortFunc(keys, compareKeys)
 	return slices.Compact(keys)
 }
 
 // firstHeld returns the lowest n held rows of each of the ordered keys.
-func firstHeld(ctx context.Context, db *mongobase.DB, keys []relay.Key, n int) (map[relay.Key][]mongobase.Event, error) {
-	held := map[relay.Key][]mongobase.Event{}
+func firstHeld(ctx context.Context, db *mongobase.DB, keys []storeapi.Key, n int) (map[storeapi.Key][]mongobase.Event, error) {
+	held := map[storeapi.Key][]mongobase.Event{}
 	// A query for several topics can also find keys that were not asked for. After a full page,
 	// the next query is therefore for the rest of one topic, which is exact.
 	for oneTopic := false; len(keys) > 0; {
 		asked := keys[:min(len(keys), keysPerQuery)]
-		if end := slices.IndexFunc(asked, func(k relay.Key) bool { return k.Topic != keys[0].Topic }); oneTopic && end >= 0 {
+		if end := slices.IndexFunc(asked, func(k storeapi.Key) bool { return k.Topic != keys[0].Topic }); oneTopic && end >= 0 {
 			asked = keys[:end]
 		}
 		page, err := query{mongobase.IndexHeld, and(mongobase.Held(), among(asked)), n + heldPage}.fields(ctx, db, heldFields...)
@@ -83,15 +83,15 @@ func (s *Store) readHeld(ctx context.Context, what string, f func(context.Contex
 }
 
 func (r keyReader) state(e *mongobase.Event) rules.Held {
-	h := rules.Held{Blocked: e.Held == relay.HeldBlocked}
-	if e.Held == relay.HeldRetry {
+	h := rules.Held{Blocked: e.Held == storeapi.HeldBlocked}
+	if e.Held == storeapi.HeldRetry {
 		h.Wait = rules.RetryWait(e.Retry.Sub(r.now), r.longest)
 	}
 	return h
 }
 
-// ReadKeys implements relay.Store.
-func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) (reads []relay.KeyRead, err error) {
+// ReadKeys implements storeapi.Store.
+func (s *Store) ReadKeys(ctx context.Context, keys []storeapi.Key, limit int) (reads []storeapi.KeyRead, err error) {
 	err = s.readHeld(ctx, "read keys", func(ctx context.Context, r keyReader) (err error) {
 		reads, err = r.read(ctx, s.floorer.ifWanted(ctx, r.db), keys, limit)
 		return err
@@ -99,7 +99,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) (read
 	return reads, err
 }
 
-func (r keyReader) read(ctx context.Context, floors *horizon.Floors, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
+func (r keyReader) read(ctx context.Context, floors *horizon.Floors, keys []storeapi.Key, limit int) ([]storeapi.KeyRead, error) {
 	held, err := firstHeld(ctx, r.db, ordered(slices.Clone(keys)), limit+1)
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func (r keyReader) read(ctx context.Context, floors *horizon.Floors, keys []rela
 	if err != nil {
 		return nil, err
 	}
-	reads, admitted := make([]relay.KeyRead, len(keys)), make([][]relay.RowID, len(keys))
+	reads, admitted := make([]storeapi.KeyRead, len(keys)), make([][]storeapi.RowID, len(keys))
 	for i, k := range keys {
 		if reads[i].Key = k; k.Key == "" {
 			if admitted[i], err = r.keyless(ctx, &reads[i], limit); err != nil {
@@ -130,9 +130,9 @@ func (r keyReader) read(ctx context.Context, floors *horizon.Floors, keys []rela
 }
 
 // firstUnheld returns the lowest ready row of each key, if it can lie before one of the held rows.
-func (r keyReader) firstUnheld(ctx context.Context, floors *horizon.Floors, held map[relay.Key][]mongobase.Event) (map[relay.Key]relay.RowID, error) {
-	var keys []relay.Key
-	var highest relay.RowID
+func (r keyReader) firstUnheld(ctx context.Context, floors *horizon.Floors, held map[storeapi.Key][]mongobase.Event) (map[storeapi.Key]storeapi.RowID, error) {
+	var keys []storeapi.Key
+	var highest storeapi.RowID
 	for k, events := range held {
 		if !r.state(&events[0]).Waits() {
 			keys, highest.Lo = append(keys, k), max(highest.Lo, events[len(events)-1].ID.Lo)
@@ -145,7 +145,7 @@ func (r keyReader) firstUnheld(ctx context.Context, floors *horizon.Floors, held
 }
 
 // firstReady returns the lowest ready row below an id of each of the ordered keys. floors may be nil.
-func firstReady(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, keys []relay.Key, highest relay.RowID) (map[relay.Key]relay.RowID, error) {
+func firstReady(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, keys []storeapi.Key, highest storeapi.RowID) (map[storeapi.Key]storeapi.RowID, error) {
 	filter := and(ready(), among(keys))
 	seq := bson.M{"$lt": mongobase.SeqOf(highest)}
 	index := aboveFloors(floors, keys, seq)
@@ -155,7 +155,7 @@ func firstReady(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, k
 		bson.M{"$group": bson.M{"_id": bson.M{"topic": "$topic", "key": "$key"}, "seq": bson.M{"$min": "$seq"}}},
 		bson.M{"$project": bson.M{"topic": "$_id.topic", "key": "$_id.key", "seq": 1}},
 	}, options.Aggregate().SetHint(index))
-	first := map[relay.Key]relay.RowID{}
+	first := map[storeapi.Key]storeapi.RowID{}
 	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
 		e := mongobase.Decode(doc)
 		first[e.Key] = e.ID
@@ -167,13 +167,13 @@ func firstReady(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, k
 // dueKeyless is the query for the held rows without a key that may be sent.
 func (r keyReader) dueKeyless(topic string, limit int) query {
 	return query{mongobase.IndexHeld, bson.M{
-		"topic": topic, "key": "", "held": bson.M{"$exists": true, "$in": bson.A{relay.HeldRetry, relay.HeldBehind}},
+		"topic": topic, "key": "", "held": bson.M{"$exists": true, "$in": bson.A{storeapi.HeldRetry, storeapi.HeldBehind}},
 		"$or": bson.A{bson.M{"retry_at": bson.M{"$not": bson.M{"$gt": r.now}}}, bson.M{"retry_at": bson.M{"$gt": r.now.Add(r.longest)}}},
 	}, limit}
 }
 
 // keyless returns the rows without a key that may be sent. If there are none, it says why in read.
-func (r keyReader) keyless(ctx context.Context, read *relay.KeyRead, limit int) (ids []relay.RowID, err error) {
+func (r keyReader) keyless(ctx context.Context, read *storeapi.KeyRead, limit int) (ids []storeapi.RowID, err error) {
 	due, err := r.dueKeyless(read.Topic, limit+1).fields(ctx, r.db, "seq")
 	if read.More = len(due) > limit; err != nil || len(due) > 0 {
 		for _, e := range due[:min(len(due), limit)] {
@@ -197,13 +197,13 @@ func (r keyReader) keyless(ctx context.Context, read *relay.KeyRead, limit int) 
 }
 
 // load fills in the admitted rows, the oldest first, as far as their payloads fit.
-func (r keyReader) load(ctx context.Context, reads []relay.KeyRead, admitted [][]relay.RowID) error {
+func (r keyReader) load(ctx context.Context, reads []storeapi.KeyRead, admitted [][]storeapi.RowID) error {
 	all := slices.Concat(admitted...)
 	if len(all) == 0 {
 		return nil
 	}
-	loaded, budget := make(map[relay.RowID]relay.Row, len(all)), rules.Budget{Left: rules.ReadKeysBytes}
-	err := bySeq(all).load(ctx, r.db, func(row *relay.Row) bool {
+	loaded, budget := make(map[storeapi.RowID]storeapi.Row, len(all)), rules.Budget{Left: rules.ReadKeysBytes}
+	err := bySeq(all).load(ctx, r.db, func(row *storeapi.Row) bool {
 		fits := budget.Take(int64(len(row.Payload)))
 		if fits {
 			loaded[row.ID] = *row
@@ -226,8 +226,8 @@ func (r keyReader) load(ctx context.Context, reads []relay.KeyRead, admitted [][
 // heldQueries bounds the pages of one call of HeldKeys.
 const heldQueries = 32
 
-// HeldKeys implements relay.Store.
-func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
+// HeldKeys implements storeapi.Store.
+func (s *Store) HeldKeys(ctx context.Context, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
 	err = s.readHeld(ctx, "held keys", func(ctx context.Context, r keyReader) (err error) {
 		keys, next, err = r.orphans(ctx, after, limit)
 		return err
@@ -235,7 +235,7 @@ func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys 
 	return keys, next, err
 }
 
-func (r keyReader) orphans(ctx context.Context, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
+func (r keyReader) orphans(ctx context.Context, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
 	for range heldQueries {
 		q := query{mongobase.IndexHeld, mongobase.Held(), heldPage}
 		from := mongobase.Ascending(heldFields...)
@@ -244,7 +244,7 @@ func (r keyReader) orphans(ctx context.Context, after relay.Key, limit int) (key
 		}
 		page, err := decodeAll(ctx, r.db, q.filter, q.options().SetMin(from), heldFields...)
 		if err != nil {
-			return nil, relay.Key{}, err
+			return nil, storeapi.Key{}, err
 		}
 		for _, head := range page {
 			if compareKeys(head.Key, after) <= 0 {
@@ -256,7 +256,7 @@ func (r keyReader) orphans(ctx context.Context, after relay.Key, limit int) (key
 			due := !r.state(&head).Waits()
 			if after = head.Key; after.Key == "" && !due {
 				if due, err = r.dueKeyless(after.Topic, 1).exists(ctx, r.db); err != nil {
-					return nil, relay.Key{}, err
+					return nil, storeapi.Key{}, err
 				}
 			}
 			if due {
@@ -264,7 +264,7 @@ func (r keyReader) orphans(ctx context.Context, after relay.Key, limit int) (key
 			}
 		}
 		if len(page) < heldPage {
-			return keys, relay.Key{}, nil
+			return keys, storeapi.Key{}, nil
 		}
 	}
 	return keys, after, nil

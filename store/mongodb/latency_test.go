@@ -15,10 +15,13 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // The load is that of "make compare": a drain, whose deleted entries stay in the indexes, and then
@@ -34,7 +37,7 @@ const (
 // stream beside the relay. It logs what the relay was doing while its slowest events waited. Run
 // it with -benchtime 1x.
 func BenchmarkLatency(b *testing.B) {
-	for _, read := range []string{relay.ReadTail, relay.ReadPoll} {
+	for _, read := range []string{spec.ReadTail, spec.ReadPoll} {
 		b.Run("read="+read, func(b *testing.B) {
 			s := setupAt(b, testenv.StartMongoDB(b, testenv.MongoDBConfig{}).Database(b))
 			testutil.Must(b, s.CreateCollection(b.Context(), "orders"))
@@ -70,18 +73,18 @@ type latencyRun struct {
 	fetches             sync.Map // from the start to the end
 }
 
-func (l *latencyRun) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (l *latencyRun) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	defer func(began time.Time) { l.fetches.Store(began, time.Now()) }(time.Now())
 	return l.Store.Fetch(ctx, q)
 }
 
 // timedBroker keeps no event, so that the garbage collector has little to do.
 type timedBroker struct {
-	relay.Broker
+	driver.Broker
 	published *sync.Map
 }
 
-func (b timedBroker) Publish(_ context.Context, events []relay.Event) []error {
+func (b timedBroker) Publish(_ context.Context, events []driver.Event) []error {
 	for i := range events {
 		if events[i].Topic != "bench" {
 			b.published.Store(events[i].Key, time.Now())
@@ -91,10 +94,10 @@ func (b timedBroker) Publish(_ context.Context, events []relay.Event) []error {
 }
 
 func (l *latencyRun) newRelay(b *testing.B, read string) *relay.Relay {
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "shop", Store: l, Read: read}},
-		Brokers:   map[string]relay.Broker{"default": timedBroker{memory.NewBroker(memory.ServerConfig{}), &l.published}},
-		Routes:    []relay.Route{{}},
+	r, err := relay.New(spec.Config{
+		Databases: []spec.Database{{Name: "shop", Store: l, Read: read}},
+		Brokers:   map[string]driver.Broker{"default": timedBroker{memory.NewBroker(memory.ServerConfig{}), &l.published}},
+		Routes:    []spec.Route{{}},
 	})
 	testutil.Must(b, err)
 	return r

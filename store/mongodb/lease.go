@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/stored/sourcereport"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
 )
 
@@ -28,13 +28,13 @@ func leases(ctx context.Context, db *mongobase.DB) (all []mongobase.Lease, err e
 	return all, err
 }
 
-// members returns all relays, the caller first, or [relay.ErrLeaseLost].
-func members(ctx context.Context, db *mongobase.DB, f relay.Fence) ([]relay.Member, error) {
+// members returns all relays, the caller first, or [errclass.ErrLeaseLost].
+func members(ctx context.Context, db *mongobase.DB, f driver.Fence) ([]driver.Member, error) {
 	all, err := leases(ctx, db)
 	if err != nil {
 		return nil, err
 	}
-	list := make([]relay.Member, 1, len(all)+1)
+	list := make([]driver.Member, 1, len(all)+1)
 	for _, l := range all {
 		if m := l.Member(); m.Fence == f {
 			list[0] = m
@@ -49,15 +49,15 @@ func members(ctx context.Context, db *mongobase.DB, f relay.Fence) ([]relay.Memb
 }
 
 // end removes a lease if its epoch and beat are still as in m.
-func end(ctx context.Context, db *mongobase.DB, m relay.Member) (bool, error) {
+func end(ctx context.Context, db *mongobase.DB, m driver.Member) (bool, error) {
 	result, err := db.Relay.DeleteOne(ctx, and(leaseOf(m.Fence), bson.M{"beat": m.Beat}))
 	return err == nil && result.DeletedCount > 0, err
 }
 
-func leaseOf(f relay.Fence) bson.M { return bson.M{"_id": f.Instance, "epoch": f.Epoch} }
+func leaseOf(f driver.Fence) bson.M { return bson.M{"_id": f.Instance, "epoch": f.Epoch} }
 
-// updateLease changes the caller's lease, or returns [relay.ErrLeaseLost].
-func updateLease(ctx context.Context, db *mongobase.DB, f relay.Fence, update any) error {
+// updateLease changes the caller's lease, or returns [errclass.ErrLeaseLost].
+func updateLease(ctx context.Context, db *mongobase.DB, f driver.Fence, update any) error {
 	result, err := db.Relay.UpdateOne(ctx, leaseOf(f), update)
 	if err == nil && result.MatchedCount == 0 {
 		return lease.Lost(f)
@@ -66,9 +66,9 @@ func updateLease(ctx context.Context, db *mongobase.DB, f relay.Fence, update an
 }
 
 // fenced runs f in a transaction that commits only while the lease is live.
-func fenced(ctx context.Context, db *mongobase.DB, fence relay.Fence, f func(context.Context) error) error {
+func fenced(ctx context.Context, db *mongobase.DB, fence driver.Fence, f func(context.Context) error) error {
 	return db.Transact(ctx, func(ctx context.Context) error {
-		if fence != (relay.Fence{}) { // only a write conflicts with an eviction
+		if fence != (driver.Fence{}) { // only a write conflicts with an eviction
 			if err := updateLease(ctx, db, fence, bson.M{"$inc": bson.M{"transactions": int64(1)}}); err != nil {
 				return err
 			}
@@ -77,12 +77,12 @@ func fenced(ctx context.Context, db *mongobase.DB, fence relay.Fence, f func(con
 	})
 }
 
-// Join implements relay.Leaser.
-func (s *Store) Join(ctx context.Context, m relay.Member) (f relay.Fence, err error) {
+// Join implements storeapi.Leaser.
+func (s *Store) Join(ctx context.Context, m driver.Member) (f driver.Fence, err error) {
 	err = s.db.runLease(ctx, "join", func(ctx context.Context, db *mongobase.DB) (err error) {
 		f, err = s.watcher.Join(m, lease.RivalAge, lease.Table{
-			Insert: func() (int64, []relay.Member, error) { return insertLease(ctx, db, m) },
-			Remove: func(rival relay.Member) error {
+			Insert: func() (int64, []driver.Member, error) { return insertLease(ctx, db, m) },
+			Remove: func(rival driver.Member) error {
 				_, err := end(ctx, db, rival)
 				return err
 			},
@@ -93,7 +93,7 @@ func (s *Store) Join(ctx context.Context, m relay.Member) (f relay.Fence, err er
 }
 
 // insertLease looks for rivals after its insert, so of two that join at once, one sees the other.
-func insertLease(ctx context.Context, db *mongobase.DB, m relay.Member) (epoch int64, rivals []relay.Member, err error) {
+func insertLease(ctx context.Context, db *mongobase.DB, m driver.Member) (epoch int64, rivals []driver.Member, err error) {
 	m.Epoch = 1 + rand.Int64N(1<<52) // epochs are only compared for equality
 	err = db.Upsert(ctx, db.Relay, m.Instance, bson.M{
 		"$set": bson.M{
@@ -117,8 +117,8 @@ func insertLease(ctx context.Context, db *mongobase.DB, m relay.Member) (epoch i
 	return m.Epoch, rivals, err
 }
 
-// Renew implements relay.Leaser.
-func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) (all []relay.Member, err error) {
+// Renew implements storeapi.Leaser.
+func (s *Store) Renew(ctx context.Context, f driver.Fence, unreachable []string) (all []driver.Member, err error) {
 	unreachable = sourcereport.Attach(ctx, unreachable)
 	err = s.db.runLease(ctx, "renew the lease", func(ctx context.Context, db *mongobase.DB) error {
 		err := updateLease(ctx, db, f, bson.M{
@@ -132,8 +132,8 @@ func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) 
 	return all, err
 }
 
-// Evict implements relay.Leaser.
-func (s *Store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (evicted bool, err error) {
+// Evict implements storeapi.Leaser.
+func (s *Store) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (evicted bool, err error) {
 	err = s.db.runLease(ctx, "evict a relay", func(ctx context.Context, db *mongobase.DB) error {
 		_, err := members(ctx, db, f)
 		if err == nil {
@@ -144,8 +144,8 @@ func (s *Store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (ev
 	return evicted, err
 }
 
-// Claim implements relay.Leaser.
-func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (took relay.Lanes, err error) {
+// Claim implements storeapi.Leaser.
+func (s *Store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (took driver.Lanes, err error) {
 	err = s.db.runLease(ctx, "claim lanes", func(ctx context.Context, db *mongobase.DB) error {
 		for {
 			all, err := members(ctx, db, f)
@@ -173,7 +173,7 @@ func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (to
 
 // addLanes fails while the unique index is missing or unfinished, as it is until the end of a
 // restore. Nothing else would keep two relays from taking the same lanes.
-func addLanes(ctx context.Context, db *mongobase.DB, f relay.Fence, lanes relay.Lanes) error {
+func addLanes(ctx context.Context, db *mongobase.DB, f driver.Fence, lanes driver.Lanes) error {
 	return db.Into(ctx, db.Relay, func(leases mongobase.Existing) error {
 		// The list of indexes includes those that are being built, while a hint needs a finished one.
 		if _, err := db.Relay.CountDocuments(ctx, bson.M{"lanes": 0}, options.Count().SetHint(mongobase.IndexLanes)); err != nil {
@@ -187,15 +187,15 @@ func addLanes(ctx context.Context, db *mongobase.DB, f relay.Fence, lanes relay.
 	})
 }
 
-// Release implements relay.Leaser.
-func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) error {
+// Release implements storeapi.Leaser.
+func (s *Store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
 	return s.db.runLease(ctx, "release lanes", func(ctx context.Context, db *mongobase.DB) error {
 		return updateLease(ctx, db, f, bson.M{"$pullAll": bson.M{"lanes": laneList(lanes)}})
 	})
 }
 
-// Leave implements relay.Leaser.
-func (s *Store) Leave(ctx context.Context, f relay.Fence) error {
+// Leave implements storeapi.Leaser.
+func (s *Store) Leave(ctx context.Context, f driver.Fence) error {
 	return s.db.runLease(ctx, "leave", func(ctx context.Context, db *mongobase.DB) error {
 		_, err := db.Relay.DeleteOne(ctx, leaseOf(f))
 		return err
@@ -208,7 +208,7 @@ func (s *Store) removeGone(ctx context.Context, db *mongobase.DB) error {
 	if err != nil {
 		return err
 	}
-	list := make([]relay.Member, len(all))
+	list := make([]driver.Member, len(all))
 	for i, l := range all {
 		list[i] = l.Member()
 	}

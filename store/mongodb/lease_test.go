@@ -7,7 +7,8 @@ import (
 
 	"github.com/postrider/postrider/internal/stored/sourcereport"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 func TestRenew_ReportsTheSourceOfAConsumer(t *testing.T) {
@@ -15,7 +16,7 @@ func TestRenew_ReportsTheSourceOfAConsumer(t *testing.T) {
 	ctx := sourcereport.With(t.Context(), func() sourcereport.State {
 		return sourcereport.State{Err: errors.New("no stream"), Backlog: 20, Removed: 7}
 	})
-	f, err := store.Join(ctx, relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
+	f, err := store.Join(ctx, driver.Member{Fence: driver.Fence{Instance: "a"}, Claim: spec.ClaimLanes})
 	testutil.Must(t, err)
 	all, err := store.Renew(ctx, f, nil)
 	testutil.Must(t, err)

@@ -10,16 +10,16 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestLocks_NameTheLikelyHolder(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t)
 	tx := s.begin(t)
-	rows := tx.Insert(t, relay.Row{Key: relay.Key{Topic: "t"}})
+	rows := tx.Insert(t, storeapi.Row{Key: storeapi.Key{Topic: "t"}})
 	tx.Commit(t)
 	defer s.lockRow(t, rows[0])()
 	if holder := oldestTransaction(t.Context(), s.DB); !strings.Contains(holder, "(client 127.0.0.1") {
@@ -34,7 +34,7 @@ func TestPromote_PassesALockedSchedule(t *testing.T) {
 	store := s.open(t)
 	docs := make([]bson.M, 25000)
 	for i := range docs {
-		docs[i] = document(&relay.Row{Key: relay.Key{Topic: "many", Key: strconv.Itoa(i)}, Available: time.Now().Add(-time.Hour)})
+		docs[i] = document(&storeapi.Row{Key: storeapi.Key{Topic: "many", Key: strconv.Itoa(i)}, Available: time.Now().Add(-time.Hour)})
 		docs[i]["created_at"], docs[i]["scheduled"] = time.Now().Add(-2*time.Hour), true
 	}
 	docs[len(docs)-1]["topic"] = "other"

@@ -6,22 +6,22 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestFetch_TakesTheTripsThatPingReports(t *testing.T) {
 	s, ctx := full(t), t.Context()
 	store := s.open(t)
 	s.fill(t, 500, 10, 1)
-	testutil.Must(t, store.SetPaused(ctx, relay.Control{Kind: "topic", Name: "other"}))
-	row, gone := s.write(t, event("k", ""))[0], relay.IntID(1<<40)
-	inFlight := []relay.RowID{gone, row.ID}
+	testutil.Must(t, store.SetPaused(ctx, storeapi.Control{Kind: "topic", Name: "other"}))
+	row, gone := s.write(t, event("k", ""))[0], storeapi.IntID(1<<40)
+	inFlight := []storeapi.RowID{gone, row.ID}
 
 	testutil.Must(t, s.RunCommand(ctx, bson.M{"profile": 2}).Err())
-	f := fetchAll(t, store, relay.FetchQuery{Peek: true, Rows: 5, Skip: inFlight, Probe: inFlight})
+	f := fetchAll(t, store, storeapi.FetchQuery{Peek: true, Rows: 5, Skip: inFlight, Probe: inFlight})
 	testutil.Must(t, s.RunCommand(ctx, bson.M{"profile": 0}).Err())
-	probed := map[relay.RowID]relay.Ref{gone: {}, row.ID: {ID: row.ID, EventID: row.EventID}}
+	probed := map[storeapi.RowID]storeapi.Ref{gone: {}, row.ID: {ID: row.ID, EventID: row.EventID}}
 	if len(f.Rows) != 5 || len(f.Paused) != 1 || !maps.Equal(f.Probed, probed) {
 		t.Errorf("fetched %+v", f)
 	}

@@ -4,12 +4,12 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
-var _ relay.Pinger = (*Store)(nil)
+var _ storeapi.Pinger = (*Store)(nil)
 
-// Ping implements relay.Pinger. An ordinary fetch reads the overview and the rows. The check of the
+// Ping implements storeapi.Pinger. An ordinary fetch reads the overview and the rows. The check of the
 // floors runs beside them. Through a router, a snapshot takes one more trip.
 func (s *Store) Ping(ctx context.Context) (fetchTrips int, err error) {
 	fetchTrips = 2

@@ -12,8 +12,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/x/bsonx/bsoncore"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
@@ -91,13 +93,13 @@ const maxDocument = 16 << 20
 
 // load calls take for each whole event of q and then of the other queries, until it returns false.
 // It returns a [*brokenError] if it has met documents that the relay could not settle.
-func (q query) load(ctx context.Context, db *mongobase.DB, take func(*relay.Row) bool, others ...query) error {
+func (q query) load(ctx context.Context, db *mongobase.DB, take func(*storeapi.Row) bool, others ...query) error {
 	var (
 		cursor *mongo.Cursor
 		err    error
 		broken brokenError
 	)
-	limit := relay.LimitsOf(ctx).RowBytes
+	limit := storeapi.LimitsOf(ctx).RowBytes
 	if limit >= maxDocument && len(others) == 0 {
 		cursor, err = db.Outbox.Find(ctx, q.filter, q.options())
 	} else {
@@ -182,7 +184,7 @@ func ready() bson.M {
 const keysPerQuery = 4000
 
 // among matches the given keys, and possibly other pairs of their topics and keys.
-func among(keys []relay.Key) bson.M {
+func among(keys []storeapi.Key) bson.M {
 	topics, names := make([]string, len(keys)), make([]string, len(keys))
 	for i, k := range keys {
 		topics[i], names[i] = k.Topic, k.Key
@@ -190,7 +192,7 @@ func among(keys []relay.Key) bson.M {
 	return bson.M{"topic": bson.M{"$in": slices.Compact(topics)}, "key": bson.M{"$in": names}}
 }
 
-func compareKeys(a, b relay.Key) int {
+func compareKeys(a, b storeapi.Key) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Key, b.Key))
 }
 
@@ -205,18 +207,18 @@ func array[T any](items []T, appendElement func(dst []byte, key string, item T) 
 }
 
 // seqs returns the values of seq for a condition $in or $nin.
-func seqs(ids []relay.RowID) bson.RawValue {
-	return array(ids, func(dst []byte, key string, id relay.RowID) []byte {
+func seqs(ids []storeapi.RowID) bson.RawValue {
+	return array(ids, func(dst []byte, key string, id storeapi.RowID) []byte {
 		seq := mongobase.SeqOf(id)
 		return bsoncore.AppendTimestampElement(dst, key, seq.T, seq.I)
 	})
 }
 
-func bySeq(ids []relay.RowID) query {
+func bySeq(ids []storeapi.RowID) query {
 	return query{index: mongobase.IndexSeq, filter: bson.M{"seq": bson.M{"$in": seqs(ids)}}}
 }
 
-func laneList(lanes relay.Lanes) []int32 {
+func laneList(lanes driver.Lanes) []int32 {
 	list := make([]int32, 0, lanes.Len())
 	for _, lane := range lanes.List() {
 		list = append(list, int32(lane))
@@ -225,4 +227,4 @@ func laneList(lanes relay.Lanes) []int32 {
 }
 
 // clean makes a text that the validator accepts.
-func clean(text string) string { return relay.CleanText(text, mongobase.MaxCause) }
+func clean(text string) string { return errclass.CleanText(text, mongobase.MaxCause) }

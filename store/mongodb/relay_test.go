@@ -11,13 +11,17 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // full returns a migrated database for a test that CI leaves out.
@@ -28,8 +32,8 @@ func full(t *testing.T) *setup {
 	return newSetup(t)
 }
 
-func event(key, payload string) relay.Row {
-	return relay.Row{Key: relay.Key{Topic: "t", Key: key}, Payload: []byte(payload)}
+func event(key, payload string) storeapi.Row {
+	return storeapi.Row{Key: storeapi.Key{Topic: "t", Key: key}, Payload: []byte(payload)}
 }
 
 // running is a relay and its broker.
@@ -38,13 +42,13 @@ type running struct {
 	relay *relay.Relay
 }
 
-func runRelay(t *testing.T, store *Store, changes ...func(*relay.Config)) running {
+func runRelay(t *testing.T, store *Store, changes ...func(*spec.Config)) running {
 	t.Helper()
 	broker := memory.NewBroker(memory.ServerConfig{})
-	cfg := relay.Config{
-		Databases: []relay.Database{{Name: "shop", Store: store}},
-		Brokers:   map[string]relay.Broker{"default": broker},
-		Routes:    []relay.Route{{Topic: "*"}},
+	cfg := spec.Config{
+		Databases: []spec.Database{{Name: "shop", Store: store}},
+		Brokers:   map[string]driver.Broker{"default": broker},
+		Routes:    []spec.Route{{Topic: "*"}},
 		Lease:     4 * time.Second, PublishTimeout: 2 * time.Second,
 	}
 	for _, change := range changes {
@@ -62,7 +66,7 @@ func runRelay(t *testing.T, store *Store, changes ...func(*relay.Config)) runnin
 	return running{broker, r}
 }
 
-func (r running) status(t *testing.T) relay.DatabaseStatus {
+func (r running) status(t *testing.T) spec.DatabaseStatus {
 	return r.relay.Status(t.Context()).Databases[0]
 }
 
@@ -89,7 +93,7 @@ func (s *setup) count(t testing.TB, filter bson.M) int {
 }
 
 // smuggle inserts a document past the validator, with some fields replaced. A nil value removes one.
-func (s *setup) smuggle(t testing.TB, r relay.Row, changes bson.M) bson.M {
+func (s *setup) smuggle(t testing.TB, r storeapi.Row, changes bson.M) bson.M {
 	t.Helper()
 	doc := document(&r)
 	for name, value := range changes {
@@ -153,7 +157,7 @@ func TestRelay_HoldsMalformedDocumentsWithTheirCause(t *testing.T) {
 	for i, c := range cases {
 		raw, err := s.Outbox.FindOne(t.Context(), documents[i]).Raw()
 		testutil.Must(t, err)
-		if e := mongobase.Decode(raw); e.Held != relay.HeldBlocked || !strings.Contains(e.LastError, c.field) || strings.Contains(e.LastError, "secret") {
+		if e := mongobase.Decode(raw); e.Held != storeapi.HeldBlocked || !strings.Contains(e.LastError, c.field) || strings.Contains(e.LastError, "secret") {
 			t.Errorf("%s = %.20v: held %q, cause %q", c.field, c.value, e.Held, e.LastError)
 		}
 	}
@@ -192,7 +196,7 @@ func TestRelay_BlocksADocumentWithoutRoomForAMark(t *testing.T) {
 	r := runRelay(t, s.store(t))
 	testutil.Eventually(t, "all that is left is held", func() bool { return s.count(t, bson.M{"held": nil}) == 0 })
 	left := s.look(t).Pending
-	if sent := r.sent(); len(sent) != 1 || len(left) != 2 || left[0].Held != relay.HeldBlocked || !strings.Contains(left[0].LastError, "16 MiB") {
+	if sent := r.sent(); len(sent) != 1 || len(left) != 2 || left[0].Held != storeapi.HeldBlocked || !strings.Contains(left[0].LastError, "16 MiB") {
 		t.Errorf("sent %.20q, %d are left", sent, len(left))
 	}
 }
@@ -205,11 +209,11 @@ func TestRelay_GoesOnAfterTheOutboxWasDropped(t *testing.T) {
 	r.await(t, "1")
 	testutil.Must(t, s.Outbox.Drop(t.Context()))
 	probe := s.store(t)
-	if _, err := probe.Keep(t.Context()); relay.HintOf(err) != mongobase.MigrateUp {
+	if _, err := probe.Keep(t.Context()); errclass.HintOf(err) != mongobase.MigrateUp {
 		t.Errorf("housekeeping without the outbox: %v", err)
 	}
 	s.write(t, event("k", "2"), event("k", "3")) // this creates the collection without its indexes
-	if _, err := probe.Fetch(t.Context(), relay.FetchQuery{Rows: 9}); relay.TroubleOf(err) != "database: missing index" {
+	if _, err := probe.Fetch(t.Context(), storeapi.FetchQuery{Rows: 9}); errclass.TroubleOf(err) != "database: missing index" {
 		t.Errorf("a fetch without indexes: %v", err)
 	}
 	testutil.Must(t, store.Migrate(t.Context()))

@@ -9,9 +9,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // # Documents that have bypassed the validator
@@ -53,7 +54,7 @@ func (b *brokenError) note(doc bson.Raw, e *mongobase.Event, size int64) bool {
 // replaceBroken returns the update that blocks a document and gives it valid fields. The field
 // malformed keeps their values, and is itself a flaw until an operator removes it.
 func replaceBroken(doc bson.Raw, e *mongobase.Event) bson.M {
-	set := bson.M{"held": relay.HeldBlocked, "last_error": "the event cannot be sent: " + mongobase.Malformed(e.Broken[0]), "key": e.Key.Key}
+	set := bson.M{"held": storeapi.HeldBlocked, "last_error": "the event cannot be sent: " + mongobase.Malformed(e.Broken[0]), "key": e.Key.Key}
 	unset := bson.M{"retry_at": ""}
 	update := bson.M{"$set": set, "$unset": unset}
 	originals := bson.M{}
@@ -81,7 +82,7 @@ func replaceBroken(doc bson.Raw, e *mongobase.Event) bson.M {
 		}
 		set["malformed"] = originals
 	}
-	set["lane"] = int32(relay.LaneOf(e.Key.Key, e.EventID))
+	set["lane"] = int32(storeapi.LaneOf(e.Key.Key, e.EventID))
 	return update
 }
 
@@ -95,7 +96,7 @@ func (s *Store) read(ctx context.Context, what string, f func(context.Context, *
 				return err
 			}
 			if _, err := db.Outbox.BulkWrite(ctx, broken.repairs); err != nil {
-				return relay.Hint(err, "a malformed document in the outbox could not be blocked: correct or remove it")
+				return errclass.Hint(err, "a malformed document in the outbox could not be blocked: correct or remove it")
 			}
 		}
 	})

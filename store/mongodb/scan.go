@@ -12,7 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/inflight"
 	"github.com/postrider/postrider/store/internal/rules"
@@ -52,7 +52,7 @@ const (
 	largeFetch = 500 // rows
 )
 
-func (p *pace) noteFetch(f *relay.Fetched) {
+func (p *pace) noteFetch(f *storeapi.Fetched) {
 	if f.More && len(f.Rows) >= largeFetch {
 		p.drained.Add(1)
 	} else {
@@ -67,11 +67,11 @@ func (p *pace) earlyInDrain() bool {
 
 // otherLanes returns the lanes that a fetch leaves out, or nil. Naming these instead of its own
 // lets every relay meet a document whose lane is not valid at all.
-func otherLanes(q relay.FetchQuery) []int32 {
-	if q.Lanes == nil || *q.Lanes == relay.AllLanes {
+func otherLanes(q storeapi.FetchQuery) []int32 {
+	if q.Lanes == nil || *q.Lanes == storeapi.AllLanes {
 		return nil
 	}
-	return laneList(relay.AllLanes.Minus(*q.Lanes))
+	return laneList(storeapi.AllLanes.Minus(*q.Lanes))
 }
 
 // scanLanes returns the rows of a fetch, including those of closed keys.
@@ -79,7 +79,7 @@ func otherLanes(q relay.FetchQuery) []int32 {
 // The writer computes the lane, and no validator can check it. An event with a wrong lane would
 // be missing from its key, and its successors would overtake it. So a relay that shares the outbox
 // also looks for its keys in the other lanes, and takes those events as well. They have a flaw.
-func scanLanes(ctx context.Context, db *mongobase.DB, q relay.FetchQuery, p *pace, floors *horizon.Floors) (rows []relay.Row, more bool, err error) {
+func scanLanes(ctx context.Context, db *mongobase.DB, q storeapi.FetchQuery, p *pace, floors *horizon.Floors) (rows []storeapi.Row, more bool, err error) {
 	if q.Lanes != nil && q.Lanes.Len() == 0 {
 		return nil, false, nil
 	}
@@ -130,21 +130,21 @@ func scanLanes(ctx context.Context, db *mongobase.DB, q relay.FetchQuery, p *pac
 }
 
 // findStrays returns keys of the rows that have earlier events in other lanes and are not known yet.
-func findStrays(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, rows []relay.Row, others []int32, known []string) (strays []string, err error) {
+func findStrays(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, rows []storeapi.Row, others []int32, known []string) (strays []string, err error) {
 	if others == nil {
 		return nil, nil
 	}
-	var keys []relay.Key
+	var keys []storeapi.Key
 	var highest uint64
 	for i := range rows {
 		// The other events of a key in a wrong lane are rightly another relay's.
 		r := &rows[i]
-		if !slices.Contains(known, r.Key.Key) && !slices.Contains(others, int32(relay.LaneOf(r.Key.Key, r.EventID))) {
+		if !slices.Contains(known, r.Key.Key) && !slices.Contains(others, int32(storeapi.LaneOf(r.Key.Key, r.EventID))) {
 			keys, highest = append(keys, r.Key), max(highest, r.ID.Lo)
 		}
 	}
 	for some := range slices.Chunk(ordered(keys), keysPerQuery) {
-		seq := bson.M{"$not": bson.M{"$gte": mongobase.SeqOf(relay.RowID{Lo: highest})}}
+		seq := bson.M{"$not": bson.M{"$gte": mongobase.SeqOf(storeapi.RowID{Lo: highest})}}
 		wanted := among(some)
 		// The limit keeps the keys and lanes out of the index's ranges. With them, the server would
 		// seek each entry, which costs twice as much as reading it.
@@ -169,14 +169,14 @@ func findStrays(ctx context.Context, db *mongobase.DB, floors *horizon.Floors, r
 // scan is one walk over the topics.
 type scan struct {
 	db      *mongobase.DB
-	q       relay.FetchQuery
+	q       storeapi.FetchQuery
 	filter  bson.M
 	after   string
 	rowSize int64
 	bytes   rules.Budget
 	topics  inflight.Topics // as in [pace]
 
-	rows    []relay.Row
+	rows    []storeapi.Row
 	total   int64 // bytes of rows
 	spent   bool  // a row did not fit
 	timed   bool  // a row had an available_at
@@ -188,7 +188,7 @@ type scan struct {
 // unfinished is a topic that may have more rows after the one with this id.
 type unfinished struct {
 	topic string
-	last  relay.RowID
+	last  storeapi.RowID
 }
 
 func (s *scan) run(ctx context.Context, floors *horizon.Floors) error {
@@ -234,7 +234,7 @@ func (s *scan) begin(ctx context.Context, floors *horizon.Floors) (deep []unfini
 		return s.walk(ctx)
 	}
 	for _, i := range rand.Perm(len(behind)) {
-		deep = append(deep, unfinished{behind[i], relay.IntID(floors.Of(behind[i]) - 1)})
+		deep = append(deep, unfinished{behind[i], storeapi.IntID(floors.Of(behind[i]) - 1)})
 	}
 	return deep, err
 }

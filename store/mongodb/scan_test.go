@@ -10,9 +10,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 )
 
 // work returns the commands of f, and the index entries or documents that they have examined. It
@@ -34,13 +34,13 @@ func (s *setup) backlog(t *testing.T, events int, topicOf func(i int) int) {
 	t.Helper()
 	docs := make([]any, events)
 	for i := range docs {
-		docs[i] = document(&relay.Row{Key: relay.Key{Topic: fmt.Sprint("t", topicOf(i)), Key: fmt.Sprint(i % 97)}, Payload: make([]byte, i%300)})
+		docs[i] = document(&storeapi.Row{Key: storeapi.Key{Topic: fmt.Sprint("t", topicOf(i)), Key: fmt.Sprint(i % 97)}, Payload: make([]byte, i%300)})
 	}
 	_, err := s.Outbox.InsertMany(t.Context(), docs, options.InsertMany().SetBypassDocumentValidation(true))
 	testutil.Must(t, err)
 }
 
-func idsInOrder(rows []relay.Row) (ids []relay.RowID) {
+func idsInOrder(rows []storeapi.Row) (ids []storeapi.RowID) {
 	for _, r := range rows {
 		ids = append(ids, r.ID)
 	}
@@ -68,14 +68,14 @@ func TestDrain_TakesFewRoundTrips(t *testing.T) {
 			store := s.open(t)
 			s.backlog(t, events, topicOf)
 			commands, examined := s.work(t, func() {
-				var inFlight []relay.Row
+				var inFlight []storeapi.Row
 				for more := true; more || len(inFlight) > 0; {
-					f := fetchAll(t, store, relay.FetchQuery{Rows: batch, Skip: idsInOrder(inFlight)})
+					f := fetchAll(t, store, storeapi.FetchQuery{Rows: batch, Skip: idsInOrder(inFlight)})
 					inFlight, more = append(inFlight, f.Rows...), f.More
 					if more && len(inFlight) < 4*batch {
 						continue
 					}
-					var done relay.Settlement
+					var done storeapi.Settlement
 					for _, r := range inFlight[:min(len(inFlight), 2*batch)] {
 						done.Delivered = append(done.Delivered, r.Ref)
 					}
@@ -102,7 +102,7 @@ func TestFetch_TakesFewRoundTripsBesideWaitingEvents(t *testing.T) {
 	s.write(t, event("k", "1"))
 	want := func(most int) {
 		t.Helper()
-		commands, examined := s.work(t, func() { wantFetched(t, store, relay.FetchQuery{Rows: 100}, "1") })
+		commands, examined := s.work(t, func() { wantFetched(t, store, storeapi.FetchQuery{Rows: 100}, "1") })
 		if commands > most || examined > 30 {
 			t.Errorf("%d commands examined %d entries, want %d commands", commands, examined, most)
 		}
@@ -123,16 +123,16 @@ func TestFetch_ReturnsThePrefixOfEachTopicWithinAnyBounds(t *testing.T) {
 	store := s.open(t)
 	s.backlog(t, 500, func(int) int { return rng.IntN(1 + rng.IntN(10*shares)/(1+rng.IntN(10))) })
 	all := s.events(t, s.Outbox)
-	var inFlight []relay.Row
+	var inFlight []storeapi.Row
 	for round := range 60 {
-		inFlight = slices.DeleteFunc(inFlight, func(relay.Row) bool { return rng.IntN(2) == 0 })
-		q := relay.FetchQuery{Rows: 1 + rng.IntN(400), Skip: idsInOrder(inFlight), Without: []string{fmt.Sprint("t", rng.IntN(20))}}
+		inFlight = slices.DeleteFunc(inFlight, func(storeapi.Row) bool { return rng.IntN(2) == 0 })
+		q := storeapi.FetchQuery{Rows: 1 + rng.IntN(400), Skip: idsInOrder(inFlight), Without: []string{fmt.Sprint("t", rng.IntN(20))}}
 		if round%3 == 0 {
 			q.Bytes = 1 + rng.Int64N(40_000)
 		}
 		f, err := store.Fetch(t.Context(), q)
 		testutil.Must(t, err)
-		waiting, total := map[string][]relay.RowID{}, 0
+		waiting, total := map[string][]storeapi.RowID{}, 0
 		for _, e := range all {
 			if e.Topic != q.Without[0] && !slices.Contains(q.Skip, e.ID) {
 				waiting[e.Topic], total = append(waiting[e.Topic], e.ID), total+1
@@ -158,7 +158,7 @@ func TestFetch_BlocksMalformedTopicsBehindABacklog(t *testing.T) {
 	for _, topic := range topics {
 		s.smuggle(t, event("k", ""), bson.M{"topic": topic})
 	}
-	f := fetchAll(t, s.open(t), relay.FetchQuery{Rows: 160})
+	f := fetchAll(t, s.open(t), storeapi.FetchQuery{Rows: 160})
 	if blocked := s.count(t, bson.M{"held": "blocked"}); len(f.Rows) != 160 || blocked != len(topics) {
 		t.Errorf("%d rows, %d blocked", len(f.Rows), blocked)
 	}
@@ -168,9 +168,9 @@ func TestFloors_AreNotSoughtWhileTopicsTakeTurns(t *testing.T) {
 	s := full(t)
 	store := s.open(t)
 	s.backlog(t, 500, func(i int) int { return i % 100 })
-	fetchAll(t, store, relay.FetchQuery{Rows: 64})
+	fetchAll(t, store, storeapi.FetchQuery{Rows: 64})
 	commands, _ := s.work(t, func() {
-		_, _, err := store.Floors(t.Context(), relay.FloorQuery{})
+		_, _, err := store.Floors(t.Context(), storeapi.FloorQuery{})
 		testutil.Must(t, err)
 	})
 	if commands > 0 {
@@ -178,7 +178,7 @@ func TestFloors_AreNotSoughtWhileTopicsTakeTurns(t *testing.T) {
 	}
 	_, err := s.Outbox.DeleteMany(t.Context(), bson.M{})
 	testutil.Must(t, err)
-	fetchAll(t, store, relay.FetchQuery{Rows: 64})
+	fetchAll(t, store, storeapi.FetchQuery{Rows: 64})
 	s.floorsAbove(t, store)
 }
 
@@ -187,9 +187,9 @@ func TestFloors_OpenNoStreamEarlyInADrain(t *testing.T) {
 	s.backlog(t, largeFetch+1, func(int) int { return 0 })
 	want := func(store *Store, rows int, floors bool) {
 		t.Helper()
-		f := fetchAll(t, store, relay.FetchQuery{Rows: rows})
-		_, high, err := store.Floors(t.Context(), relay.FloorQuery{})
-		if err != nil || (high != relay.RowID{}) != floors || store.floorer.hasStream() != floors {
+		f := fetchAll(t, store, storeapi.FetchQuery{Rows: rows})
+		_, high, err := store.Floors(t.Context(), storeapi.FloorQuery{})
+		if err != nil || (high != storeapi.RowID{}) != floors || store.floorer.hasStream() != floors {
 			t.Errorf("floors up to %v after %d rows: %v", high, len(f.Rows), err)
 		}
 	}
@@ -198,7 +198,7 @@ func TestFloors_OpenNoStreamEarlyInADrain(t *testing.T) {
 	want(short, 10*largeFetch, true) // the backlog ends
 	want(short, largeFetch, true)    // the next one keeps the floors
 
-	batch := relay.Fetched{Rows: make([]relay.Row, largeFetch), More: true}
+	batch := storeapi.Fetched{Rows: make([]storeapi.Row, largeFetch), More: true}
 	for range 10 * longDrain {
 		long.pace.noteFetch(&batch)
 	}
@@ -208,9 +208,9 @@ func TestFloors_OpenNoStreamEarlyInADrain(t *testing.T) {
 func TestFindStrays_ReadsOnlyTheIndex(t *testing.T) {
 	s := full(t)
 	s.backlog(t, 500, func(int) int { return 0 })
-	last := s.write(t, relay.Row{Key: relay.Key{Topic: "t0", Key: "k"}})
-	others := relay.AllLanes
-	others.Remove(relay.LaneOf("k", last[0].EventID))
+	last := s.write(t, storeapi.Row{Key: storeapi.Key{Topic: "t0", Key: "k"}})
+	others := storeapi.AllLanes
+	others.Remove(storeapi.LaneOf("k", last[0].EventID))
 	var documents int64
 	s.profile(t, func() {
 		if strays, err := findStrays(t.Context(), s.DB, nil, last, laneList(others), nil); len(strays) > 0 || err != nil {

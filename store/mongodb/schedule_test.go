@@ -10,8 +10,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
 )
 
 // seq has only whole seconds, so "now" usually lies after the time in it.
@@ -34,7 +34,7 @@ func TestFetch_AnAvailableAtOfNowKeepsItsPlace(t *testing.T) {
 		s.smuggle(t, event("k", c.name), bson.M{"seq": bson.Timestamp{T: uint32(second.Unix()), I: uint32(i)}, "created_at": c.created, "available_at": c.available})
 	}
 	for _, want := range []string{"library, plain, ordinary", "library, plain, ordinary, scheduled, slow writer, next second"} {
-		if got := strings.Join(payloads(fetchAll(t, store, relay.FetchQuery{}).Rows), ", "); got != want {
+		if got := strings.Join(payloads(fetchAll(t, store, storeapi.FetchQuery{}).Rows), ", "); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 		_, err := store.Promote(t.Context(), 100)
@@ -54,7 +54,7 @@ func TestPromote_DoesNotParkAnEventThatHasFallenDue(t *testing.T) {
 	testutil.Must(t, err)
 	proxy.Resume()
 	testutil.Must(t, <-returned)
-	if got := payloads(fetchAll(t, store, relay.FetchQuery{}).Rows); !slices.Equal(got, []string{"1"}) {
+	if got := payloads(fetchAll(t, store, storeapi.FetchQuery{}).Rows); !slices.Equal(got, []string{"1"}) {
 		t.Errorf("fetched %q", got)
 	}
 }
@@ -62,7 +62,7 @@ func TestPromote_DoesNotParkAnEventThatHasFallenDue(t *testing.T) {
 func TestPromote_SortsEventsThatAreNotDue(t *testing.T) {
 	s := full(t)
 	store := s.open(t)
-	var rows []relay.Row
+	var rows []storeapi.Row
 	var want []string
 	for i := range 2 * manyUnsorted {
 		past, future := event("k", fmt.Sprint(i)), event("k", "future")
@@ -71,7 +71,7 @@ func TestPromote_SortsEventsThatAreNotDue(t *testing.T) {
 	}
 	s.write(t, rows...)
 	for _, sorted := range []bool{false, true} {
-		f := fetchAll(t, store, relay.FetchQuery{})
+		f := fetchAll(t, store, storeapi.FetchQuery{})
 		if !slices.Equal(payloads(f.Rows), want) || f.Scheduled == sorted || sorted && f.Next < 50*time.Minute {
 			t.Errorf("sorted %v: scheduled %v, next %v, rows %q", sorted, f.Scheduled, f.Next, payloads(f.Rows))
 		}

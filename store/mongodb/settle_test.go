@@ -9,9 +9,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // A crash leaves the changes up to some cluster time, so their times tell what any crash would leave.
@@ -22,9 +22,9 @@ func TestSettle_DeletesNoEventBeforeItsCopyOrItsPredecessor(t *testing.T) {
 	s.fill(t, events, 20, 1) // no batch of the server has a key twice
 	ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
 	defer cancel()
-	var refs []relay.Ref
+	var refs []storeapi.Ref
 	var documents []bson.ObjectID
-	var keys []relay.Key
+	var keys []storeapi.Key
 	cursor, err := s.Outbox.Find(ctx, bson.M{}, options.Find().SetSort(bson.M{"seq": 1}))
 	testutil.Must(t, each(ctx, cursor, err, func(doc bson.Raw) bool {
 		e := mongobase.Decode(doc)
@@ -39,14 +39,14 @@ func TestSettle_DeletesNoEventBeforeItsCopyOrItsPredecessor(t *testing.T) {
 	testutil.Must(t, err)
 	defer closeStream(ctx, stream)
 
-	settlement := relay.Settlement{Delivered: slices.Clone(refs)}
+	settlement := storeapi.Settlement{Delivered: slices.Clone(refs)}
 	slices.Reverse(settlement.Delivered)
 	for _, missed := range []int{0, events} {
-		if out, err := store.Settle(ctx, settlement); err != nil || out != (relay.Settled{Missed: missed}) {
+		if out, err := store.Settle(ctx, settlement); err != nil || out != (storeapi.Settled{Missed: missed}) {
 			t.Fatalf("%+v, %v, want %d missed", out, err, missed)
 		}
 	}
-	copied, deleted := map[relay.RowID]bson.Timestamp{}, map[bson.ObjectID]bson.Timestamp{}
+	copied, deleted := map[storeapi.RowID]bson.Timestamp{}, map[bson.ObjectID]bson.Timestamp{}
 	for len(deleted) < events && stream.Next(ctx) {
 		var at bson.Timestamp
 		at.T, at.I = stream.Current.Lookup("clusterTime").Timestamp()
@@ -58,7 +58,7 @@ func TestSettle_DeletesNoEventBeforeItsCopyOrItsPredecessor(t *testing.T) {
 		}
 	}
 	testutil.Must(t, stream.Err())
-	last := map[relay.Key]bson.Timestamp{}
+	last := map[storeapi.Key]bson.Timestamp{}
 	for i, key := range keys {
 		kept, gone := copied[refs[i].ID], deleted[documents[i]]
 		if kept.IsZero() || gone.Before(kept) || gone.Before(last[key]) {

@@ -11,17 +11,19 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/mongo/mongoconn"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/doctor"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // acrossRouters returns a database that the test writes through one router, and stores read through the other.
@@ -34,13 +36,13 @@ func acrossRouters(t *testing.T, c *testenv.MongoDBCluster) *setup {
 	return s
 }
 
-// withoutWakeUps is a store that is no relay.Waker.
+// withoutWakeUps is a store that is no storeapi.Waker.
 type withoutWakeUps struct{ *Store }
 
 func (withoutWakeUps) Listen() {}
 
 func (s withoutWakeUps) Bulk() any {
-	b := ability.BulkOf[relay.Split, relay.Control](s.Store)
+	b := storeapi.BulkOf[storeapi.Split, storeapi.Control](s.Store)
 	b.Of = s
 	return b
 }
@@ -53,7 +55,7 @@ func TestShardedCluster(t *testing.T) {
 		storetest.Run(t, func(t *testing.T) storetest.Harness {
 			s := databases.take(t)
 			h := s.harness()
-			h.Connect = func(t testing.TB) relay.Store { return withoutWakeUps{s.open(t)} }
+			h.Connect = func(t testing.TB) storeapi.Store { return withoutWakeUps{s.open(t)} }
 			h.Caps.Floors = false
 			return h
 		})
@@ -85,23 +87,23 @@ func fetchSeesTheOtherRouter(t *testing.T, _ *testenv.MongoDBCluster, s *setup) 
 	for i := range 20 {
 		want = append(want, fmt.Sprint(i))
 		s.write(t, event("k", want[i]))
-		wantFetched(t, store, relay.FetchQuery{Rows: 100}, want...)
+		wantFetched(t, store, storeapi.FetchQuery{Rows: 100}, want...)
 	}
-	if _, high, err := store.Floors(t.Context(), relay.FloorQuery{}); err != nil || high != (relay.RowID{}) {
+	if _, high, err := store.Floors(t.Context(), storeapi.FloorQuery{}); err != nil || high != (storeapi.RowID{}) {
 		t.Errorf("floors up to %v: %v", high, err)
 	}
 }
 
 func relayPollsACluster(t *testing.T, _ *testenv.MongoDBCluster, s *setup) {
 	var log testutil.Buffer
-	r := runRelay(t, s.store(t), func(c *relay.Config) { c.Logger = log.Logger() })
+	r := runRelay(t, s.store(t), func(c *spec.Config) { c.Logger = log.Logger() })
 	testutil.Eventually(t, "the reason for polling", func() bool { return strings.Contains(r.status(t).Read, "sharded cluster") })
 	s.write(t, event("k", "1"))
 	r.await(t, "1")
 	if d := r.status(t); d.Tailing || d.TailFallback != "" || strings.Contains(log.String(), "sharded") {
 		t.Errorf("polling is reported as a fault: %+v\n%s", d, log.String())
 	}
-	testutil.Must(t, r.relay.SetRead("shop", relay.ReadTail))
+	testutil.Must(t, r.relay.SetRead("shop", spec.ReadTail))
 	testutil.Eventually(t, "a fallback", func() bool { return r.status(t).TailFallback == "sharded cluster" })
 }
 
@@ -120,7 +122,7 @@ func routersAreOneServer(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
 func doctorDescribesTheShard(t *testing.T, _ *testenv.MongoDBCluster, s *setup) {
 	conn := mongoconn.New(func() (string, error) { return s.url, nil }, outbox.Names{})
 	defer conn.Close()
-	conn.Read = relay.ReadTail
+	conn.Read = spec.ReadTail
 	checks, err := conn.Checker().Checks(doctor.Database{Branched: true})
 	testutil.Must(t, err)
 	var all doctor.Findings
@@ -138,7 +140,7 @@ func doctorDescribesTheShard(t *testing.T, _ *testenv.MongoDBCluster, s *setup) 
 // The servers share a clock, so a delay on the shard tells which of them has read it.
 func leaseAgesByTheShardsClock(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
 	const delay = time.Second
-	_, err := s.open(t).Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}})
+	_, err := s.open(t).Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "a"}})
 	testutil.Must(t, err)
 	slow := bson.M{
 		"failCommands": bson.A{"find", "aggregate"}, "namespace": s.Name() + "." + s.Relay.Name(), "failInternalCommands": true,
@@ -153,9 +155,9 @@ func leaseAgesByTheShardsClock(t *testing.T, c *testenv.MongoDBCluster, s *setup
 
 func moveKeepsTheOrder(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
 	store := s.open(t)
-	settle := func(r relay.Row) {
+	settle := func(r storeapi.Row) {
 		t.Helper()
-		if out, err := store.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{r.Ref}}); err != nil || out != (relay.Settled{}) {
+		if out, err := store.Settle(t.Context(), storeapi.Settlement{Delivered: []storeapi.Ref{r.Ref}}); err != nil || out != (storeapi.Settled{}) {
 			t.Errorf("%+v, %v", out, err)
 		}
 	}
@@ -172,7 +174,7 @@ func moveKeepsTheOrder(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
 		return nil
 	}))
 	s.smuggle(t, event("k", "2"), nil)
-	wantFetched(t, store, relay.FetchQuery{Rows: 10}, "1", "2")
+	wantFetched(t, store, storeapi.FetchQuery{Rows: 10}, "1", "2")
 	settle(rows[1])
 	if shard, err := mongobase.OutboxShard(t.Context(), s.DB); err != nil || shard.Name != c.Shards[1].Name() {
 		t.Errorf("the outbox is on %+v: %v", shard, err)
@@ -198,7 +200,7 @@ func outboxCannotBeSharded(t *testing.T, _ *testenv.MongoDBCluster, s *setup) {
 	s.write(t, event("k", "1"), event("k", "2"))
 	testutil.Must(t, s.Outbox.Indexes().DropOne(t.Context(), "unsharded"))
 	_, err := store.Open(t.Context())
-	if !relay.IsMisconfigured(err) || !strings.Contains(relay.HintOf(err), mongobase.MigrateUp) {
+	if !errclass.IsMisconfigured(err) || !strings.Contains(errclass.HintOf(err), mongobase.MigrateUp) {
 		t.Errorf("opened without the index: %v", err)
 	}
 	testutil.Must(t, store.Migrate(t.Context()))
@@ -207,7 +209,7 @@ func outboxCannotBeSharded(t *testing.T, _ *testenv.MongoDBCluster, s *setup) {
 	if err != nil || len(server.Findings) > 0 {
 		t.Errorf("%+v, %v", server.Findings, err)
 	}
-	wantFetched(t, store, relay.FetchQuery{Rows: 10}, "1", "2")
+	wantFetched(t, store, storeapi.FetchQuery{Rows: 10}, "1", "2")
 }
 
 func shardedOutboxIsRefused(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
@@ -221,7 +223,7 @@ func shardedOutboxIsRefused(t *testing.T, c *testenv.MongoDBCluster, s *setup) {
 	_, opened := store.Open(t.Context())
 	_, kept := store.Keep(t.Context())
 	for _, err := range []error{opened, kept, store.Migrate(t.Context())} {
-		if !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), `"outbox" is sharded`) {
+		if !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), `"outbox" is sharded`) {
 			t.Errorf("got %v", err)
 		}
 	}

@@ -11,10 +11,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 func isCommit(request []byte) bool { return strings.Contains(string(request), "commitTransaction") }
@@ -53,8 +55,8 @@ func TestEvict_EndsTheTransactionOfASilentRelay(t *testing.T) {
 	rows := s.write(t, event("k", "1"))
 	frozen, proxy := s.behindProxy(t)
 	successor := s.open(t)
-	join := func(store *Store, name string) relay.Fence {
-		f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: name}, Claim: relay.ClaimLanes})
+	join := func(store *Store, name string) driver.Fence {
+		f, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: name}, Claim: spec.ClaimLanes})
 		testutil.Must(t, err)
 		return f
 	}
@@ -62,7 +64,7 @@ func TestEvict_EndsTheTransactionOfASilentRelay(t *testing.T) {
 	paused := proxy.PauseBefore(isCommit)
 	returned := make(chan bool, 1)
 	go func() {
-		out, err := frozen.Settle(t.Context(), relay.Settlement{Fence: old, Dead: []relay.Death{{Ref: rows[0].Ref}}})
+		out, err := frozen.Settle(t.Context(), storeapi.Settlement{Fence: old, Dead: []storeapi.Death{{Ref: rows[0].Ref}}})
 		returned <- err == nil && out.Missed == 0
 	}()
 	<-paused
@@ -73,7 +75,7 @@ func TestEvict_EndsTheTransactionOfASilentRelay(t *testing.T) {
 	if evicted, err := successor.Evict(ctx, own, all[1]); !evicted || err != nil {
 		t.Fatalf("evicted %v, %v", evicted, err)
 	}
-	if out, err := successor.Settle(ctx, relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}}); out.Missed != 0 || err != nil {
+	if out, err := successor.Settle(ctx, storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}}); out.Missed != 0 || err != nil {
 		t.Fatalf("%+v, %v", out, err)
 	}
 	proxy.Resume()
@@ -88,12 +90,12 @@ func TestRenew_EndsTheTransactionThatTheStoreHasGivenUp(t *testing.T) {
 	proxy := testenv.Proxy(t, testenv.MongoDB(t).Addr())
 	url := withOptions(proxy.URL(t, s.url), "directConnection=true")
 	store := s.open(t, func(c *Config) { c.URLFunc = func(context.Context) (string, error) { return url, nil } })
-	f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
+	f, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "a"}, Claim: spec.ClaimLanes})
 	testutil.Must(t, err)
 	paused := proxy.PauseBefore(isCommit)
 	settling, giveUp := context.WithCancel(t.Context())
 	go func() { <-paused; giveUp() }()
-	if _, err := store.Settle(settling, relay.Settlement{Fence: f, Dead: []relay.Death{{Ref: rows[0].Ref}}}); err == nil {
+	if _, err := store.Settle(settling, storeapi.Settlement{Fence: f, Dead: []storeapi.Death{{Ref: rows[0].Ref}}}); err == nil {
 		t.Fatal("it committed")
 	}
 	testutil.Must(t, store.Close())
@@ -129,7 +131,7 @@ func (s *setup) settleBesideADeadCommand(t *testing.T, store *Store) {
 	t.Helper()
 	rows := s.write(t, event("k", "1"))
 	s.dieInCancel(t)
-	out, err := store.Settle(beforeExpiry(t), relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}})
+	out, err := store.Settle(beforeExpiry(t), storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}})
 	if x := s.look(t); err != nil || out.Missed != 0 || len(x.Pending)+len(x.Dead) != 0 {
 		t.Errorf("%+v, %v, left %+v", out, err, x)
 	}

@@ -9,7 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/inflight"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -26,7 +26,7 @@ const cachedBytes = 32 << 20
 type span struct {
 	topics bson.M
 	has    func(topic string) bool // may be nil for the only span of a command
-	above  relay.RowID             // zero for all ids
+	above  storeapi.RowID          // zero for all ids
 }
 
 func restOf(u unfinished) span {
@@ -97,7 +97,7 @@ func (s *scan) take(ctx context.Context, index string, share int, spans ...span)
 		queries[i] = query{index, s.filterOf(sp, alone), min(share, s.fitting()-i*share)}
 	}
 	counts, stops := make([]int, len(spans)), make([]unfinished, len(spans))
-	err = queries[0].load(ctx, s.db, func(r *relay.Row) bool {
+	err = queries[0].load(ctx, s.db, func(r *storeapi.Row) bool {
 		i := slices.IndexFunc(spans, func(sp span) bool { return alone || sp.has(r.Topic) })
 		if s.add(r) {
 			counts[i]++
@@ -117,7 +117,7 @@ func (s *scan) take(ctx context.Context, index string, share int, spans ...span)
 }
 
 // add appends a row unless it is in flight, and reports false if it does not fit.
-func (s *scan) add(r *relay.Row) bool {
+func (s *scan) add(r *storeapi.Row) bool {
 	s.timed = s.timed || !r.Available.IsZero()
 	if inflight.Has(s.q.Skip, r.ID) { // its topic has changed
 		return true
@@ -130,7 +130,7 @@ func (s *scan) add(r *relay.Row) bool {
 	return !s.spent
 }
 
-func compareIDs(a, b relay.RowID) int { return cmp.Compare(a.Lo, b.Lo) }
+func compareIDs(a, b storeapi.RowID) int { return cmp.Compare(a.Lo, b.Lo) }
 
 // filterOf matches the rows of a span that are not in flight.
 func (s *scan) filterOf(sp span, alone bool) bson.M {
@@ -142,7 +142,7 @@ func (s *scan) filterOf(sp span, alone bool) bson.M {
 	skip := s.q.Skip[from:]
 	cached := int64(len(skip))*s.rowSize <= cachedBytes
 	if !alone {
-		skip = slices.DeleteFunc(slices.Clone(skip), func(id relay.RowID) bool {
+		skip = slices.DeleteFunc(slices.Clone(skip), func(id storeapi.RowID) bool {
 			topic, known := s.topics[id]
 			return known && !sp.has(topic)
 		})
@@ -154,7 +154,7 @@ func (s *scan) filterOf(sp span, alone bool) bson.M {
 	default:
 		seq["$nin"] = seqs(skip)
 	}
-	if sp.above != (relay.RowID{}) {
+	if sp.above != (storeapi.RowID{}) {
 		seq["$gt"] = mongobase.SeqOf(sp.above)
 	}
 	if len(seq) > 0 {
@@ -166,7 +166,7 @@ func (s *scan) filterOf(sp span, alone bool) bson.M {
 // filterOut adds a condition that means the same as $nin on seq. For $nin, the server builds an
 // index range between each two ids, whatever their topics, and seeks each range. Testing the cached
 // documents is cheaper. Every document has an _id, and that clause keeps the list out of the index.
-func filterOut(filter bson.M, ids []relay.RowID) {
+func filterOut(filter bson.M, ids []storeapi.RowID) {
 	exclude(filter, and(bySeq(ids).filter, bson.M{"_id": bson.M{"$exists": true}}))
 }
 

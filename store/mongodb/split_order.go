@@ -9,7 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/postrider/postrider/internal/mongo/mongoapp"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
@@ -41,7 +41,7 @@ func (sp splitter) checkOrder(ctx context.Context, fl *floorer, part branches.Pa
 
 // firstReady is [firstReady] in the transaction. A quiet tail takes up to [tailWait] to prove its
 // floors, so the search does without them while that is cheap.
-func (sp splitter) firstReady(ctx context.Context, fl *floorer, keys []relay.Key, highest relay.RowID) (map[relay.Key]relay.RowID, error) {
+func (sp splitter) firstReady(ctx context.Context, fl *floorer, keys []storeapi.Key, highest storeapi.RowID) (map[storeapi.Key]storeapi.RowID, error) {
 	if began := time.Now(); fl.tailed(sp.db) != nil && fl.wanted.Load() && fl.splits.allows(began) {
 		defer func() { fl.splits.spend(began, time.Since(began)) }()
 		return firstReady(ctx, sp.db, nil, keys, highest)

@@ -12,13 +12,13 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
-	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 func (s *setup) refuseCopies(t testing.TB) {
@@ -30,7 +30,7 @@ func (s *setup) refuseCopies(t testing.TB) {
 	t.Cleanup(func() { testutil.Must(t, s.Outbox.Indexes().DropOne(context.Background(), name)) })
 }
 
-func (s *setup) controls(t testing.TB) (controls []relay.Control) {
+func (s *setup) controls(t testing.TB) (controls []storeapi.Control) {
 	t.Helper()
 	cursor, err := s.Control.Find(t.Context(), bson.M{})
 	testutil.Must(t, err)
@@ -46,7 +46,7 @@ func (s *setup) controls(t testing.TB) (controls []relay.Control) {
 func TestSplit_ACopyOfAPlainInsertKeepsItsTimes(t *testing.T) {
 	s := newSetup(t)
 	store := s.open(t)
-	doc := document(&relay.Row{Key: relay.Key{Topic: "t"}})
+	doc := document(&storeapi.Row{Key: storeapi.Key{Topic: "t"}})
 	delete(doc, "created_at")
 	delete(doc, "key")
 	doc["seq"] = bson.Timestamp{T: 1700000000, I: 1}
@@ -55,31 +55,31 @@ func TestSplit_ACopyOfAPlainInsertKeepsItsTimes(t *testing.T) {
 	row, names := s.look(t).Pending[0], []string{"a"}
 	_, err = store.SetBranches(t.Context(), "t", names)
 	testutil.Must(t, err)
-	_, err = store.Split(t.Context(), relay.Split{Topic: "t", Branches: names, Rows: []relay.SplitRow{{Ref: row.Ref, Branches: names}}})
+	_, err = store.Split(t.Context(), storeapi.Split{Topic: "t", Branches: names, Rows: []storeapi.SplitRow{{Ref: row.Ref, Branches: names}}})
 	testutil.Must(t, err)
-	f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 10, Bytes: 1 << 20})
+	f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10, Bytes: 1 << 20})
 	if err != nil || len(f.Rows) != 1 || len(f.Paused) != 1 {
 		t.Fatalf("%d rows, the controls %v, %v", len(f.Rows), f.Paused, err)
 	}
-	if c := f.Rows[0]; c.Topic != relay.CopyTopic("t", "a") || !c.Created.Equal(row.Created) || !c.Queued.Equal(row.Queued) || c.Flaw != "" {
+	if c := f.Rows[0]; c.Topic != naming.CopyTopic("t", "a") || !c.Created.Equal(row.Created) || !c.Queued.Equal(row.Queued) || c.Flaw != "" {
 		t.Errorf("the copy is %+v, and its row was %+v", c, row)
 	}
 }
 
 // splitForA records the branch a for the topic of a row, and returns the split of that row.
-func splitForA(t testing.TB, store *Store, row relay.Row) relay.Split {
+func splitForA(t testing.TB, store *Store, row storeapi.Row) storeapi.Split {
 	t.Helper()
 	names := []string{"a"}
 	_, err := store.SetBranches(t.Context(), row.Topic, names)
 	testutil.Must(t, err)
-	return relay.Split{Topic: row.Topic, Branches: names, Rows: []relay.SplitRow{{Ref: row.Ref, Key: row.Key.Key, Branches: names}}}
+	return storeapi.Split{Topic: row.Topic, Branches: names, Rows: []storeapi.SplitRow{{Ref: row.Ref, Key: row.Key.Key, Branches: names}}}
 }
 
 // cancelRace is an event with its split and its cancellation.
 type cancelRace struct {
 	*setup
 	store *Store
-	split relay.Split
+	split storeapi.Split
 	ref   operate.Ref
 }
 
@@ -152,7 +152,7 @@ func TestSplit_OtherKeysOfTheTopicAreSplitMeanwhile(t *testing.T) {
 		refused, err := r.open(t).Split(t.Context(), other)
 		testutil.Must(t, errors.Join(append(refused, err)...))
 	})
-	if n := r.count(t, bson.M{"topic": relay.CopyTopic(other.Topic, "a")}); n != 2 {
+	if n := r.count(t, bson.M{"topic": naming.CopyTopic(other.Topic, "a")}); n != 2 {
 		t.Errorf("%d copies", n)
 	}
 }
@@ -183,7 +183,7 @@ func TestSplit_WritesTheRecordOnlyIfItMayChange(t *testing.T) {
 		}
 	}
 	writes(t.Context(), 0)
-	writes(ability.WithEarlierRelay(t.Context()), 1)
+	writes(storeapi.WithEarlierRelay(t.Context()), 1)
 	testutil.Must(t, splitter{r.DB}.announce(t.Context(), branches.Wanted{r.split.Topic: nil}, bson.NewObjectID()))
 	writes(t.Context(), 2)
 }
@@ -209,11 +209,11 @@ func TestSplit_BesideTheTailWaitsForFloorsOnlyIfItsBudgetIsSpent(t *testing.T) {
 		return n
 	}
 	budget := &x.store.floorer.splits
-	if n := waits(relay.ErrBehindEarlier); n != 0 || budget.spent.IsZero() {
+	if n := waits(storeapi.ErrBehindEarlier); n != 0 || budget.spent.IsZero() {
 		t.Errorf("%d waits within the budget, which is spent until %v", n, budget.spent)
 	}
 	budget.spend(time.Now(), time.Hour)
-	if n := waits(relay.ErrBehindEarlier); n == 0 {
+	if n := waits(storeapi.ErrBehindEarlier); n == 0 {
 		t.Error("no wait beyond the budget")
 	}
 	budget.spent = time.Time{}

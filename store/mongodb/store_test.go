@@ -14,15 +14,18 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
-func fetchAll(t *testing.T, store *Store, q relay.FetchQuery) relay.Fetched {
+func fetchAll(t *testing.T, store *Store, q storeapi.FetchQuery) storeapi.Fetched {
 	t.Helper()
 	q.Rows, q.Bytes = cmp.Or(q.Rows, 1000), 64<<20
 	f, err := store.Fetch(t.Context(), q)
@@ -30,7 +33,7 @@ func fetchAll(t *testing.T, store *Store, q relay.FetchQuery) relay.Fetched {
 	return f
 }
 
-func payloads(rows []relay.Row) (texts []string) {
+func payloads(rows []storeapi.Row) (texts []string) {
 	for _, r := range rows {
 		texts = append(texts, string(r.Payload))
 	}
@@ -40,7 +43,7 @@ func payloads(rows []relay.Row) (texts []string) {
 func TestNew_NamesEveryBadField(t *testing.T) {
 	_, err := New(Config{URL: "mongodb://user:secret@host", Retention: time.Millisecond, DeadRetention: -1, Names: outbox.Names{Prefix: "a$b"}})
 	for _, want := range []string{"no database", "retention", "dead_retention", "a$b"} {
-		if !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
+		if !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
@@ -56,7 +59,7 @@ func TestThePlainInsertOfTheManual(t *testing.T) {
 	testutil.Must(t, bson.UnmarshalExtJSON([]byte(example), false, &doc))
 	_, err = s.Outbox.InsertOne(t.Context(), doc)
 	testutil.Must(t, err)
-	if rows := fetchAll(t, s.open(t), relay.FetchQuery{}).Rows; len(rows) != 1 || rows[0].Flaw != "" || string(rows[0].Payload) != `{"total": 12}` {
+	if rows := fetchAll(t, s.open(t), storeapi.FetchQuery{}).Rows; len(rows) != 1 || rows[0].Flaw != "" || string(rows[0].Payload) != `{"total": 12}` {
 		t.Errorf("%+v", rows)
 	}
 }
@@ -64,14 +67,14 @@ func TestThePlainInsertOfTheManual(t *testing.T) {
 func TestFetch_AWrongLaneLetsNoSuccessorPass(t *testing.T) {
 	s := full(t)
 	store := s.open(t)
-	own := relay.LaneOf("k", outbox.ID{})
+	own := storeapi.LaneOf("k", outbox.ID{})
 	s.write(t, event("k", "1"))
 	s.smuggle(t, event("k", "2"), bson.M{"lane": int32(own + 1)})
 	s.write(t, event("k", "3"))
-	var mine relay.Lanes
+	var mine driver.Lanes
 	mine.Add(own)
-	for lanes, want := range map[relay.Lanes][]string{mine: {"1", "2", "3"}, relay.AllLanes.Minus(mine): {"2"}} {
-		rows := fetchAll(t, store, relay.FetchQuery{Lanes: &lanes}).Rows
+	for lanes, want := range map[driver.Lanes][]string{mine: {"1", "2", "3"}, storeapi.AllLanes.Minus(mine): {"2"}} {
+		rows := fetchAll(t, store, storeapi.FetchQuery{Lanes: &lanes}).Rows
 		if got := payloads(rows); !slices.Equal(got, want) {
 			t.Errorf("%d lanes: got %q, want %q", lanes.Len(), got, want)
 		}
@@ -87,26 +90,26 @@ func TestFetch_FindsClosedKeysAmongManyHeldRows(t *testing.T) {
 	s := full(t)
 	store := s.open(t)
 	// The key "a" is closed in topic t alone, and "b" in topic u alone.
-	var held []relay.Row
+	var held []storeapi.Row
 	for range 2 * heldPage {
-		for _, k := range []relay.Key{{Topic: "t", Key: "a"}, {Topic: "t", Key: "other"}, {Topic: "u", Key: "b"}, {Topic: "v", Key: "a"}} {
-			held = append(held, relay.Row{Key: k})
+		for _, k := range []storeapi.Key{{Topic: "t", Key: "a"}, {Topic: "t", Key: "other"}, {Topic: "u", Key: "b"}, {Topic: "v", Key: "a"}} {
+			held = append(held, storeapi.Row{Key: k})
 		}
 	}
-	var marks []relay.Mark
+	var marks []storeapi.Mark
 	for _, r := range s.write(t, held...) {
-		marks = append(marks, relay.Mark{Ref: r.Ref, Held: relay.HeldBehind, Keep: true})
+		marks = append(marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldBehind, Keep: true})
 	}
-	_, err := store.Settle(t.Context(), relay.Settlement{Marks: marks})
+	_, err := store.Settle(t.Context(), storeapi.Settlement{Marks: marks})
 	testutil.Must(t, err)
-	for _, k := range []relay.Key{{Topic: "t", Key: "a"}, {Topic: "t", Key: "b"}, {Topic: "u", Key: "a"}, {Topic: "u", Key: "b"}, {Topic: "v", Key: "other"}} {
-		s.write(t, relay.Row{Key: k})
+	for _, k := range []storeapi.Key{{Topic: "t", Key: "a"}, {Topic: "t", Key: "b"}, {Topic: "u", Key: "a"}, {Topic: "u", Key: "b"}, {Topic: "v", Key: "other"}} {
+		s.write(t, storeapi.Row{Key: k})
 	}
-	f := fetchAll(t, store, relay.FetchQuery{})
-	if got := keysOf(f.Closed); len(f.Rows) != 3 || !slices.Equal(got, []relay.Key{{Topic: "t", Key: "a"}, {Topic: "u", Key: "b"}}) {
+	f := fetchAll(t, store, storeapi.FetchQuery{})
+	if got := keysOf(f.Closed); len(f.Rows) != 3 || !slices.Equal(got, []storeapi.Key{{Topic: "t", Key: "a"}, {Topic: "u", Key: "b"}}) {
 		t.Errorf("%d rows, closed %v", len(f.Rows), got)
 	}
-	if keys, next, err := store.HeldKeys(t.Context(), relay.Key{}, 100); len(keys) != 4 || next != (relay.Key{}) || err != nil {
+	if keys, next, err := store.HeldKeys(t.Context(), storeapi.Key{}, 100); len(keys) != 4 || next != (storeapi.Key{}) || err != nil {
 		t.Errorf("held keys %v, next %v, %v", keys, next, err)
 	}
 }
@@ -114,20 +117,20 @@ func TestFetch_FindsClosedKeysAmongManyHeldRows(t *testing.T) {
 func TestFetch_WithMoreKeysThanOneCommandHolds(t *testing.T) {
 	s := full(t)
 	store := s.open(t)
-	rows := make([]relay.Row, 17000)
+	rows := make([]storeapi.Row, 17000)
 	for i := range rows {
 		rows[i] = event(fmt.Sprintf("%01024d", i), "")
 	}
-	var last relay.Row
+	var last storeapi.Row
 	for part := range slices.Chunk(rows, 500) { // the server aborts a transaction that outlasts a minute or fills its cache
 		last = s.write(t, part...)[len(part)-1]
 	}
 	s.write(t, event(last.Key.Key, ""))
-	_, err := store.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: last.Ref, Held: relay.HeldBlocked}}})
+	_, err := store.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: last.Ref, Held: storeapi.HeldBlocked}}})
 	testutil.Must(t, err)
-	lanes := relay.AllLanes
-	lanes.Remove(relay.LaneOf(last.Key.Key, last.EventID) + 1)
-	if f := fetchAll(t, store, relay.FetchQuery{Rows: 20000, Lanes: &lanes}); len(f.Rows) < 16500 || len(f.Closed) != 1 {
+	lanes := storeapi.AllLanes
+	lanes.Remove(storeapi.LaneOf(last.Key.Key, last.EventID) + 1)
+	if f := fetchAll(t, store, storeapi.FetchQuery{Rows: 20000, Lanes: &lanes}); len(f.Rows) < 16500 || len(f.Closed) != 1 {
 		t.Errorf("%d rows, %d closed", len(f.Rows), len(f.Closed))
 	}
 }
@@ -136,19 +139,19 @@ func TestFetch_WithMoreKeysThanOneCommandHolds(t *testing.T) {
 func TestFetch_FindsAClosedKeyBeyondAFullPage(t *testing.T) {
 	s := full(t)
 	store := s.open(t)
-	rows := []relay.Row{{Key: relay.Key{Topic: "t", Key: "z"}}}
+	rows := []storeapi.Row{{Key: storeapi.Key{Topic: "t", Key: "z"}}}
 	for i := range keysPerQuery {
-		rows = append(rows, relay.Row{Key: relay.Key{Topic: "u", Key: fmt.Sprintf("%05d", i)}})
+		rows = append(rows, storeapi.Row{Key: storeapi.Key{Topic: "u", Key: fmt.Sprintf("%05d", i)}})
 	}
 	last := rows[len(rows)-1]
-	var marks []relay.Mark
-	for _, r := range s.write(t, append(slices.Repeat([]relay.Row{{Key: relay.Key{Topic: "u", Key: "z"}}}, 2*heldPage), last)...) {
-		marks = append(marks, relay.Mark{Ref: r.Ref, Held: relay.HeldBlocked})
+	var marks []storeapi.Mark
+	for _, r := range s.write(t, append(slices.Repeat([]storeapi.Row{{Key: storeapi.Key{Topic: "u", Key: "z"}}}, 2*heldPage), last)...) {
+		marks = append(marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldBlocked})
 	}
-	_, err := store.Settle(t.Context(), relay.Settlement{Marks: marks})
+	_, err := store.Settle(t.Context(), storeapi.Settlement{Marks: marks})
 	testutil.Must(t, err)
 	s.write(t, rows...)
-	if f := fetchAll(t, store, relay.FetchQuery{Rows: 3 * keysPerQuery}); len(f.Rows) != keysPerQuery || !slices.Equal(keysOf(f.Closed), []relay.Key{last.Key}) {
+	if f := fetchAll(t, store, storeapi.FetchQuery{Rows: 3 * keysPerQuery}); len(f.Rows) != keysPerQuery || !slices.Equal(keysOf(f.Closed), []storeapi.Key{last.Key}) {
 		t.Errorf("%d rows, closed %v", len(f.Rows), keysOf(f.Closed))
 	}
 }
@@ -156,15 +159,15 @@ func TestFetch_FindsAClosedKeyBeyondAFullPage(t *testing.T) {
 func TestFetch_GivesEveryTopicItsTurn(t *testing.T) {
 	s := full(t)
 	store := s.open(t)
-	var rows []relay.Row
+	var rows []storeapi.Row
 	for i := range 50 * 20 {
-		rows = append(rows, relay.Row{Key: relay.Key{Topic: fmt.Sprint(i % 50)}})
+		rows = append(rows, storeapi.Row{Key: storeapi.Key{Topic: fmt.Sprint(i % 50)}})
 	}
 	s.write(t, rows...)
 	seen := map[string]bool{}
 	for range 4 { // nothing is settled, so the first topics stay full
-		first := map[string]relay.RowID{}
-		for _, r := range fetchAll(t, store, relay.FetchQuery{Rows: 64}).Rows {
+		first := map[string]storeapi.RowID{}
+		for _, r := range fetchAll(t, store, storeapi.FetchQuery{Rows: 64}).Rows {
 			if r.ID.Lo <= first[r.Topic].Lo {
 				t.Fatalf("topic %s is not ascending", r.Topic)
 			}
@@ -179,21 +182,21 @@ func TestFetch_GivesEveryTopicItsTurn(t *testing.T) {
 func TestSettle_MarksAndMovesTheLargestEvent(t *testing.T) {
 	s := full(t)
 	store := s.open(t)
-	row := relay.Row{Key: relay.Key{Topic: strings.Repeat("t", 255), Key: strings.Repeat("k", 1024)}, ContentType: "a"}
+	row := storeapi.Row{Key: storeapi.Key{Topic: strings.Repeat("t", 255), Key: strings.Repeat("k", 1024)}, ContentType: "a"}
 	row.Payload = make([]byte, mongobase.MaxContent-len(row.ContentType))
 	rows, cause := s.write(t, row, row, row), strings.Repeat("€", mongobase.MaxCause)
-	if f := fetchAll(t, store, relay.FetchQuery{}); len(f.Rows) != 3 || f.Rows[0].Flaw != "" {
+	if f := fetchAll(t, store, storeapi.FetchQuery{}); len(f.Rows) != 3 || f.Rows[0].Flaw != "" {
 		t.Fatalf("fetched %d rows", len(f.Rows))
 	}
-	var marks []relay.Mark
+	var marks []storeapi.Mark
 	for _, r := range rows {
-		marks = append(marks, relay.Mark{Ref: r.Ref, Held: relay.HeldRetry, Attempts: 1, Error: cause})
+		marks = append(marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldRetry, Attempts: 1, Error: cause})
 	}
-	for _, b := range []relay.Settlement{
+	for _, b := range []storeapi.Settlement{
 		{Marks: marks},
-		{Delivered: []relay.Ref{rows[0].Ref}, Dead: []relay.Death{{Ref: rows[1].Ref, Class: cause, Cause: cause}, {Ref: rows[2].Ref}}},
+		{Delivered: []storeapi.Ref{rows[0].Ref}, Dead: []storeapi.Death{{Ref: rows[1].Ref, Class: cause, Cause: cause}, {Ref: rows[2].Ref}}},
 	} {
-		if out, err := store.Settle(t.Context(), b); out != (relay.Settled{}) || err != nil {
+		if out, err := store.Settle(t.Context(), b); out != (storeapi.Settled{}) || err != nil {
 			t.Fatalf("%+v, %v", out, err)
 		}
 	}
@@ -211,8 +214,8 @@ func TestSettle_AfterAnInterruptionKeepsOneCopy(t *testing.T) {
 	row := event("k", "payload")
 	row.Headers = map[string]string{"a": "b"}
 	rows := s.write(t, row, row)
-	testutil.Must(t, keepHistory(t.Context(), s.DB, []relay.Ref{rows[0].Ref}, HistoryHead))
-	if out, err := store.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{rows[0].Ref, rows[1].Ref}}); out != (relay.Settled{}) || err != nil {
+	testutil.Must(t, keepHistory(t.Context(), s.DB, []storeapi.Ref{rows[0].Ref}, HistoryHead))
+	if out, err := store.Settle(t.Context(), storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref, rows[1].Ref}}); out != (storeapi.Settled{}) || err != nil {
 		t.Fatalf("%+v, %v", out, err)
 	}
 	kept := s.events(t, s.Delivered)
@@ -230,8 +233,8 @@ func TestSettle_ARestoredEventLeavesOneRecord(t *testing.T) {
 	var backup []bson.D
 	testutil.Must(t, cursor.All(t.Context(), &backup))
 	for _, cause := range []string{"first", "second"} {
-		out, err := store.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}, Dead: []relay.Death{{Ref: rows[1].Ref, Cause: cause}}})
-		if x := s.look(t); err != nil || out != (relay.Settled{}) || len(x.Delivered) != 1 || len(x.Dead) != 1 || x.Dead[0].Cause != cause {
+		out, err := store.Settle(t.Context(), storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}, Dead: []storeapi.Death{{Ref: rows[1].Ref, Cause: cause}}})
+		if x := s.look(t); err != nil || out != (storeapi.Settled{}) || len(x.Delivered) != 1 || len(x.Dead) != 1 || x.Dead[0].Cause != cause {
 			t.Fatalf("%+v, %v, left %+v", out, err, x)
 		}
 		_, err = s.Outbox.InsertMany(t.Context(), backup)
@@ -241,7 +244,7 @@ func TestSettle_ARestoredEventLeavesOneRecord(t *testing.T) {
 
 func TestReport_ABacklogHidesNoOtherTopic(t *testing.T) {
 	s := full(t)
-	s.write(t, relay.Row{Key: relay.Key{Topic: "a"}}, relay.Row{Key: relay.Key{Topic: "z"}})
+	s.write(t, storeapi.Row{Key: storeapi.Key{Topic: "a"}}, storeapi.Row{Key: storeapi.Key{Topic: "z"}})
 	s.fill(t, 10001, 1, 0)
 	r, err := s.open(t).Report(t.Context())
 	if err != nil || len(r.Topics) != 3 || r.PendingEvents != 10002 || !r.Estimated {
@@ -297,29 +300,29 @@ func TestOpen_WithALogin(t *testing.T) {
 
 	url := strings.Replace(server.URL("relay", s.Name()), testenv.Password, "rotated", 1)
 	store := s.store(t, func(c *Config) { c.URLFunc = func(context.Context) (string, error) { return url, nil } })
-	if _, err := store.Open(t.Context()); relay.TroubleOf(err) != "database: login refused" || relay.IsMisconfigured(err) {
+	if _, err := store.Open(t.Context()); errclass.TroubleOf(err) != "database: login refused" || errclass.IsMisconfigured(err) {
 		t.Errorf("with a wrong password: %v", err)
 	}
 	url = server.URL("relay", s.Name())
-	if _, err := store.Open(t.Context()); relay.TroubleOf(err) != "database: missing right" || !relay.IsMisconfigured(err) {
+	if _, err := store.Open(t.Context()); errclass.TroubleOf(err) != "database: missing right" || !errclass.IsMisconfigured(err) {
 		t.Errorf("without the privilege to settle: %v", err)
 	}
 	grant(may("outbox", "update", "remove"), may("outbox_relay", "insert", "update", "remove"), may("outbox_dead", "insert", "remove"))
-	if _, err := store.Open(t.Context()); !relay.IsMisconfigured(err) || !strings.Contains(err.Error(), "outbox_session") {
+	if _, err := store.Open(t.Context()); !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), "outbox_session") {
 		t.Errorf("without the privilege to write a heartbeat: %v", err)
 	}
 	grant(may("outbox_session", "insert", "update", "remove"))
 	_, err := store.Open(t.Context())
 	testutil.Must(t, err)
-	if err := store.Listen(t.Context(), func() {}); !strings.Contains(relay.HintOf(err), "changeStream") {
+	if err := store.Listen(t.Context(), func() {}); !strings.Contains(errclass.HintOf(err), "changeStream") {
 		t.Errorf("without the privilege to watch: %v", err)
 	}
 
 	rows := s.write(t, event("k", "secret"), event("k", "secret"))
-	f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
+	f, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "a"}, Claim: spec.ClaimLanes})
 	testutil.Must(t, err)
-	out, err := store.Settle(t.Context(), relay.Settlement{Fence: f, Delivered: []relay.Ref{rows[0].Ref}, Dead: []relay.Death{{Ref: rows[1].Ref}}})
-	if err != nil || out.Missed != 0 || !errors.Is(out.History, relay.ErrNoHistory) || strings.Contains(out.History.Error(), "secret") {
+	out, err := store.Settle(t.Context(), storeapi.Settlement{Fence: f, Delivered: []storeapi.Ref{rows[0].Ref}, Dead: []storeapi.Death{{Ref: rows[1].Ref}}})
+	if err != nil || out.Missed != 0 || !errors.Is(out.History, errclass.ErrNoHistory) || strings.Contains(out.History.Error(), "secret") {
 		t.Errorf("without the privilege to keep a history: %+v, %v", out, err)
 	}
 
@@ -327,10 +330,10 @@ func TestOpen_WithALogin(t *testing.T) {
 	run(bson.E{Key: "createUser", Value: "next"}, bson.E{Key: "pwd", Value: testenv.Password}, bson.E{Key: "roles", Value: bson.A{"relay"}})
 	url = server.URL("next", s.Name())
 	run(bson.E{Key: "dropUser", Value: "relay"})
-	if _, err := store.Fetch(t.Context(), relay.FetchQuery{}); err == nil {
+	if _, err := store.Fetch(t.Context(), storeapi.FetchQuery{}); err == nil {
 		t.Error("a dropped user could fetch")
 	}
-	fetchAll(t, store, relay.FetchQuery{})
+	fetchAll(t, store, storeapi.FetchQuery{})
 }
 
 func TestFetch_RepairsHugeKeysOneAtATime(t *testing.T) {
@@ -339,11 +342,11 @@ func TestFetch_RepairsHugeKeysOneAtATime(t *testing.T) {
 		s.smuggle(t, event(strings.Repeat("k", 2<<20), "huge"), nil)
 	}
 	s.write(t, event("k", "healthy"))
-	err := query{mongobase.IndexHot, ready(), 10}.load(t.Context(), s.DB, func(*relay.Row) bool { return true })
+	err := query{mongobase.IndexHot, ready(), 10}.load(t.Context(), s.DB, func(*storeapi.Row) bool { return true })
 	if broken, ok := errors.AsType[*brokenError](err); !ok || len(broken.repairs) != 1 {
 		t.Errorf("one read kept several documents in memory, or none: %v", err)
 	}
-	got := payloads(fetchAll(t, s.open(t), relay.FetchQuery{}).Rows)
+	got := payloads(fetchAll(t, s.open(t), storeapi.FetchQuery{}).Rows)
 	if blocked := s.count(t, bson.M{"held": "blocked"}); blocked != 3 || !slices.Equal(got, []string{"healthy"}) {
 		t.Errorf("%d blocked, fetched %q", blocked, got)
 	}
@@ -352,11 +355,11 @@ func TestFetch_RepairsHugeKeysOneAtATime(t *testing.T) {
 func TestFetch_LeavesOutExactlyTheRowsOfALongList(t *testing.T) {
 	s, ctx := full(t), t.Context()
 	store := s.open(t)
-	q := relay.FetchQuery{Rows: 2000}
+	q := storeapi.FetchQuery{Rows: 2000}
 	var docs []any
-	var want []relay.RowID
+	var want []storeapi.RowID
 	for i := range 10 * longSkip {
-		row, seq := relay.Row{Key: relay.Key{Topic: fmt.Sprint("t", i%3)}}, bson.Timestamp{T: 1000, I: uint32(i)}
+		row, seq := storeapi.Row{Key: storeapi.Key{Topic: fmt.Sprint("t", i%3)}}, bson.Timestamp{T: 1000, I: uint32(i)}
 		docs = append(docs, and(document(&row), bson.M{"seq": seq}))
 		if i%10 == 5 { // as after a late commit
 			want = append(want, mongobase.IDOf(seq))
@@ -369,7 +372,7 @@ func TestFetch_LeavesOutExactlyTheRowsOfALongList(t *testing.T) {
 	q.Without = []string{"paused"} // without a condition on the topic, no query has index ranges
 	fetch := func(rowSize int64) (examined int64) {
 		t.Helper()
-		var got []relay.RowID
+		var got []storeapi.RowID
 		var cpu int64
 		store.pace.rowSize.Store(rowSize)
 		s.profile(t, func() {
@@ -383,7 +386,7 @@ func TestFetch_LeavesOutExactlyTheRowsOfALongList(t *testing.T) {
 			nanoseconds, _ := operation.Lookup("cpuNanos").AsInt64OK()
 			examined, cpu = examined+documents, cpu+nanoseconds
 		})
-		if len(got) != len(want) || slices.ContainsFunc(want, func(id relay.RowID) bool { return !slices.Contains(got, id) }) {
+		if len(got) != len(want) || slices.ContainsFunc(want, func(id storeapi.RowID) bool { return !slices.Contains(got, id) }) {
 			t.Errorf("rows of %d bytes: fetched %v, want %v", rowSize, got, want)
 		}
 		t.Logf("rows of %d bytes: the server examined %d documents in %d µs of CPU time", rowSize, examined, cpu/1000)

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // The stores' URL asks for everything that would weaken the guarantees.
@@ -50,7 +50,7 @@ func (s *setup) fill(t testing.TB, rows, keys, payload int) {
 	for from := 0; from < rows; from += 5000 {
 		docs := make([]any, min(5000, rows-from))
 		for i := range docs {
-			docs[i] = document(&relay.Row{Key: relay.Key{Topic: "bench", Key: fmt.Sprintf("key-%d", (from+i)%keys)}, Payload: make([]byte, payload)})
+			docs[i] = document(&storeapi.Row{Key: storeapi.Key{Topic: "bench", Key: fmt.Sprintf("key-%d", (from+i)%keys)}, Payload: make([]byte, payload)})
 		}
 		_, err := s.Outbox.InsertMany(t.Context(), docs)
 		testutil.Must(t, err)

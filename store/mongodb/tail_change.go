@@ -8,7 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // change is an entry of the tail's stream. It points into its batch.
@@ -29,7 +29,7 @@ func decodeChange(doc bson.Raw, outbox string) change {
 
 // inserted returns the row of an ordinary insert, or how long after its commit a scheduled event
 // falls due. ok is false for a change that needs a fetch.
-func (c change) inserted() (row relay.Row, due time.Duration, ok bool) {
+func (c change) inserted() (row storeapi.Row, due time.Duration, ok bool) {
 	doc, isDocument := c.raw.Lookup("fullDocument").DocumentOK()
 	if c.kind != "insert" || !isDocument {
 		return row, 0, false
@@ -51,7 +51,7 @@ func (c change) inserted() (row relay.Row, due time.Duration, ok bool) {
 
 // readies reports whether the change can have made an event ready, and returns that event's id.
 // The id is zero if the change does not tell. [watchFloors] has the same rule as a filter.
-func (c change) readies() (id relay.RowID, ok bool) {
+func (c change) readies() (id storeapi.RowID, ok bool) {
 	if c.kind == "update" {
 		return c.updateReadies()
 	}
@@ -62,7 +62,7 @@ func (c change) readies() (id relay.RowID, ok bool) {
 	return idOf(doc), true
 }
 
-func (c change) updateReadies() (id relay.RowID, ok bool) {
+func (c change) updateReadies() (id storeapi.RowID, ok bool) {
 	updated, _ := c.raw.Lookup("updateDescription", "updatedFields").DocumentOK()
 	list, _ := c.raw.Lookup("updateDescription", "removedFields").ArrayOK()
 	removed, _ := list.Values()
@@ -78,10 +78,10 @@ func (c change) updateReadies() (id relay.RowID, ok bool) {
 }
 
 // idOf is [mongobase.Decode] for the id alone.
-func idOf(doc bson.Raw) relay.RowID {
+func idOf(doc bson.Raw) storeapi.RowID {
 	t, i, _ := doc.Lookup("seq").TimestampOK()
 	if t == 0 || i > math.MaxInt32 {
-		return relay.RowID{}
+		return storeapi.RowID{}
 	}
 	return mongobase.IDOf(bson.Timestamp{T: t, I: i})
 }

@@ -10,10 +10,11 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // tailBytes is the room of a test's stream.
@@ -33,9 +34,9 @@ func (s *setup) startTail(t *testing.T, store *Store) *tailing {
 	store.freshFor = time.Hour
 	go func() {
 		defer close(x.ended)
-		x.err = store.Tail(t.Context(), relay.Tail{
+		x.err = store.Tail(t.Context(), storeapi.Tail{
 			Bytes: tailBytes, Timeout: storetest.Patience, Waiting: func(error) {}, Ring: func() {},
-			Started: func(s relay.Stream) { x.stream = s.(*stream); close(started) },
+			Started: func(s storeapi.Stream) { x.stream = s.(*stream); close(started) },
 		})
 	}()
 	t.Cleanup(func() { <-x.ended })
@@ -76,7 +77,7 @@ func (x *tailing) catchUp(t *testing.T) {
 	})
 }
 
-func (x *tailing) next(t *testing.T, rows int, bytes int64) relay.Tailed {
+func (x *tailing) next(t *testing.T, rows int, bytes int64) storeapi.Tailed {
 	t.Helper()
 	x.catchUp(t)
 	out, err := x.Next(t.Context(), rows, bytes)
@@ -85,7 +86,7 @@ func (x *tailing) next(t *testing.T, rows int, bytes int64) relay.Tailed {
 }
 
 // wantRows reads the stream, and compares the payloads.
-func (x *tailing) wantRows(t *testing.T, want ...string) relay.Tailed {
+func (x *tailing) wantRows(t *testing.T, want ...string) storeapi.Tailed {
 	t.Helper()
 	out := x.next(t, 1000, 0)
 	if wantPayloads(t, out.Rows, want...); out.Gap || out.More {
@@ -95,19 +96,19 @@ func (x *tailing) wantRows(t *testing.T, want ...string) relay.Tailed {
 }
 
 // wantGap expects a gap until a fetch has closed it, and returns that fetch.
-func (x *tailing) wantGap(t *testing.T) relay.Fetched {
+func (x *tailing) wantGap(t *testing.T) storeapi.Fetched {
 	t.Helper()
 	for range 2 {
 		if out := x.next(t, 1000, 0); !out.Gap || len(out.Rows) > 0 {
 			t.Fatalf("gap %v with %d rows, want a gap", out.Gap, len(out.Rows))
 		}
 	}
-	f := x.fetch(t, relay.FetchQuery{})
+	f := x.fetch(t, storeapi.FetchQuery{})
 	x.wantRows(t)
 	return f
 }
 
-func (x *tailing) fetch(t *testing.T, q relay.FetchQuery) relay.Fetched {
+func (x *tailing) fetch(t *testing.T, q storeapi.FetchQuery) storeapi.Fetched {
 	t.Helper()
 	q.Rows, q.Tailing = 100_000, true
 	f, err := x.store.Fetch(t.Context(), q)
@@ -123,7 +124,7 @@ func (x *tailing) failed(t *testing.T, kind string) {
 	case <-time.After(storetest.Patience):
 		t.Fatalf("still tailing, want %s", kind)
 	}
-	if got := relay.TroubleOf(x.err); got != kind {
+	if got := errclass.TroubleOf(x.err); got != kind {
 		t.Fatalf("%s: %v, want %s", got, x.err, kind)
 	}
 }

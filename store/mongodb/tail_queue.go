@@ -9,7 +9,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -33,7 +33,7 @@ type queue struct {
 }
 
 type queued struct {
-	relay.Row
+	storeapi.Row
 	at    bson.Timestamp // of its commit
 	after time.Time      // it was committed later than this
 }
@@ -42,7 +42,7 @@ type queued struct {
 type coverage struct {
 	upTo    bson.Timestamp
 	anyHeld bool
-	paused  []relay.Control
+	paused  []storeapi.Control
 }
 
 // add takes a batch whose changes were committed after a time, and reports whether the relay has
@@ -112,11 +112,11 @@ func (q *queue) cover(c coverage) {
 }
 
 // holds reports whether the queue has no gap, and all of these rows.
-func (q *queue) holds(rows []relay.Row) bool {
+func (q *queue) holds(rows []storeapi.Row) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.sort()
-	return !q.hasGap() && !slices.ContainsFunc(rows, func(r relay.Row) bool {
+	return !q.hasGap() && !slices.ContainsFunc(rows, func(r storeapi.Row) bool {
 		_, found := slices.BinarySearchFunc(q.rows, r.ID.Lo, func(r queued, id uint64) int { return cmp.Compare(r.ID.Lo, id) })
 		return !found
 	})
@@ -128,14 +128,14 @@ func (q *queue) sort() {
 }
 
 // take removes the first rows, and returns them with what the last fetch has seen.
-func (q *queue) take(rows int, bytes int64) (out relay.Tailed, last coverage) {
+func (q *queue) take(rows int, bytes int64) (out storeapi.Tailed, last coverage) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if stale := time.Now().Add(-q.freshFor); slices.ContainsFunc(q.rows, func(r queued) bool { return r.after.Before(stale) }) {
 		q.dropUpTo(q.latest)
 	}
 	if q.hasGap() {
-		return relay.Tailed{Gap: true}, q.fetched
+		return storeapi.Tailed{Gap: true}, q.fetched
 	}
 	if !q.due.IsZero() {
 		out.Next, q.due = max(time.Until(q.due), 1), time.Time{}

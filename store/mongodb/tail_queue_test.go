@@ -11,8 +11,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -126,7 +126,7 @@ func TestTailFloors_AreLoweredByChangesDuringTheirSearch(t *testing.T) {
 func TestTailFloors_HoldOnlyAsFarAsTheStreamHasRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var f tailFloors
-		f.endSearch(&horizon.Floors{High: relay.IntID(1)}, tick(10))
+		f.endSearch(&horizon.Floors{High: storeapi.IntID(1)}, tick(10))
 		time.AfterFunc(tailWait, func() { f.apply(nil, tick(20)) })
 		if f.await(t.Context(), tick(20)) == nil || f.await(t.Context(), tick(9)) != nil {
 			t.Error("want floors from their snapshot to the stream's position")

@@ -14,10 +14,11 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // series writes numbered events of one key, and checks what a relay has sent of them.
@@ -27,7 +28,7 @@ type series struct {
 	written []string
 }
 
-func (s *setup) series(t *testing.T, store *Store, changes ...func(*relay.Config)) *series {
+func (s *setup) series(t *testing.T, store *Store, changes ...func(*spec.Config)) *series {
 	t.Helper()
 	store.freshFor *= 1000 // a slow machine must not keep the stream from being used
 	x := &series{setup: s, relay: runRelay(t, store, changes...)}
@@ -63,7 +64,7 @@ func (x *series) streamsAgain(t *testing.T) {
 }
 
 // counts does not ask the database, whose connections may be silent.
-func (x *series) counts(t *testing.T) relay.Counts {
+func (x *series) counts(t *testing.T) spec.Counts {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	return x.relay.relay.Status(ended).Databases[0].Counts
@@ -91,28 +92,28 @@ func (x *series) through(t *testing.T, fault func()) {
 func TestTail_ARelayHasOneStreamAndRepeatsNothing(t *testing.T) {
 	s := full(t)
 	store := s.store(t)
-	x := s.series(t, store, func(c *relay.Config) { c.Lease, c.PublishTimeout = 2*time.Minute, time.Minute }) // a timeout repeats events
+	x := s.series(t, store, func(c *spec.Config) { c.Lease, c.PublishTimeout = 2*time.Minute, time.Minute }) // a timeout repeats events
 	for range 5 {
-		_, high, err := store.Floors(t.Context(), relay.FloorQuery{})
-		if x.add(t, 40); err != nil || high == (relay.RowID{}) {
+		_, high, err := store.Floors(t.Context(), storeapi.FloorQuery{})
+		if x.add(t, 40); err != nil || high == (storeapi.RowID{}) {
 			t.Fatalf("floors up to %v: %v", high, err)
 		}
 	}
 	x.streamsAgain(t)
 	testutil.Eventually(t, "one stream", func() bool { return s.streams(t) == 1 })
-	if d, sent := x.relay.status(t), len(x.relay.Log()); d.Read != relay.ReadTail || sent != len(x.written) {
+	if d, sent := x.relay.status(t), len(x.relay.Log()); d.Read != spec.ReadTail || sent != len(x.written) {
 		t.Errorf("read %q, and sent %d of %d events", d.Read, sent, len(x.written))
 	}
 }
 
 func TestTail_ReadPollOpensNone(t *testing.T) {
 	s := full(t)
-	r := runRelay(t, s.store(t), func(c *relay.Config) { c.Databases[0].Read = relay.ReadPoll })
+	r := runRelay(t, s.store(t), func(c *spec.Config) { c.Databases[0].Read = spec.ReadPoll })
 	for _, payload := range []string{"1", "2"} {
 		s.write(t, event("k", payload))
 		r.await(t, payload)
 	}
-	if d := r.status(t); d.Read != relay.ReadPoll || d.Counts.TailStarts != 0 {
+	if d := r.status(t); d.Read != spec.ReadPoll || d.Counts.TailStarts != 0 {
 		t.Errorf("read %q after %d starts", d.Read, d.Counts.TailStarts)
 	}
 }
@@ -126,7 +127,7 @@ func TestTail_NothingFollowsAPause(t *testing.T) {
 		testutil.Must(t, err)
 		sent, marker := slices.Clone(x.written), fmt.Sprint("other topic ", round)
 		x.add(t, 3)
-		s.write(t, relay.Row{Key: relay.Key{Topic: "other"}, Payload: []byte(marker)})
+		s.write(t, storeapi.Row{Key: storeapi.Key{Topic: "other"}, Payload: []byte(marker)})
 		x.relay.await(t, marker)
 		if got := x.relay.sent(); !slices.Equal(got, append(sent, marker)) {
 			t.Fatalf("sent %q", got[len(sent):])
@@ -231,10 +232,10 @@ func TestTail_AFailoverLosesNothingAndSendsNothingThatIsRolledBack(t *testing.T)
 
 func TestTail_RelaysThatShareTheLanesPoll(t *testing.T) {
 	s := full(t)
-	share := func(c *relay.Config) { c.Active = 2 }
+	share := func(c *spec.Config) { c.Active = 2 }
 	x := s.series(t, s.store(t), share)
 	t.Run("beside another", func(t *testing.T) {
-		other := runRelay(t, s.store(t), share, func(c *relay.Config) { c.Brokers["default"] = x.relay.Connect() })
+		other := runRelay(t, s.store(t), share, func(c *spec.Config) { c.Brokers["default"] = x.relay.Connect() })
 		testutil.Eventually(t, "both own lanes", func() bool {
 			x.add(t, 1)
 			return other.status(t).Lanes == 128 && x.relay.status(t).Lanes == 128

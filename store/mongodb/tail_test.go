@@ -13,10 +13,10 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 )
 
 var tailCases = map[string]func(*testing.T, *tailing){
@@ -128,7 +128,7 @@ func TestTail_LeavesNoCursorBehindASlowNetwork(t *testing.T) {
 	testutil.Eventually(t, "no stream is left", func() bool { return s.streams(t) == 0 })
 }
 
-func wantPayloads(t *testing.T, rows []relay.Row, want ...string) {
+func wantPayloads(t *testing.T, rows []storeapi.Row, want ...string) {
 	t.Helper()
 	if got := payloads(rows); !slices.Equal(got, want) {
 		t.Errorf("got %.40q, want %.40q", got, want)
@@ -139,10 +139,10 @@ func tailMakesTheSameEvents(t *testing.T, x *tailing) {
 	whole := event("schlüssel", strings.Repeat("\x00\xff", 5000))
 	whole.Type, whole.SchemaVersion, whole.SubjectVersion, whole.ContentType = "ty", 3, 4, "a/b"
 	whole.Headers, whole.Available = map[string]string{"a": "ü", "$b.c": "1"}, time.Unix(1e9, 0)
-	original := x.setup.write(t, event("", ""), relay.Row{Key: relay.Key{Topic: "t"}}, whole)[2]
-	x.setup.smuggle(t, relay.Row{Ref: original.Ref, Key: relay.Key{Topic: "other"}}, bson.M{"payload": "the same event id", "created_at": nil})
-	fetched := fetchAll(t, x.store, relay.FetchQuery{}).Rows // as a preview does, which the stream must ignore
-	slices.SortFunc(fetched, func(a, b relay.Row) int { return int(a.ID.Int() - b.ID.Int()) })
+	original := x.setup.write(t, event("", ""), storeapi.Row{Key: storeapi.Key{Topic: "t"}}, whole)[2]
+	x.setup.smuggle(t, storeapi.Row{Ref: original.Ref, Key: storeapi.Key{Topic: "other"}}, bson.M{"payload": "the same event id", "created_at": nil})
+	fetched := fetchAll(t, x.store, storeapi.FetchQuery{}).Rows // as a preview does, which the stream must ignore
+	slices.SortFunc(fetched, func(a, b storeapi.Row) int { return int(a.ID.Int() - b.ID.Int()) })
 	if got := x.next(t, 10, 0).Rows; len(got) != 4 || !reflect.DeepEqual(got, fetched) {
 		t.Errorf("%d rows from the stream differ from the %d of a fetch", len(got), len(fetched))
 	}
@@ -179,7 +179,7 @@ func tailRepeatsNoFetchedRow(t *testing.T, x *tailing) {
 	x.setup.write(t, event("k", "queued"))
 	x.catchUp(t)
 	x.setup.write(t, event("k", "perhaps on its way"))
-	wantPayloads(t, x.fetch(t, relay.FetchQuery{}).Rows, "queued", "perhaps on its way")
+	wantPayloads(t, x.fetch(t, storeapi.FetchQuery{}).Rows, "queued", "perhaps on its way")
 	late.Commit(t)
 	x.wantRows(t, "late")
 }
@@ -187,17 +187,17 @@ func tailRepeatsNoFetchedRow(t *testing.T, x *tailing) {
 func tailKeepsItsRowsInASweep(t *testing.T, x *tailing) {
 	x.setup.write(t, event("k", "1"))
 	x.catchUp(t)
-	wantPayloads(t, x.fetch(t, relay.FetchQuery{Sweep: true}).Rows)
+	wantPayloads(t, x.fetch(t, storeapi.FetchQuery{Sweep: true}).Rows)
 	x.wantRows(t, "1")
 
 	x.setup.write(t, event("k", "2")) // the stream no longer has the first
-	wantPayloads(t, x.fetch(t, relay.FetchQuery{Sweep: true}).Rows, "1", "2")
+	wantPayloads(t, x.fetch(t, storeapi.FetchQuery{Sweep: true}).Rows, "1", "2")
 	x.wantRows(t)
 }
 
 func tailClosesHeldKeys(t *testing.T, x *tailing) {
 	blocked := x.setup.write(t, event("k", "blocked"))[0]
-	_, err := x.store.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: blocked.Ref, Held: relay.HeldBlocked}}})
+	_, err := x.store.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: blocked.Ref, Held: storeapi.HeldBlocked}}})
 	testutil.Must(t, err)
 	x.wantGap(t)
 	behind := x.setup.write(t, event("k", "behind"), event("other", "other"))[0]
@@ -257,10 +257,10 @@ func tailHasTheCopiesOfASplit(t *testing.T, x *tailing) {
 	names := []string{"a", "b"}
 	_, err := x.store.SetBranches(t.Context(), "t", names)
 	testutil.Must(t, err)
-	x.fetch(t, relay.FetchQuery{})
+	x.fetch(t, storeapi.FetchQuery{})
 	row := x.setup.write(t, event("k", "split"))[0]
 	x.wantRows(t, "split")
-	_, err = x.store.Split(t.Context(), relay.Split{Topic: "t", Branches: names, Rows: []relay.SplitRow{{Ref: row.Ref, Key: "k", Branches: names}}})
+	_, err = x.store.Split(t.Context(), storeapi.Split{Topic: "t", Branches: names, Rows: []storeapi.SplitRow{{Ref: row.Ref, Key: "k", Branches: names}}})
 	testutil.Must(t, err)
 	x.wantRows(t, "split", "split")
 }
@@ -275,7 +275,7 @@ func tailLeavesOtherChanges(t *testing.T, x *tailing) {
 			delete(doc, "_id")
 			must(s.Outbox.ReplaceOne(ctx, all, doc))
 		},
-		"a wrong lane":      func() { s.smuggle(t, event("k", ""), bson.M{"lane": int32(relay.LaneOf("k", [16]byte{}) + 1)}) },
+		"a wrong lane":      func() { s.smuggle(t, event("k", ""), bson.M{"lane": int32(storeapi.LaneOf("k", [16]byte{}) + 1)}) },
 		"a malformed seq":   func() { s.smuggle(t, event("k", ""), bson.M{"seq": "soon"}) },
 		"a held insert":     func() { s.smuggle(t, event("k", ""), bson.M{"held": "blocked"}) },
 		"a parked insert":   func() { s.smuggle(t, event("k", ""), bson.M{"scheduled": true}) },
@@ -293,7 +293,7 @@ func tailLeavesOtherChanges(t *testing.T, x *tailing) {
 
 func tailOverflows(t *testing.T, x *tailing) {
 	for _, c := range []struct{ rows, payload int }{{10, tailBytes / 8}, {mongobase.ChangesPerReply + 1, 0}} {
-		x.setup.write(t, slices.Repeat([]relay.Row{event("k", strings.Repeat("x", c.payload))}, c.rows)...)
+		x.setup.write(t, slices.Repeat([]storeapi.Row{event("k", strings.Repeat("x", c.payload))}, c.rows)...)
 		if f := x.wantGap(t); len(f.Rows) < c.rows {
 			t.Errorf("fetched %d of %d rows", len(f.Rows), c.rows)
 		}

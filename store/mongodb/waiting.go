@@ -7,7 +7,7 @@ import (
 	"github.com/postrider/postrider/store/internal/branches"
 )
 
-// WaitingBranches implements relay.Splitter.
+// WaitingBranches implements storeapi.Splitter.
 func (s *Store) WaitingBranches(ctx context.Context, topic string) ([]string, error) {
 	var stored []string
 	err := s.db.run(ctx, "look for copies", func(ctx context.Context, db *mongobase.DB) error {

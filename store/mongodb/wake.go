@@ -48,13 +48,13 @@ func (b *bell) armedWithin(d time.Duration) bool {
 	return until != nil && time.Since(*until) < d
 }
 
-// Arm implements relay.Waker.
+// Arm implements storeapi.Waker.
 func (s *Store) Arm(context.Context) error {
 	s.bell.arm(armFor)
 	return nil
 }
 
-// Listen implements relay.Waker.
+// Listen implements storeapi.Waker.
 func (s *Store) Listen(ctx context.Context, ring func()) error {
 	release, err := s.db.turns.Reserve(ctx)
 	if err != nil {

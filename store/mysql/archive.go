@@ -5,17 +5,17 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/archive"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
-var _ relay.Archiver = (*Store)(nil)
+var _ storeapi.Archiver = (*Store)(nil)
 
-// Archive implements relay.Archiver. Each call of the archive opens one connection, within the
+// Archive implements storeapi.Archiver. Each call of the archive opens one connection, within the
 // limit of the store.
-func (s *Store) Archive() relay.Archive {
+func (s *Store) Archive() storeapi.Archive {
 	return archive.Archive{
 		Use: s.db.lendBackend, Lacks: sqlops.Database{Dialect: outbox.MySQL}.Lacks, Retention: s.db.cfg.Retention, Null: limits.NullAsWord,
 	}

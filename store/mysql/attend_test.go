@@ -7,7 +7,8 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/internal/attendtest"
 )
 
@@ -57,7 +58,7 @@ func TestJoin_EndsALongSilentRivalAtFirstSight(t *testing.T) {
 		attendtest.Join(t, s.open(t), "renewed")
 		s.Exec(t, `UPDATE {{relay}} SET beat = beat - 2 * 120000`)
 		s.Exec(t, `INSERT INTO {{relay}} (instance, epoch, beat, host, version, started_at) VALUES ('joined', 1, 0, '', '', UTC_TIMESTAMP(6) - INTERVAL 2 MINUTE)`)
-		m := relay.Member{Fence: relay.Fence{Instance: "b"}, Claim: relay.ClaimCompeting}
+		m := driver.Member{Fence: driver.Fence{Instance: "b"}, Claim: spec.ClaimCompeting}
 		if _, err := s.open(t).Join(t.Context(), m); err != nil {
 			t.Errorf("first join: %v", err)
 		}

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 func BenchmarkStore(b *testing.B) {

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/sql/silence"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
@@ -20,16 +20,16 @@ type claimer struct {
 	search topicSearch
 }
 
-// Compete implements relay.Claimer.
+// Compete implements storeapi.Claimer.
 //
 // The claim's transaction is open while publish runs, at most Config.PublishTimeout. A
 // relay that is paused for longer than twice that loses the connection, and with it
 // the claim: the server's own timeout lets the rows go.
-func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (claimed int, err error) {
+func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (claimed int, err error) {
 	return s.claimer.compete(ctx, limit, without, publish)
 }
 
-func (cl *claimer) compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (claimed int, err error) {
+func (cl *claimer) compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (claimed int, err error) {
 	if cl.db.opened.Load() == nil {
 		return 0, errNotOpen
 	}
@@ -57,12 +57,12 @@ func (cl *claimer) compete(ctx context.Context, limit int, without []string, pub
 
 // claimRows locks due rows: retries, then scheduled ones, then of each topic an equal
 // share of the fresh ones.
-func (cl *claimer) claimRows(ctx context.Context, c *conn, limit int, without []string) ([]relay.Row, error) {
+func (cl *claimer) claimRows(ctx context.Context, c *conn, limit int, without []string) ([]storeapi.Row, error) {
 	limit = max(limit, 1)
-	claimed := claimedRows{room: relay.ClaimBytes(ctx), decoder: newDecoder(ctx)}
+	claimed := claimedRows{room: storeapi.ClaimBytes(ctx), decoder: newDecoder(ctx)}
 	take := claimed.take
 	retries := limit
-	if !relay.ClaimsRetries(ctx) {
+	if !storeapi.ClaimsRetries(ctx) {
 		retries = 0
 	}
 	if err := c.query(ctx, beginWrite+bind(within(ctx, cl.db.sql.claimRetries), cl.db.cfg.longestWait(ctx), bytesList(without), retries), take); err != nil {
@@ -92,13 +92,13 @@ func (cl *claimer) claimRows(ctx context.Context, c *conn, limit int, without []
 }
 
 // claimedRows collects the rows of a claim, which do not arrive in id order. It keeps the
-// oldest rows up to [relay.ClaimBytes]. The other rows stay locked, but unchanged, until
+// oldest rows up to [storeapi.ClaimBytes]. The other rows stay locked, but unchanged, until
 // the claim ends.
 type claimedRows struct {
 	decoder decoder
-	rows    []relay.Row // sorted by id while room <= 0
-	room    int64       // the bound minus the size of the payloads in rows
-	locked  int         // counts the dropped rows too
+	rows    []storeapi.Row // sorted by id while room <= 0
+	room    int64          // the bound minus the size of the payloads in rows
+	locked  int            // counts the dropped rows too
 }
 
 func (c *claimedRows) take(v row) error {
@@ -106,7 +106,7 @@ func (c *claimedRows) take(v row) error {
 	if n := len(c.rows); n > 0 && c.room <= 0 && integer(v[0]) > c.rows[n-1].ID.Int() {
 		return nil
 	}
-	var r relay.Row
+	var r storeapi.Row
 	if err := c.decoder.row(v, &r); err != nil {
 		return err
 	}
@@ -118,8 +118,8 @@ func (c *claimedRows) take(v row) error {
 }
 
 // oldest sorts the rows, drops those after the row that reaches the bound, and returns the rest.
-func (c *claimedRows) oldest() []relay.Row {
-	slices.SortFunc(c.rows, func(a, b relay.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
+func (c *claimedRows) oldest() []storeapi.Row {
+	slices.SortFunc(c.rows, func(a, b storeapi.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
 	for last := len(c.rows) - 1; last > 0; last-- {
 		size := int64(len(c.rows[last].Payload))
 		if c.room+size > 0 {

@@ -12,9 +12,10 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/internal/conn/connpool"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/retention"
 )
@@ -56,8 +57,8 @@ type Config struct {
 	DeadRetention time.Duration
 	// MaxBackoff is the longest wait the relay gives a retry: a retry_at further
 	// ahead was written by a clock that has since been set back, and counts as
-	// due. Default relay.LongestWait, which stands for the relay's own
-	// relay.Limits.LongestWait.
+	// due. Default storeapi.LongestWait, which stands for the relay's own
+	// storeapi.Limits.LongestWait.
 	MaxBackoff time.Duration
 	// PublishTimeout bounds the publish of a competing claim. Default 5s.
 	PublishTimeout time.Duration
@@ -77,7 +78,7 @@ func (c Config) withDefaults() Config {
 	c.Names = c.Names.WithDefaults(outbox.MySQL)
 	c.Retention = cmp.Or(c.Retention, 24*time.Hour)
 	c.History = cmp.Or(c.History, HistoryFull)
-	c.MaxBackoff = cmp.Or(c.MaxBackoff, relay.LongestWait)
+	c.MaxBackoff = cmp.Or(c.MaxBackoff, storeapi.LongestWait)
 	c.PublishTimeout = cmp.Or(c.PublishTimeout, 5*time.Second)
 	c.StatementTimeout = cmp.Or(c.StatementTimeout, 30*time.Second)
 	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 5*time.Second)
@@ -119,7 +120,7 @@ func (c Config) validate() error {
 	if err := c.Names.Validate(outbox.MySQL); err != nil {
 		errs = append(errs, err)
 	}
-	return relay.Misconfigured(errors.Join(errs...))
+	return errclass.Misconfigured(errors.Join(errs...))
 }
 
 func (c Config) url(ctx context.Context) (string, error) {

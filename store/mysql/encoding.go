@@ -8,8 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/limits"
 )
@@ -94,7 +95,7 @@ func bytesList(values []string) rawSQL {
 
 // inLanes is the condition for rows of these lanes, which outbox_hot can judge
 // without the row; "" for all.
-func inLanes(lanes *relay.Lanes) rawSQL {
+func inLanes(lanes *driver.Lanes) rawSQL {
 	if hasAllLanes(lanes) {
 		return ""
 	}
@@ -107,21 +108,23 @@ func inLanes(lanes *relay.Lanes) rawSQL {
 type decoder struct {
 	topic, typ, contentType string
 	room                    []byte
-	rowBytes                int64 // of relay.Limits
+	rowBytes                int64 // of storeapi.Limits
 }
 
-func newDecoder(ctx context.Context) decoder { return decoder{rowBytes: relay.LimitsOf(ctx).RowBytes} }
+func newDecoder(ctx context.Context) decoder {
+	return decoder{rowBytes: storeapi.LimitsOf(ctx).RowBytes}
+}
 
 // chunk is how much the decoder takes at once for small payloads. A row keeps the
 // whole of it in memory, hence not more.
 const chunk = 16 << 10
 
-func (d *decoder) row(v row, r *relay.Row) error {
+func (d *decoder) row(v row, r *storeapi.Row) error {
 	id, err := outbox.ParseID(string(v[1].([]byte)))
 	if err != nil {
 		return fmt.Errorf("event id of row %d: %w", integer(v[0]), errResult)
 	}
-	r.ID, r.EventID, r.Generation = relay.IntID(integer(v[0])), id, int(integer(v[2]))
+	r.ID, r.EventID, r.Generation = storeapi.IntID(integer(v[0])), id, int(integer(v[2]))
 	r.Topic, r.Key.Key = again(&d.topic, v[3]), text(v[4])
 	r.Digest = branches.Digest(r.Topic)
 	r.Type, r.SchemaVersion, r.SubjectVersion = again(&d.typ, v[5]), int(integer(v[6])), integer(v[7])
@@ -194,5 +197,5 @@ func moment(v any) time.Time {
 
 // within makes a statement with rowColumns keep to the limits of ctx.
 func within(ctx context.Context, query string) string {
-	return strings.ReplaceAll(query, noLimit, strconv.FormatInt(relay.LimitsOf(ctx).RowBytes, 10))
+	return strings.ReplaceAll(query, noLimit, strconv.FormatInt(storeapi.LimitsOf(ctx).RowBytes, 10))
 }

@@ -10,9 +10,9 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/relay"
 )
 
 var (
@@ -52,7 +52,7 @@ func wrap(what string, err error) error {
 	case errors.Is(err, context.DeadlineExceeded):
 		kind = sqlcode.Timeout
 	case errors.Is(err, errResult):
-		return relay.Trouble(err, "database: unexpected answer")
+		return errclass.Trouble(err, "database: unexpected answer")
 	case connecting, errors.Is(err, driver.ErrBadConn), errors.Is(err, mysql.ErrInvalidConn):
 		return explain(err, "database unreachable", "check that the server runs, and the address in the URL")
 	default:
@@ -64,10 +64,10 @@ func wrap(what string, err error) error {
 
 // explain attaches a category to an error, and a hint unless it has one.
 func explain(err error, category, hint string) error {
-	if hint != "" && relay.HintOf(err) == "" {
-		err = relay.Hint(err, hint)
+	if hint != "" && errclass.HintOf(err) == "" {
+		err = errclass.Hint(err, hint)
 	}
-	return relay.Trouble(err, category)
+	return errclass.Trouble(err, category)
 }
 
 // plain removes quoted values, which may be parts of a payload, from the server's message.

@@ -7,7 +7,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/branches"
 )
 
@@ -23,7 +23,7 @@ const queryReadFence = "\nSELECT " + schema.Version + ", " + schema.Raised + " F
 // Index: the primary key. Locks: none.
 //
 // topics.
-const queryOtherRecords = "\nSELECT EXISTS (SELECT 1 FROM {{control}} WHERE kind = '" + relay.ControlBranches + "' AND name NOT IN (?))"
+const queryOtherRecords = "\nSELECT EXISTS (SELECT 1 FROM {{control}} WHERE kind = '" + storeapi.ControlBranches + "' AND name NOT IN (?))"
 
 const (
 	queryLockFence  = "\nSELECT " + schema.Fences + ", " + schema.Raised + " FROM {{version}} FOR UPDATE"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/inflight"
 )
 
@@ -29,8 +29,8 @@ func (f *fetch) end(ctx context.Context, c *conn) error {
 	if !f.checksKeys() {
 		return f.send(ctx, c, ending)
 	}
-	closed, unchecked := map[relay.Key]bool{}, f.out.Rows
-	var further []relay.Row
+	closed, unchecked := map[storeapi.Key]bool{}, f.out.Rows
+	var further []storeapi.Row
 	if f.held && slices.ContainsFunc(f.topics, (*topicRead).cutByBytes) {
 		err := f.lookUpKeys(ctx, c, f.out.Rows, closed)
 		if err != nil {
@@ -45,13 +45,13 @@ func (f *fetch) end(ctx context.Context, c *conn) error {
 		return err
 	}
 	f.setAside(closed)
-	f.out.Closed = append(f.out.Closed, slices.DeleteFunc(further, func(r relay.Row) bool { return !closed[r.Key] })...)
+	f.out.Closed = append(f.out.Closed, slices.DeleteFunc(further, func(r storeapi.Row) bool { return !closed[r.Key] })...)
 	return nil
 }
 
 // readFurther continues the topics in which rows of closed keys have used up bytes. A mark needs no
 // payload, so it reads none, and only the fetch's number of rows bounds it.
-func (f *fetch) readFurther(ctx context.Context, c *conn, closed map[relay.Key]bool) (further []relay.Row, _ error) {
+func (f *fetch) readFurther(ctx context.Context, c *conn, closed map[storeapi.Key]bool) (further []storeapi.Row, _ error) {
 	hasClosed := map[string]bool{}
 	for key, isClosed := range closed {
 		hasClosed[key.Topic] = hasClosed[key.Topic] || isClosed
@@ -61,10 +61,10 @@ func (f *fetch) readFurther(ctx context.Context, c *conn, closed map[relay.Key]b
 		return nil, nil
 	}
 	read := func(v row) error {
-		if inflight.Has(f.q.Skip, relay.IntID(integer(v[0]))) { // its topic has changed
+		if inflight.Has(f.q.Skip, storeapi.IntID(integer(v[0]))) { // its topic has changed
 			return nil
 		}
-		further = append(further, relay.Row{})
+		further = append(further, storeapi.Row{})
 		return f.decoder.row(v, &further[len(further)-1])
 	}
 	withoutParts := strings.ReplaceAll(f.db.sql.rows, noLimit, "-1")
@@ -77,9 +77,9 @@ func (f *fetch) readFurther(ctx context.Context, c *conn, closed map[relay.Key]b
 }
 
 // lookUpKeys adds to closed the keys of some rows that it lacks, and then runs the last statements.
-func (f *fetch) lookUpKeys(ctx context.Context, c *conn, rows []relay.Row, closed map[relay.Key]bool, last ...statement) error {
+func (f *fetch) lookUpKeys(ctx context.Context, c *conn, rows []storeapi.Row, closed map[storeapi.Key]bool, last ...statement) error {
 	keys := oneOfEachKey(rows)
-	maps.DeleteFunc(keys, func(_ int64, key relay.Key) bool {
+	maps.DeleteFunc(keys, func(_ int64, key storeapi.Key) bool {
 		_, known := closed[key]
 		return known
 	})
@@ -98,14 +98,14 @@ func (f *fetch) lookUpKeys(ctx context.Context, c *conn, rows []relay.Row, close
 }
 
 // lookUp returns the statement that notes in closed whether the keys of some rows are.
-func (f *fetch) lookUp(ids []int64, keys map[int64]relay.Key, closed map[relay.Key]bool) statement {
+func (f *fetch) lookUp(ids []int64, keys map[int64]storeapi.Key, closed map[storeapi.Key]bool) statement {
 	note := func(v row) error {
 		closed[keys[integer(v[0])]] = integer(v[len(v)-1]) != 0
 		return nil
 	}
-	rowIDs, rows := make([]relay.RowID, len(ids)), make(map[relay.Key]int64, len(ids))
+	rowIDs, rows := make([]storeapi.RowID, len(ids)), make(map[storeapi.Key]int64, len(ids))
 	for i, id := range ids {
-		rowIDs[i] = relay.IntID(id)
+		rowIDs[i] = storeapi.IntID(id)
 		rows[keys[id]] = id
 	}
 	if f.floors == nil {
@@ -125,7 +125,7 @@ func (f *fetch) lookUp(ids []int64, keys map[int64]relay.Key, closed map[relay.K
 }
 
 // setAside moves the rows of closed keys to Closed.
-func (f *fetch) setAside(closed map[relay.Key]bool) {
+func (f *fetch) setAside(closed map[storeapi.Key]bool) {
 	open := f.out.Rows[:0]
 	for _, r := range f.out.Rows {
 		if !closed[r.Key] {
@@ -140,8 +140,8 @@ func (f *fetch) setAside(closed map[relay.Key]bool) {
 }
 
 // oneOfEachKey returns each key that is not empty, by the id of one of its rows.
-func oneOfEachKey(rows []relay.Row) map[int64]relay.Key {
-	keys, seen := map[int64]relay.Key{}, map[relay.Key]bool{}
+func oneOfEachKey(rows []storeapi.Row) map[int64]storeapi.Key {
+	keys, seen := map[int64]storeapi.Key{}, map[storeapi.Key]bool{}
 	for i := range rows {
 		if r := &rows[i]; r.Key.Key != "" && !seen[r.Key] {
 			keys[r.ID.Int()] = r.Key

@@ -3,9 +3,9 @@ package mysql
 import (
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestFetch_LooksUpMoreKeysThanAStatementHolds(t *testing.T) {
@@ -16,8 +16,8 @@ func TestFetch_LooksUpMoreKeysThanAStatementHolds(t *testing.T) {
 		store := s.open(t)
 		s.Exec(t, insertRows("'t'", keys)+"; UPDATE {{outbox}} SET `key` = id")
 		s.Exec(t, "INSERT INTO {{outbox}} (topic, `key`, held) SELECT topic, `key`, 'blocked' FROM {{outbox}} WHERE id % 3 = 0")
-		fetchRows(t, store, relay.FetchQuery{}) // the first read of a topic is short
-		if f := fetchRows(t, store, relay.FetchQuery{Rows: 2 * keys}); len(f.Closed) != keys/3 || len(f.Rows) != keys-keys/3 {
+		fetchRows(t, store, storeapi.FetchQuery{}) // the first read of a topic is short
+		if f := fetchRows(t, store, storeapi.FetchQuery{Rows: 2 * keys}); len(f.Closed) != keys/3 || len(f.Rows) != keys-keys/3 {
 			t.Errorf("%d open and %d closed rows of %d", len(f.Rows), len(f.Closed), keys)
 		}
 	})
@@ -29,7 +29,7 @@ func TestFetch_ThatGivesUpItsConnectionStillFindsClosedKeys(t *testing.T) {
 		s := newSetup(t, d, outbox.Names{})
 		store := s.open(t)
 		s.Exec(t, nextRetry+nextEvent+"INSERT INTO {{outbox}} (topic, `key`, payload) SELECT 't', 'k', REPEAT('x', 500000) FROM {{lane}} LIMIT 50")
-		f := boundedFetch(t, store, relay.FetchQuery{Rows: 100, Bytes: 1000, Without: []string{"paused"}})
+		f := boundedFetch(t, store, storeapi.FetchQuery{Rows: 100, Bytes: 1000, Without: []string{"paused"}})
 		if len(f.Rows) != 0 || len(f.Closed) == 0 || !f.More {
 			t.Errorf("%d open and %d closed rows behind a retry, more %t", len(f.Rows), len(f.Closed), f.More)
 		}
@@ -46,7 +46,7 @@ func TestFetch_BytesDoNotBoundTheRowsOfClosedKeys(t *testing.T) {
 			s.Exec(t, "INSERT INTO {{outbox}} (topic, `key`, payload) SELECT 't', '"+key+"', REPEAT('x', 10000) FROM {{lane}} LIMIT 10")
 		}
 		for _, c := range []struct{ rows, closed int }{{100, 60}, {100, 60}, {45, 35}} { // the second knows the rows' size
-			f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: c.rows, Bytes: 35000})
+			f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: c.rows, Bytes: 35000})
 			must(t, err)
 			if len(f.Rows) != 0 || len(f.Closed) != c.closed || !f.More {
 				t.Errorf("at most %d rows: %d open and %d closed, more %t", c.rows, len(f.Rows), len(f.Closed), f.More)

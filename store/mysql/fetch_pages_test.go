@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/store/internal/horizon"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // keepDeletedRows holds a snapshot open until the test ends.
@@ -34,15 +34,15 @@ func (s *setup) oneRowCausesNoScan(t *testing.T) {
 		"retried":   "NULL, 'retry', UTC_TIMESTAMP()",
 	} {
 		s.Exec(t, "DELETE FROM {{outbox}}; INSERT INTO {{outbox}} (topic, `key`, available_at, held, retry_at) VALUES ('t', 'k', "+values+"); ANALYZE TABLE {{outbox}}")
-		id := relay.IntID(int64(s.Count(t, "SELECT MAX(id) FROM {{outbox}}")))
+		id := storeapi.IntID(int64(s.Count(t, "SELECT MAX(id) FROM {{outbox}}")))
 		fetchRows(t, store, q)
 		behind := storetest.RaiseFloors(t, store, q, id)
 		for name, call := range map[string]func() (any, error){
 			"fetch":          func() (any, error) { return store.Fetch(t.Context(), q) },
 			"fetch by topic": func() (any, error) { return store.fetch(t.Context(), q, horizon.FloorsOf(q), nil) },
 			"fetch behind":   func() (any, error) { return store.Fetch(t.Context(), behind) },
-			"probe":          func() (any, error) { return store.Probe(t.Context(), []relay.RowID{id}) },
-			"retry":          func() (any, error) { return store.ReadKeys(t.Context(), []relay.Key{{Topic: "t", Key: "k"}}, 10) },
+			"probe":          func() (any, error) { return store.Probe(t.Context(), []storeapi.RowID{id}) },
+			"retry":          func() (any, error) { return store.ReadKeys(t.Context(), []storeapi.Key{{Topic: "t", Key: "k"}}, 10) },
 			"report":         func() (any, error) { return store.Report(t.Context()) },
 			"floors":         func() (any, error) { return storetest.RaiseFloors(t, store, behind, id), nil },
 			"new floors":     func() (any, error) { return storetest.RaiseFloors(t, store, q, id), nil },

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -40,21 +40,21 @@ type shortGuess struct {
 
 // controlList is the pauses and the records of branches that a transaction has listed.
 type controlList struct {
-	list   []relay.Control
+	list   []storeapi.Control
 	digest int64 // each controlDigest, combined by XOR
 }
 
 func (g *shortGuess) knownControls() controlList { return *cmp.Or(g.listed.Load(), &controlList{}) }
 
 // plan returns the short read for a fetch, or nil if none is worth trying. drawn is a recent id.
-func (g *shortGuess) plan(q relay.FetchQuery, floors *horizon.Floors, drawn int64) *shortRead {
+func (g *shortGuess) plan(q storeapi.FetchQuery, floors *horizon.Floors, drawn int64) *shortRead {
 	if single := g.planSingle(q, floors, drawn); single != nil && g.misses.allows() {
 		return &shortRead{commits: true, single: single}
 	}
 	return g.planTransaction(q, floors)
 }
 
-func (g *shortGuess) planTransaction(q relay.FetchQuery, floors *horizon.Floors) *shortRead {
+func (g *shortGuess) planTransaction(q storeapi.FetchQuery, floors *horizon.Floors) *shortRead {
 	behind := floors != nil && len(floors.Behind(nil)) > 0
 	if isPartial(q) || g.backlog.Load() || behind {
 		return nil
@@ -63,11 +63,11 @@ func (g *shortGuess) planTransaction(q relay.FetchQuery, floors *horizon.Floors)
 }
 
 // isPartial reports whether a fetch leaves out topics, keys or lanes.
-func isPartial(q relay.FetchQuery) bool {
+func isPartial(q storeapi.FetchQuery) bool {
 	return len(q.Without)+len(q.WithoutKeys) > 0 || !hasAllLanes(q.Lanes)
 }
 
-func (g *shortGuess) planSingle(q relay.FetchQuery, floors *horizon.Floors, drawn int64) *singleRead {
+func (g *shortGuess) planSingle(q storeapi.FetchQuery, floors *horizon.Floors, drawn int64) *singleRead {
 	tooMany := len(q.Skip) > singleSkip || len(q.Without) > singleWithout
 	if tooMany || g.backlog.Load() || len(q.WithoutKeys) > 0 {
 		return nil
@@ -98,7 +98,7 @@ func (g *shortGuess) planSingle(q relay.FetchQuery, floors *horizon.Floors, draw
 }
 
 // lowestID returns the lowest id that a wanted or a probed row can have.
-func lowestID(q relay.FetchQuery, floors *horizon.Floors) int64 {
+func lowestID(q storeapi.FetchQuery, floors *horizon.Floors) int64 {
 	lowest := floors.High.Int() + 1
 	for _, topic := range floors.Behind(q.Without) {
 		lowest = min(lowest, floors.Of(topic))
@@ -130,11 +130,11 @@ func (g *shortGuess) learn(f *fetch) {
 }
 
 // isCrowd reports whether twice as many rows would not be few, or whether a key occurs twice.
-func isCrowd(f *relay.Fetched) bool {
+func isCrowd(f *storeapi.Fetched) bool {
 	if len(f.Rows)+len(f.Closed) > fewRows/2 {
 		return true
 	}
-	keyed := slices.DeleteFunc(slices.Concat(f.Rows, f.Closed), func(r relay.Row) bool { return r.Key.Key == "" })
+	keyed := slices.DeleteFunc(slices.Concat(f.Rows, f.Closed), func(r storeapi.Row) bool { return r.Key.Key == "" })
 	return len(oneOfEachKey(keyed)) < len(keyed)
 }
 

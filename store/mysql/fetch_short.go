@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // A relay that keeps up finds few ready rows. One statement then reads them all, whatever their
@@ -63,7 +63,7 @@ func (f *fetch) acceptShort() bool {
 	}
 	unchecked := f.short.commits && f.held
 	if !f.short.overflow && !unchecked {
-		slices.SortFunc(f.out.Rows, func(a, b relay.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
+		slices.SortFunc(f.out.Rows, func(a, b storeapi.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
 		return true
 	}
 	f.rows += len(f.out.Rows)

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestFetch_ReadsFewRowsOfAllTopicsInOneStatement(t *testing.T) {
@@ -13,14 +13,14 @@ func TestFetch_ReadsFewRowsOfAllTopicsInOneStatement(t *testing.T) {
 		s := newSetup(t, d, outbox.Names{})
 		store := s.open(t)
 		s.Exec(t, insertRows("'busy'", 10*shortRows)+";"+insertRows("a.lane", 20))
-		f := fetchRows(t, store, relay.FetchQuery{})
-		if quiet := slices.DeleteFunc(f.Rows, func(r relay.Row) bool { return r.Topic == "busy" }); len(quiet) != 20 || !f.More {
+		f := fetchRows(t, store, storeapi.FetchQuery{})
+		if quiet := slices.DeleteFunc(f.Rows, func(r storeapi.Row) bool { return r.Topic == "busy" }); len(quiet) != 20 || !f.More {
 			t.Errorf("%d rows of 20 behind a backlog, more %t", len(quiet), f.More)
 		}
 		s.Exec(t, "DELETE FROM {{outbox}} WHERE topic = 'busy'")
 		// The first fetch still expects a backlog, and reads by topic.
 		for _, want := range []struct{ selects, trips int }{{22, 3}, {1, 2}} {
-			n := counted(t, store, "Com_select", func() { f = fetchRows(t, store, relay.FetchQuery{}) })
+			n := counted(t, store, "Com_select", func() { f = fetchRows(t, store, storeapi.FetchQuery{}) })
 			trips, err := store.Ping(t.Context())
 			must(t, err)
 			if len(f.Rows) != 20 || f.More || n != want.selects || trips != want.trips {
@@ -35,13 +35,13 @@ func TestFetch_SkipsScatteredRowsInFlight(t *testing.T) {
 		s := newSetup(t, d, outbox.Names{})
 		store := s.open(t)
 		s.Exec(t, insertRows("'t'", 20))
-		var skip []relay.RowID
+		var skip []storeapi.RowID
 		var want []int64
-		for pair := range slices.Chunk(fetchRows(t, store, relay.FetchQuery{}).Rows, 2) {
+		for pair := range slices.Chunk(fetchRows(t, store, storeapi.FetchQuery{}).Rows, 2) {
 			skip, want = append(skip, pair[0].ID), append(want, pair[1].ID.Int())
 		}
-		wantIDs(t, fetchRows(t, store, relay.FetchQuery{Skip: skip}).Rows, want...)
-		wantIDs(t, fetchRows(t, store, relay.FetchQuery{Skip: skip, Without: []string{"other"}}).Rows, want...)
+		wantIDs(t, fetchRows(t, store, storeapi.FetchQuery{Skip: skip}).Rows, want...)
+		wantIDs(t, fetchRows(t, store, storeapi.FetchQuery{Skip: skip, Without: []string{"other"}}).Rows, want...)
 	})
 }
 
@@ -49,8 +49,8 @@ func TestFetch_APeekTakesOneRoundTripUnlessItNeedsMore(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		s := newSetup(t, d, outbox.Names{})
 		store := s.open(t)
-		peek := func() (relay.Fetched, int32) {
-			f := fetchRows(t, store, relay.FetchQuery{Peek: true})
+		peek := func() (storeapi.Fetched, int32) {
+			f := fetchRows(t, store, storeapi.FetchQuery{Peek: true})
 			return f, store.topics.trips.Load()
 		}
 		s.Exec(t, insertRows("'t'", 20)+"; UPDATE {{outbox}} SET `key` = 'k'")
@@ -61,7 +61,7 @@ func TestFetch_APeekTakesOneRoundTripUnlessItNeedsMore(t *testing.T) {
 		if f, _ := peek(); len(f.Rows) != 0 || len(f.Closed) != 19 {
 			t.Errorf("%d rows and %d closed ones behind a blocked row", len(f.Rows), len(f.Closed))
 		}
-		must(t, store.SetPaused(t.Context(), relay.Control{Kind: "topic", Name: "other"}))
+		must(t, store.SetPaused(t.Context(), storeapi.Control{Kind: "topic", Name: "other"}))
 		for range 2 { // unexpected, and then expected
 			if f, _ := peek(); len(f.Paused) != 1 || len(f.Closed) != 19 {
 				t.Errorf("the pauses %v and %d closed rows", f.Paused, len(f.Closed))

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -52,7 +52,7 @@ type singleAnswer struct {
 	waiting bool // a row is held or scheduled, and the statement did not expect that
 	rows    int
 	foreign int // rows of other lanes, and of topics that are left out
-	closed  map[relay.Key]bool
+	closed  map[storeapi.Key]bool
 }
 
 // readSingle runs querySingle, and reports whether its answer is complete.
@@ -68,7 +68,7 @@ func (f *fetch) readSingle(ctx context.Context, c *conn) (bool, error) {
 	}
 	limit += len(f.q.Probe)
 	f.out.Probed, f.out.Paused = horizon.Absent(f.q.Probe), slices.Clone(controls.list)
-	answer := singleAnswer{closed: map[relay.Key]bool{}}
+	answer := singleAnswer{closed: map[storeapi.Key]bool{}}
 	began := time.Now()
 	err := f.sendSingle(ctx, c, plan.statement(&f.db.sql, identityOf(opened.server), f.q, limit), func(v row) error {
 		f.out.Now, f.out.Server = moment(v[columnNow]), text(v[columnServer])
@@ -133,7 +133,7 @@ func (f *fetch) readSingleRow(v row, answer *singleAnswer, take func(row) error)
 	if answer.waiting {
 		return nil
 	}
-	key := relay.Key{Topic: text(event[3]), Key: text(event[4])}
+	key := storeapi.Key{Topic: text(event[3]), Key: text(event[4])}
 	if !f.wants(key.Topic, uint8(integer(v[columnLane]))) {
 		answer.foreign++
 		return nil
@@ -157,5 +157,5 @@ func (f *fetch) probesAreDecided() bool {
 	if scope == aboveFloors || scope == allStates && len(f.q.Without) == 0 {
 		return true
 	}
-	return !slices.ContainsFunc(f.q.Probe, func(id relay.RowID) bool { return f.out.Probed[id] == relay.Ref{} })
+	return !slices.ContainsFunc(f.q.Probe, func(id storeapi.RowID) bool { return f.out.Probed[id] == storeapi.Ref{} })
 }

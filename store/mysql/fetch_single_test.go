@@ -8,16 +8,17 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // peekAfter peeks with some rows in flight, all of them probed, and counts the SELECT statements.
-func peekAfter(t *testing.T, store *Store, inFlight ...relay.Row) (f relay.Fetched, selects int) {
+func peekAfter(t *testing.T, store *Store, inFlight ...storeapi.Row) (f storeapi.Fetched, selects int) {
 	t.Helper()
-	q := relay.FetchQuery{Peek: true}
+	q := storeapi.FetchQuery{Peek: true}
 	for i := range inFlight {
 		q.Skip = append(q.Skip, inFlight[i].ID)
 	}
@@ -30,7 +31,7 @@ func TestPeek_OneStatementFindsWhatIsCommitted(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		s := newSetup(t, d, outbox.Names{Prefix: "outbox"})
 		store := s.open(t)
-		peek := func(inFlight []relay.Row, want ...int64) relay.Fetched {
+		peek := func(inFlight []storeapi.Row, want ...int64) storeapi.Fetched {
 			t.Helper()
 			f, selects := peekAfter(t, store, inFlight...)
 			wantIDs(t, f.Rows, want...)
@@ -64,7 +65,7 @@ func TestPeek_ATransactionDecidesWhatOneStatementCannot(t *testing.T) {
 		s := newSetup(t, d, outbox.Names{})
 		store := s.open(t)
 		s.Exec(t, insertEvent)
-		first := fetchRows(t, store, relay.FetchQuery{}).Rows[0]
+		first := fetchRows(t, store, storeapi.FetchQuery{}).Rows[0]
 		probe := func(state string, want outbox.ID, statements ...int) {
 			t.Helper()
 			for _, wantSelects := range statements {
@@ -75,7 +76,7 @@ func TestPeek_ATransactionDecidesWhatOneStatementCannot(t *testing.T) {
 			}
 		}
 		s.Exec(t, "UPDATE {{outbox}} SET held = 'blocked'")
-		fetchRows(t, store, relay.FetchQuery{})
+		fetchRows(t, store, storeapi.FetchQuery{})
 		probe("held", first.EventID, 4, 3, 4, 3, 3, 3, 4) // the single statement is tried ever more rarely
 
 		s.Exec(t, "DELETE FROM {{outbox}}")
@@ -95,7 +96,7 @@ func TestPeek_OneStatementConfirmsThePausesAndBranches(t *testing.T) {
 		s := newSetup(t, d, outbox.Names{})
 		store := s.open(t)
 		for _, change := range []string{
-			"INSERT INTO {{control}} (kind, name) VALUES ('topic', 'a'), ('" + relay.ControlBranches + "', 'ü')",
+			"INSERT INTO {{control}} (kind, name) VALUES ('topic', 'a'), ('" + storeapi.ControlBranches + "', 'ü')",
 			"UPDATE {{control}} SET `by` = 'x ', reason = 'y'",
 			"UPDATE {{control}} SET `by` = 'x', reason = ' y'",
 			"UPDATE {{control}} SET reason = ' Y' WHERE name = 'a'",
@@ -118,9 +119,9 @@ func TestPeek_OneStatementConfirmsThePausesAndBranches(t *testing.T) {
 func TestPeek_OneStatementLeavesOutLanesAndTopics(t *testing.T) {
 	onBothWith(t, "MariaDB MySQL", func(t *testing.T, d *database) {
 		s := newSetup(t, d, outbox.Names{})
-		var lanes relay.Lanes
+		var lanes driver.Lanes
 		for _, key := range []string{"mine", "sent", "closed"} {
-			lanes.Add(relay.LaneOf(key, outbox.ID{}))
+			lanes.Add(storeapi.LaneOf(key, outbox.ID{}))
 		}
 		const blocked = "INSERT INTO {{outbox}} (topic, `key`, held) VALUES ('t', 'closed', 'blocked')"
 		for name, c := range map[string]struct {
@@ -135,17 +136,17 @@ func TestPeek_OneStatementLeavesOutLanesAndTopics(t *testing.T) {
 			"floors":              {before: "DO 0", floors: true},
 			"floors and held row": {before: blocked, floors: true, closed: 1},
 		} {
-			store, q := s.open(t), relay.FetchQuery{}
+			store, q := s.open(t), storeapi.FetchQuery{}
 			if c.floors {
 				store, q, _ = s.highFloors(t)
 			}
 			q.Lanes, q.Without = &lanes, []string{"other", "paused"}
 			s.Exec(t, "DELETE FROM {{outbox}}; "+c.before+"; INSERT INTO {{outbox}} (topic, `key`) VALUES ('t', 'sent')")
 			sent := fetchRows(t, store, q).Rows[0]
-			q.Peek, q.Skip, q.Probe = true, []relay.RowID{sent.ID}, []relay.RowID{sent.ID}
+			q.Peek, q.Skip, q.Probe = true, []storeapi.RowID{sent.ID}, []storeapi.RowID{sent.ID}
 			fetchRows(t, store, q)
 			s.Exec(t, "INSERT INTO {{outbox}} (topic, `key`, payload) VALUES ('t', 'theirs', '1'), ('paused', 'mine', '2'), ('t', 'mine', '3'), ('t', 'closed', '4')")
-			var f relay.Fetched
+			var f storeapi.Fetched
 			selects := counted(t, store, "Com_select", func() { f = fetchRows(t, store, q) })
 			if selects != 1 || len(f.Rows) != 2-c.closed || len(f.Closed) != c.closed {
 				t.Fatalf("%s: %d statements gave %+v", name, selects, f)
@@ -162,7 +163,7 @@ func TestFetch_OneStatementNoticesWhatBeginsToWait(t *testing.T) {
 		s := newSetup(t, d, outbox.Names{})
 		store := s.open(t)
 		s.Exec(t, "INSERT INTO {{outbox}} (topic, available_at) VALUES ('t', UTC_TIMESTAMP() + INTERVAL 1 HOUR)")
-		if f := fetchRows(t, store, relay.FetchQuery{Lanes: &relay.Lanes{}}); f.Next <= 0 {
+		if f := fetchRows(t, store, storeapi.FetchQuery{Lanes: &driver.Lanes{}}); f.Next <= 0 {
 			t.Errorf("the next row is due in %v", f.Next)
 		}
 		if _, selects := peekAfter(t, store); selects != 1 {
@@ -173,39 +174,39 @@ func TestFetch_OneStatementNoticesWhatBeginsToWait(t *testing.T) {
 			t.Errorf("%d open and %d closed rows behind a new retry", len(f.Rows), len(f.Closed))
 		}
 		s.Exec(t, "DELETE FROM {{outbox}}")
-		fetchRows(t, store, relay.FetchQuery{})
-		if selects := counted(t, store, "Com_select", func() { fetchRows(t, store, relay.FetchQuery{}) }); selects != 1 {
+		fetchRows(t, store, storeapi.FetchQuery{})
+		if selects := counted(t, store, "Com_select", func() { fetchRows(t, store, storeapi.FetchQuery{}) }); selects != 1 {
 			t.Errorf("a full fetch takes %d statements after the waiting rows have gone", selects)
 		}
 	})
 }
 
 func TestPlan_LooksUpEachRowsKeyOnlyWhileThatIsCheap(t *testing.T) {
-	keyed := func(keys ...string) (rows []relay.Row) {
+	keyed := func(keys ...string) (rows []storeapi.Row) {
 		for i, key := range keys {
-			rows = append(rows, relay.Row{Ref: relay.Ref{ID: relay.IntID(int64(i + 1))}, Key: relay.Key{Topic: "t", Key: key}})
+			rows = append(rows, storeapi.Row{Ref: storeapi.Ref{ID: storeapi.IntID(int64(i + 1))}, Key: storeapi.Key{Topic: "t", Key: key}})
 		}
 		return rows
 	}
 	for name, c := range map[string]struct {
-		last     relay.Fetched
+		last     storeapi.Fetched
 		bytes    int64
 		inFlight int
 		want     bool
 	}{
-		"distinct keys":  {last: relay.Fetched{Rows: keyed("a", "b", "", "")}, want: true},
-		"a key twice":    {last: relay.Fetched{Closed: keyed("a", "a")}},
-		"many rows":      {last: relay.Fetched{Rows: make([]relay.Row, fewRows)}},
-		"a large row":    {last: relay.Fetched{Rows: keyed("a")}, bytes: fewBytes},
+		"distinct keys":  {last: storeapi.Fetched{Rows: keyed("a", "b", "", "")}, want: true},
+		"a key twice":    {last: storeapi.Fetched{Closed: keyed("a", "a")}},
+		"many rows":      {last: storeapi.Fetched{Rows: make([]storeapi.Row, fewRows)}},
+		"a large row":    {last: storeapi.Fetched{Rows: keyed("a")}, bytes: fewBytes},
 		"many in flight": {inFlight: fewSkipped + 1},
 	} {
 		var g shortGuess
 		g.waiting.Store(true)
-		g.learn(&fetch{q: relay.FetchQuery{Bytes: c.bytes}, out: c.last, held: true})
+		g.learn(&fetch{q: storeapi.FetchQuery{Bytes: c.bytes}, out: c.last, held: true})
 		g.learn(&fetch{held: true}) // an empty fetch changes nothing
-		q := relay.FetchQuery{Peek: true}
+		q := storeapi.FetchQuery{Peek: true}
 		for id := range int64(c.inFlight) {
-			q.Skip = append(q.Skip, relay.IntID(id+1))
+			q.Skip = append(q.Skip, storeapi.IntID(id+1))
 		}
 		if got := g.planSingle(q, nil, 0) != nil; got != c.want {
 			t.Errorf("%s: a single statement: %t", name, got)
@@ -222,9 +223,9 @@ func TestFetch_SkipsRowsInFlightWhateverTheirIDs(t *testing.T) {
 			s.Exec(t, bind("INSERT INTO {{outbox}} (id, topic) VALUES (?, 't')", id))
 		}
 		for _, skipped := range [][]int64{{1}, {-1, 1}, {1, mappedIDs}, {1, 10 * mappedIDs}, {1 << 62}} {
-			q := relay.FetchQuery{Peek: true}
+			q := storeapi.FetchQuery{Peek: true}
 			for _, id := range skipped {
-				q.Skip = append(q.Skip, relay.IntID(id))
+				q.Skip = append(q.Skip, storeapi.IntID(id))
 			}
 			wantIDs(t, fetchRows(t, store, q).Rows, slices.DeleteFunc(slices.Clone(ids), func(id int64) bool { return slices.Contains(skipped, id) })...)
 		}
@@ -235,7 +236,7 @@ func TestFetch_SkipsRowsInFlightWhateverTheirIDs(t *testing.T) {
 func TestPeek_TheServerWaitsNoLongerThanInATransaction(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		store := newSetup(t, d, outbox.Names{}).open(t)
-		_, err := store.Fetch(silence.With(t.Context(), silence.Limits{Relay: 77 * time.Second}), relay.FetchQuery{Peek: true})
+		_, err := store.Fetch(silence.With(t.Context(), silence.Limits{Relay: 77 * time.Second}), storeapi.FetchQuery{Peek: true})
 		must(t, err)
 		must(t, store.db.run(t.Context(), work, "SELECT CONCAT(@@net_write_timeout, ' ', @@wait_timeout = @@global.wait_timeout)", func(v row) error {
 			if text(v[0]) != "77 1" {
@@ -258,13 +259,13 @@ func TestPeek_IgnoresTheServersDefaults(t *testing.T) {
 		defer tx.Rollback()
 		_, err = tx.ExecContext(t.Context(), s.names.Expand(outbox.MySQL, insertEvent))
 		must(t, err)
-		wantIDs(t, fetchRows(t, store, relay.FetchQuery{Peek: true}).Rows)
+		wantIDs(t, fetchRows(t, store, storeapi.FetchQuery{Peek: true}).Rows)
 		must(t, tx.Commit())
-		wantIDs(t, fetchRows(t, store, relay.FetchQuery{Peek: true}).Rows, 1)
+		wantIDs(t, fetchRows(t, store, storeapi.FetchQuery{Peek: true}).Rows, 1)
 
 		s.Exec(t, "SET GLOBAL read_only = 1")
 		defer s.Exec(t, "SET GLOBAL read_only = 0")
-		if f, err := store.Fetch(t.Context(), relay.FetchQuery{Peek: true}); !isStale(err) {
+		if f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Peek: true}); !isStale(err) {
 			t.Errorf("a read-only server gave %d rows and %v", len(f.Rows), err)
 		}
 	})

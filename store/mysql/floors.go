@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -43,10 +43,10 @@ type datedFloors struct {
 	at time.Time
 }
 
-// Floors implements relay.Floorer.
-func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (map[string]relay.RowID, relay.RowID, error) {
+// Floors implements storeapi.Floorer.
+func (s *Store) Floors(ctx context.Context, q storeapi.FloorQuery) (map[string]storeapi.RowID, storeapi.RowID, error) {
 	if open := s.db.opened.Load(); open != nil && open.severalPrimaries() {
-		return nil, relay.RowID{}, nil // a node does not see the open transactions of the others
+		return nil, storeapi.RowID{}, nil // a node does not see the open transactions of the others
 	}
 	s.floorer.askedAt.Store(new(time.Now()))
 	ctx, cancel := context.WithTimeout(ctx, s.db.cfg.StatementTimeout)
@@ -68,7 +68,7 @@ func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (map[string]rela
 	if lacksIndex(err) {
 		err = nil
 	}
-	return nil, relay.RowID{}, wrap("floors", err)
+	return nil, storeapi.RowID{}, wrap("floors", err)
 }
 
 // prove returns a higher horizon, which is valid if last still holds, or else last.
@@ -118,7 +118,7 @@ func (fl *floorer) committedUpTo(ctx context.Context, c *conn, low, high int64) 
 
 // raise computes the floors at the next horizon, and accepts it. It returns the zero value if a
 // horizon does not hold.
-func (fl *floorer) raise(ctx context.Context, c *conn, q relay.FloorQuery, last, next horizon.Horizon) (horizon.Floors, error) {
+func (fl *floorer) raise(ctx context.Context, c *conn, q storeapi.FloorQuery, last, next horizon.Horizon) (horizon.Floors, error) {
 	var atLast, atNext horizon.Observation
 	if err := c.queryAll(ctx, beginChecked, []statement{fl.edge(last, &atLast), fl.edge(next, &atNext), fl.counter(&atNext)}); err != nil {
 		return horizon.Floors{}, err
@@ -127,7 +127,7 @@ func (fl *floorer) raise(ctx context.Context, c *conn, q relay.FloorQuery, last,
 	if last.ID > 0 && !fl.proof.Check(last, atLast) || !fl.proof.Accept(next, atNext) {
 		return horizon.Floors{}, c.query(ctx, "COMMIT")
 	}
-	old, lanes := horizon.FloorsOf(relay.FetchQuery{Floors: q.Floors, High: q.High}), inLanes(q.Lanes)
+	old, lanes := horizon.FloorsOf(storeapi.FetchQuery{Floors: q.Floors, High: q.High}), inLanes(q.Lanes)
 	if !last.Vouches(old) {
 		return fl.fromScratch(ctx, c, next, lanes)
 	}
@@ -182,13 +182,13 @@ func (fl *floorer) byTopic(ctx context.Context, c *conn, topics []string, old *h
 }
 
 func emptyFloors(h horizon.Horizon) horizon.Floors {
-	return horizon.Floors{Topics: map[string]relay.RowID{}, High: h.High()}
+	return horizon.Floors{Topics: map[string]storeapi.RowID{}, High: h.High()}
 }
 
 // lower makes the floors admit a row that begins with its topic and id.
 func lower(floors horizon.Floors, v row) {
 	topic := text(v[0])
-	floors.Topics[topic] = relay.IntID(min(floors.Of(topic), integer(v[1])))
+	floors.Topics[topic] = storeapi.IntID(min(floors.Of(topic), integer(v[1])))
 }
 
 // counter reads the table's identity and the last id that was drawn.

@@ -3,8 +3,9 @@ package mysql
 import (
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestFloors_APeekNoticesTheFirstHeldRow(t *testing.T) {
@@ -15,10 +16,10 @@ func TestFloors_APeekNoticesTheFirstHeldRow(t *testing.T) {
 		q := s.floorsAbove(t, store)
 		q.Peek = true
 		s.Exec(t, "INSERT INTO {{outbox}} (topic, `key`) VALUES ('t', 'k'), ('t', 'k'), ('t', 'other')")
-		for _, lanes := range []*relay.Lanes{nil, new(relay.AllLanes.Minus(relay.Lanes{1}))} {
+		for _, lanes := range []*driver.Lanes{nil, new(storeapi.AllLanes.Minus(driver.Lanes{1}))} {
 			q.Lanes = lanes
 			s.Exec(t, "UPDATE {{outbox}} SET held = NULL")
-			fetchRows(t, store, relay.FetchQuery{Rows: 10})
+			fetchRows(t, store, storeapi.FetchQuery{Rows: 10})
 			if f := fetchRows(t, store, q); len(f.Rows) != 3 {
 				t.Fatalf("%d rows of 3 while nothing is held", len(f.Rows))
 			}
@@ -39,7 +40,7 @@ func (s *setup) peeksSkipDeletedHeldRows(t *testing.T) {
 	q.Peek = true
 	s.Exec(t, "INSERT INTO {{outbox}} (topic, `key`) VALUES ('t', 'k')")
 	for _, state := range []string{"nothing is held", "a row is held"} {
-		fetchRows(t, store, relay.FetchQuery{Rows: 10})
+		fetchRows(t, store, storeapi.FetchQuery{Rows: 10})
 		if n := s.pagesRead(t, func() (any, error) { return store.Fetch(t.Context(), q) }); n > 40 {
 			t.Errorf("%d pages while %s", n, state)
 		}

@@ -8,11 +8,11 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // slowFetch starts another relay's fetch, which has the outbox open twice until the test ends. The
@@ -23,7 +23,7 @@ func (s *setup) slowFetch(t *testing.T) {
 	peer.db.sql.allRows = s.names.Expand(outbox.MySQL, "\nSELECT BENCHMARK(1000000000000, SHA2(o.id, 256)) AS `"+alias+"`, (SELECT 1 FROM {{outbox}} h WHERE h.id = o.id) FROM {{outbox}} o WHERE TRUE ? LIMIT ?")
 	peer.topics.short.waiting.Store(true) // so that a full fetch is a transaction
 	var fetching sync.WaitGroup
-	fetching.Go(func() { _, _ = peer.Fetch(context.WithoutCancel(t.Context()), relay.FetchQuery{}) })
+	fetching.Go(func() { _, _ = peer.Fetch(context.WithoutCancel(t.Context()), storeapi.FetchQuery{}) })
 	var session int
 	eventually(t, "the slow fetch", func() bool {
 		session = s.Count(t, "SELECT COALESCE(MAX(id), 0) FROM information_schema.PROCESSLIST WHERE id <> CONNECTION_ID() AND state IN ('executing', 'Sending data') AND LOCATE('"+alias+"', info) BETWEEN 1 AND 200")
@@ -43,10 +43,10 @@ func TestFloors_RiseWhileFetchesKeepTheOutboxOpen(t *testing.T) {
 func floorsRiseBesideFetches(t *testing.T, d *database) {
 	s := newSetup(t, d, outbox.Names{Prefix: "slow"})
 	store := s.watching(t)
-	proven := func() (high relay.RowID) {
+	proven := func() (high storeapi.RowID) {
 		for range 2 {
 			var err error
-			_, high, err = store.Floors(t.Context(), relay.FloorQuery{})
+			_, high, err = store.Floors(t.Context(), storeapi.FloorQuery{})
 			must(t, err)
 		}
 		return high
@@ -115,7 +115,7 @@ func floorsStayBelowEachWriter(t *testing.T, d *database) {
 				t.Errorf("proven up to %v while the insert of id %d waits", q.High, next)
 			}
 			finish()
-			wantIDs(t, fetchRows(t, store, storetest.RaiseFloors(t, store, q, relay.IntID(next))).Rows, next)
+			wantIDs(t, fetchRows(t, store, storetest.RaiseFloors(t, store, q, storeapi.IntID(next))).Rows, next)
 		})
 	}
 }

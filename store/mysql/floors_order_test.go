@@ -5,14 +5,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // highFloors returns a store and a query whose floors lie far above the id 7, and the next id.
-func (s *setup) highFloors(t *testing.T) (*Store, relay.FetchQuery, int64) {
+func (s *setup) highFloors(t *testing.T) (*Store, storeapi.FetchQuery, int64) {
 	t.Helper()
 	store := s.watching(t)
 	s.Exec(t, fmt.Sprintf("INSERT INTO {{outbox}} (id, topic) VALUES (%d, 't')", store.floorer.drawn.Load()+1000))
@@ -26,7 +26,7 @@ const (
 	nextRetry   = "INSERT INTO {{outbox}} (topic, `key`, held, retry_at) VALUES ('t', 'k', 'retry', UTC_TIMESTAMP());"
 )
 
-func wantIDs(t *testing.T, rows []relay.Row, want ...int64) {
+func wantIDs(t *testing.T, rows []storeapi.Row, want ...int64) {
 	t.Helper()
 	var got []int64
 	for i := range rows {
@@ -38,16 +38,16 @@ func wantIDs(t *testing.T, rows []relay.Row, want ...int64) {
 }
 
 // boundedFetch keeps the bounds of q, unlike fetchRows.
-func boundedFetch(t *testing.T, store *Store, q relay.FetchQuery) relay.Fetched {
+func boundedFetch(t *testing.T, store *Store, q storeapi.FetchQuery) storeapi.Fetched {
 	t.Helper()
 	f, err := store.Fetch(t.Context(), q)
 	must(t, err)
 	return f
 }
 
-func retries(t *testing.T, store *Store) []relay.Row {
+func retries(t *testing.T, store *Store) []storeapi.Row {
 	t.Helper()
-	read, err := store.ReadKeys(t.Context(), []relay.Key{{Topic: "t", Key: "k"}}, 10)
+	read, err := store.ReadKeys(t.Context(), []storeapi.Key{{Topic: "t", Key: "k"}}, 10)
 	must(t, err)
 	return read[0].Rows
 }
@@ -93,7 +93,7 @@ func TestFloors_AnImportBelowThem(t *testing.T) {
 			store, q, next := s.highFloors(t)
 			s.Exec(t, importEvent+"INSERT INTO {{outbox}} (topic, `key`) VALUES ('t', 'other')")
 			wantIDs(t, fetchRows(t, store, q).Rows, next) // so the floors are in use
-			wantIDs(t, fetchRows(t, store, storetest.RaiseFloors(t, store, relay.FetchQuery{}, q.High)).Rows, 7, next)
+			wantIDs(t, fetchRows(t, store, storetest.RaiseFloors(t, store, storeapi.FetchQuery{}, q.High)).Rows, 7, next)
 		})
 	})
 }
@@ -109,14 +109,14 @@ func TestFloors_ComeAndGoWithTheirIndex(t *testing.T) {
 		wantIDs(t, retries(t, retrying), next)
 		wantIDs(t, fetchRows(t, fetching, q).Closed, next+1)
 		for range 3 {
-			if _, high, err := fetching.Floors(t.Context(), relay.FloorQuery{}); err != nil || high != (relay.RowID{}) {
+			if _, high, err := fetching.Floors(t.Context(), storeapi.FloorQuery{}); err != nil || high != (storeapi.RowID{}) {
 				t.Fatalf("floors up to %v without the index: %v", high, err)
 			}
 		}
 		s.Exec(t, "ALTER TABLE {{outbox}} ADD INDEX {{name:outbox_key}} (`key`, topic, state)")
 		eventually(t, "floors", func() bool {
 			s.Exec(t, nextEvent)
-			_, high, err := fetching.Floors(t.Context(), relay.FloorQuery{})
+			_, high, err := fetching.Floors(t.Context(), storeapi.FloorQuery{})
 			must(t, err)
 			return high.Int() > next
 		})

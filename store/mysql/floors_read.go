@@ -11,7 +11,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -63,10 +63,10 @@ func lacksIndex(err error) bool {
 // checkKeys returns a statement that finds the first ready row of each key, and fails with
 // errBelowFloor if the floors hide one. rows has the id of any one row of each key. first may be nil.
 // The third column of the answer is the value of closed for each of those rows.
-func (fl *floorer) checkKeys(floors *horizon.Floors, rows, first map[relay.Key]int64, closed rawSQL) statement {
-	keys, ids := make(map[int64]relay.Key, len(rows)), make([]relay.RowID, 0, len(rows))
+func (fl *floorer) checkKeys(floors *horizon.Floors, rows, first map[storeapi.Key]int64, closed rawSQL) statement {
+	keys, ids := make(map[int64]storeapi.Key, len(rows)), make([]storeapi.RowID, 0, len(rows))
 	for k, id := range rows {
-		keys[id], ids = k, append(ids, relay.IntID(id))
+		keys[id], ids = k, append(ids, storeapi.IntID(id))
 	}
 	return statement{bind(fl.db.sql.firstOfKey, closed, hasID(ids)), func(v row) error {
 		switch k, id := keys[integer(v[0])], integer(v[1]); {

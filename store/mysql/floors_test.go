@@ -7,12 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/horizon"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // insertRows returns a statement that inserts up to 65,536 rows. topic can use the number a.lane.
@@ -24,24 +25,24 @@ func insertRows(topic string, rows int) string {
 func (s *setup) watching(t testing.TB) *Store {
 	t.Helper()
 	store := s.open(t)
-	_, _, err := store.Floors(t.Context(), relay.FloorQuery{})
+	_, _, err := store.Floors(t.Context(), storeapi.FloorQuery{})
 	must(t, err)
 	return store
 }
 
 // floorsAbove empties the outbox, and returns a query whose floors lie above its rows.
-func (s *setup) floorsAbove(t testing.TB, store *Store) relay.FetchQuery {
+func (s *setup) floorsAbove(t testing.TB, store *Store) storeapi.FetchQuery {
 	t.Helper()
 	last := s.Count(t, "SELECT MAX(id) FROM {{outbox}}")
 	s.Exec(t, "DELETE FROM {{outbox}}")
-	return storetest.RaiseFloors(t, store, relay.FetchQuery{Rows: 5000}, relay.IntID(int64(last)))
+	return storetest.RaiseFloors(t, store, storeapi.FetchQuery{Rows: 5000}, storeapi.IntID(int64(last)))
 }
 
 // confirm makes the store check its proof, as a relay does every two seconds.
-func confirm(t testing.TB, store *Store, q relay.FetchQuery) {
+func confirm(t testing.TB, store *Store, q storeapi.FetchQuery) {
 	t.Helper()
 	eventually(t, "an answer", func() bool {
-		_, _, err := store.Floors(t.Context(), relay.FloorQuery{Floors: q.Floors, High: q.High})
+		_, _, err := store.Floors(t.Context(), storeapi.FloorQuery{Floors: q.Floors, High: q.High})
 		return err == nil
 	})
 }
@@ -83,7 +84,7 @@ func TestFloors_S06_StayBelowAnIDThatHasNoRowYet(t *testing.T) {
 			t.Errorf("proven up to %v while the insert of id 2 waits", q.High)
 		}
 		finish()
-		if q = storetest.RaiseFloors(t, store, q, relay.IntID(2)); len(fetchRows(t, store, q).Rows) != 1 {
+		if q = storetest.RaiseFloors(t, store, q, storeapi.IntID(2)); len(fetchRows(t, store, q).Rows) != 1 {
 			t.Errorf("floors %v hide the row", q.Floors)
 		}
 	})
@@ -99,7 +100,7 @@ func TestFloors_StayBelowARowWhoseRemovalIsRolledBack(t *testing.T) {
 		defer tx.Rollback()
 		_, err = tx.Exec(s.names.Expand(outbox.MySQL, "DELETE FROM {{outbox}}"))
 		must(t, err)
-		if q := storetest.RaiseFloors(t, store, relay.FetchQuery{}, relay.IntID(3)); q.Floors["t"].Int() != 1 {
+		if q := storetest.RaiseFloors(t, store, storeapi.FetchQuery{}, storeapi.IntID(3)); q.Floors["t"].Int() != 1 {
 			t.Errorf("floors %v", q.Floors)
 		}
 	})
@@ -130,13 +131,13 @@ func TestFloors_HideNothingAfterIDsAreReused(t *testing.T) {
 				fetching, proving, reporting := s.watching(t), s.watching(t), s.watching(t)
 				s.Exec(t, "INSERT INTO {{outbox}} (id, topic) VALUES (1000, 't')")
 				q := s.floorsAbove(t, fetching)
-				old := storetest.RaiseFloors(t, proving, relay.FetchQuery{Rows: q.Rows}, q.High)
-				fetchRows(t, reporting, storetest.RaiseFloors(t, reporting, relay.FetchQuery{}, q.High))
+				old := storetest.RaiseFloors(t, proving, storeapi.FetchQuery{Rows: q.Rows}, q.High)
+				fetchRows(t, reporting, storetest.RaiseFloors(t, reporting, storeapi.FetchQuery{}, q.High))
 				s.Exec(t, script+"; INSERT INTO {{outbox}} (topic) VALUES ('t')")
 				confirm(t, fetching, q)
 				confirm(t, reporting, q)
 				first, rows := s.Count(t, "SELECT MIN(id) FROM {{outbox}}"), s.Count(t, "SELECT COUNT(*) FROM {{outbox}}")
-				check := func(what string, store *Store, q relay.FetchQuery) {
+				check := func(what string, store *Store, q storeapi.FetchQuery) {
 					if got := fetchRows(t, store, q).Rows; len(got) < min(rows, strangerRows) || got[0].ID.Int() != int64(first) {
 						t.Errorf("%s: %d rows of %d, or not the first", what, len(got), rows)
 					}
@@ -144,7 +145,7 @@ func TestFloors_HideNothingAfterIDsAreReused(t *testing.T) {
 				check("old floors", fetching, q)
 				moved := old
 				for range 3 {
-					moved = storetest.RaiseFloors(t, proving, moved, relay.RowID{})
+					moved = storetest.RaiseFloors(t, proving, moved, storeapi.RowID{})
 					s.write(t, outbox.Event{Topic: "t"})
 					rows++
 				}
@@ -164,7 +165,7 @@ func TestFloors_WaitForTheRowsOfARestore(t *testing.T) {
 		s.Exec(t, "ALTER TABLE {{outbox}} AUTO_INCREMENT = 5000")
 		store := s.open(t)
 		for range 3 {
-			if _, high, err := store.Floors(t.Context(), relay.FloorQuery{}); err != nil || high != (relay.RowID{}) {
+			if _, high, err := store.Floors(t.Context(), storeapi.FloorQuery{}); err != nil || high != (storeapi.RowID{}) {
 				t.Fatalf("proven up to %v before any writer has drawn an id: %v", high, err)
 			}
 		}
@@ -181,19 +182,19 @@ func TestFloors_HideNothingBeyondTheirLimits(t *testing.T) {
 		q.Without = []string{"paused"}
 		s.Exec(t, insertRows("'paused'", max(10*freshRows, proofRows)+1))
 		late := s.Begin(t)
-		id := late.Insert(t, relay.Row{Key: relay.Key{Topic: "quiet"}})[0].ID
-		moved := storetest.RaiseFloors(t, store, q, relay.IntID(id.Int()-1))
+		id := late.Insert(t, storeapi.Row{Key: storeapi.Key{Topic: "quiet"}})[0].ID
+		moved := storetest.RaiseFloors(t, store, q, storeapi.IntID(id.Int()-1))
 		if moved.High.Int() >= id.Int() {
 			t.Errorf("proven up to %v while %v is uncommitted", moved.High, id)
 		}
 		late.Commit(t)
-		for _, q := range []relay.FetchQuery{q, moved} {
+		for _, q := range []storeapi.FetchQuery{q, moved} {
 			if got := fetchRows(t, store, q).Rows; len(got) != 1 {
 				t.Errorf("%d rows of 1 with floors up to %v", len(got), q.High)
 			}
 		}
 		s.Exec(t, insertRows("CONCAT(a.lane, '.', b.lane)", 10*floorTopics))
-		if _, high, err := store.Floors(t.Context(), relay.FloorQuery{}); err != nil || high != (relay.RowID{}) {
+		if _, high, err := store.Floors(t.Context(), storeapi.FloorQuery{}); err != nil || high != (storeapi.RowID{}) {
 			t.Errorf("floors up to %v for more topics than were listed: %v", high, err)
 		}
 	})
@@ -253,21 +254,21 @@ func (s *setup) readsSkipDeletedRows(t *testing.T) {
 	s.Exec(t, insertRows("'a'", 65000)) // outbox_retry has no topic, so it needs more rows
 	floored := s.floorsAbove(t, store)
 	if n := s.pagesRead(t, func() (any, error) {
-		keys, _, err := store.HeldKeys(t.Context(), relay.Key{}, 10)
+		keys, _, err := store.HeldKeys(t.Context(), storeapi.Key{}, 10)
 		return keys, err
 	}); n > 20 {
 		t.Errorf("held keys: %d pages while nothing is held", n)
 	}
-	ofOneLane := storetest.RaiseFloors(t, store, relay.FetchQuery{Lanes: &relay.Lanes{1}}, floored.High)
+	ofOneLane := storetest.RaiseFloors(t, store, storeapi.FetchQuery{Lanes: &driver.Lanes{1}}, floored.High)
 	s.Exec(t, insertRows(topic, 6)+"; UPDATE {{outbox}} SET `key` = 'k', held = 'retry', retry_at = UTC_TIMESTAMP() ORDER BY id LIMIT 1")
 	s.Exec(t, "UPDATE {{outbox}} SET `key` = id WHERE held IS NULL")
 	s.Exec(t, "INSERT INTO {{outbox}} (topic, `key`) VALUES (LPAD(0, 250, 't'), 'two'), (LPAD(0, 250, 't'), 'two')")
 	pending := s.Look(t).Pending
 	second, names := pending[len(pending)-1], []string{"a"}
-	behind := relay.Split{Topic: second.Topic, Branches: names, Rows: []relay.SplitRow{{Ref: second.Ref, Key: "two", Branches: names}}}
+	behind := storeapi.Split{Topic: second.Topic, Branches: names, Rows: []storeapi.SplitRow{{Ref: second.Ref, Key: "two", Branches: names}}}
 	_, err = store.SetBranches(t.Context(), behind.Topic, names)
 	must(t, err)
-	pages := func(q relay.FetchQuery) map[string]int {
+	pages := func(q storeapi.FetchQuery) map[string]int {
 		due := fetchRows(t, store, q).Due
 		return map[string]int{
 			"fetch":          s.pagesRead(t, func() (any, error) { return store.Fetch(t.Context(), q) }),
@@ -282,7 +283,7 @@ func (s *setup) readsSkipDeletedRows(t *testing.T) {
 	with := pages(floored)
 	fetchRows(t, store, ofOneLane)
 	with["report"] = max(with["report"], s.pagesRead(t, func() (any, error) { return store.Report(t.Context()) }))
-	without := pages(relay.FetchQuery{Rows: 100})
+	without := pages(storeapi.FetchQuery{Rows: 100})
 	t.Logf("pages without floors %v, with floors %v", without, with)
 	for name := range with {
 		// The deleted rows fill over 60 pages of the smallest index.

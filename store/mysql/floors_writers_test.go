@@ -10,11 +10,11 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // Without its checks, MariaDB inserts into an empty table in bulk mode.
@@ -31,9 +31,9 @@ func TestFloors_StayBelowABulkInsert(t *testing.T) {
 		must(t, err)
 		_, err = tx.Exec(s.names.Expand(outbox.MySQL, "INSERT INTO {{outbox}} (topic) VALUES ('t')"+strings.Repeat(", ('t')", 599)))
 		must(t, err)
-		q := relay.FetchQuery{}
+		q := storeapi.FetchQuery{}
 		for range 4 {
-			q.Floors, q.High, err = store.Floors(t.Context(), relay.FloorQuery{})
+			q.Floors, q.High, err = store.Floors(t.Context(), storeapi.FloorQuery{})
 			must(t, err)
 		}
 		_, err = tx.Exec("COMMIT; SET unique_checks = 1, foreign_key_checks = 1")
@@ -82,10 +82,10 @@ func TestFloors_KeepTheOrderOfConcurrentWriters(t *testing.T) {
 		writing, written := context.WithCancel(t.Context())
 		go func() { writers.Wait(); written() }()
 
-		last, horizons := map[string]int64{}, map[relay.RowID]bool{}
+		last, horizons := map[string]int64{}, map[storeapi.RowID]bool{}
 		for done := false; !done; {
 			done = writing.Err() != nil
-			q = storetest.RaiseFloors(t, store, q, relay.RowID{})
+			q = storetest.RaiseFloors(t, store, q, storeapi.RowID{})
 			horizons[q.High] = true
 			deletes := []string{"BEGIN"} // one by one, because a scan would wait for the writers
 			for _, r := range fetchRows(t, store, q).Rows {
@@ -124,7 +124,7 @@ func TestFloors_AreNotProvenOnGalera(t *testing.T) {
 	store := s.watching(t)
 	for range 3 {
 		s.write(t, outbox.Event{Topic: "t"})
-		if _, high, err := store.Floors(t.Context(), relay.FloorQuery{}); err != nil || high != (relay.RowID{}) {
+		if _, high, err := store.Floors(t.Context(), storeapi.FloorQuery{}); err != nil || high != (storeapi.RowID{}) {
 			t.Fatalf("proven up to %v: %v", high, err)
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // The server leaves a transaction open after a refused statement, and would commit the rest.
@@ -17,16 +17,16 @@ func TestSettle_ARefusedDeadLetterUndoesTheSettlement(t *testing.T) {
 		store := s.open(t)
 		s.Exec(t, "INSERT INTO {{outbox}} (topic) VALUES ('t'), ('t')")
 		s.Exec(t, "ALTER TABLE {{dead}} ADD CHECK (cause <> 'refused')")
-		outcomes := func(_ context.Context, rows []relay.Row) relay.Settlement {
-			return relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}, Dead: []relay.Death{{Ref: rows[1].Ref, Class: "c", Cause: "refused"}}}
+		outcomes := func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+			return storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}, Dead: []storeapi.Death{{Ref: rows[1].Ref, Class: "c", Cause: "refused"}}}
 		}
 		wantFailure := func(call string, err error) {
 			t.Helper()
-			if left := fetchRows(t, store, relay.FetchQuery{Rows: 10}).Rows; err == nil || len(left) != 2 {
+			if left := fetchRows(t, store, storeapi.FetchQuery{Rows: 10}).Rows; err == nil || len(left) != 2 {
 				t.Fatalf("%s: %d rows are left, and the error is %v", call, len(left), err)
 			}
 		}
-		_, err := store.Settle(t.Context(), outcomes(t.Context(), fetchRows(t, store, relay.FetchQuery{Rows: 10}).Rows))
+		_, err := store.Settle(t.Context(), outcomes(t.Context(), fetchRows(t, store, storeapi.FetchQuery{Rows: 10}).Rows))
 		wantFailure("Settle", err)
 		_, err = store.Compete(t.Context(), 2, nil, outcomes)
 		wantFailure("Compete", err)
@@ -53,11 +53,11 @@ func TestSplit_KeepsARowWhoseCopyIsRefusedInAnEarlyRoundTrip(t *testing.T) {
 		s.write(t, outbox.Event{Topic: "t", Key: "refused", Type: "refused", Payload: payload})
 		s.write(t, slices.Repeat([]outbox.Event{{Topic: "t", Key: "k", Payload: payload}}, rows)...)
 		s.RefuseCopies(t)
-		split := relay.Split{Topic: "t", Branches: []string{"b"}}
+		split := storeapi.Split{Topic: "t", Branches: []string{"b"}}
 		_, err := store.SetBranches(t.Context(), split.Topic, split.Branches)
 		must(t, err)
 		for _, r := range s.Look(t).Pending {
-			split.Rows = append(split.Rows, relay.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
+			split.Rows = append(split.Rows, storeapi.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
 		}
 		_, err = store.Split(t.Context(), split)
 		must(t, err)

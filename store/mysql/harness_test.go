@@ -16,13 +16,13 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
 	"github.com/postrider/postrider/internal/sql/schema"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/leaktest"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 func TestMain(m *testing.M) {
@@ -207,7 +207,7 @@ func (s *setup) open(t testing.TB, change ...func(*Config)) *Store {
 // harness is the setup as the suite wants it.
 func (s *setup) harness() storetest.Harness {
 	return storetest.Harness{
-		Connect: func(t testing.TB) relay.Store {
+		Connect: func(t testing.TB) storeapi.Store {
 			store := s.open(t)
 			store.waker.lastEvent.Store(new(time.Now())) // the suite expects wake-ups, which an idle outbox does not get
 			return store
@@ -218,10 +218,10 @@ func (s *setup) harness() storetest.Harness {
 			TellsCopies: true, RefuseCopies: s.RefuseCopies,
 			Fenced: s.Fenced, RemoveFence: s.RemoveFence,
 			Resolve: s.names.Expand(outbox.MySQL, "SELECT id, payload FROM {{outbox}} WHERE id IN "+askedIDs),
-			NoRetention: func(t testing.TB) relay.Store {
+			NoRetention: func(t testing.TB) storeapi.Store {
 				return s.open(t, func(c *Config) { c.Retention = NoRetention })
 			},
-			ShortRetention: func(t testing.TB) relay.Store {
+			ShortRetention: func(t testing.TB) storeapi.Store {
 				return s.open(t, func(c *Config) { c.Retention, c.DeadRetention = time.Second, time.Second })
 			},
 		},

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/inflight"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -22,7 +22,7 @@ const maxRuns = 64
 // skipping is the cheapest condition for the rows that are not in skip. A relay that has only some
 // lanes has scattered ids in flight, and planning a range costs more than passing a few index
 // entries. The addition keeps the server from making ranges of the list.
-func skipping(skip []relay.RowID) rawSQL {
+func skipping(skip []storeapi.RowID) rawSQL {
 	const fewRuns, entriesPerRange = 4, 8
 	ids := rules.Integers(skip)
 	if runs := min(len(runsOf(ids)), maxRuns); runs > fewRuns && len(ids) <= runs*entriesPerRange {
@@ -34,7 +34,7 @@ func skipping(skip []relay.RowID) rawSQL {
 // skippingOwn is skipping for one topic, given its own ids and those of unknown topics. It returns
 // the condition for all topics unless that is much longer. Topics that alternate have scattered ids
 // each, but consecutive ones together.
-func skippingOwn(own, unknown []relay.RowID, ofAll rawSQL) rawSQL {
+func skippingOwn(own, unknown []storeapi.RowID, ofAll rawSQL) rawSQL {
 	const idBytes = 8
 	if 2*idBytes*(len(own)+len(unknown)) >= len(ofAll) {
 		return ofAll
@@ -44,7 +44,7 @@ func skippingOwn(own, unknown []relay.RowID, ofAll rawSQL) rawSQL {
 
 // notInFlight is the condition for the rows that are not in skip, which is ascending. It names
 // the ranges between runs of ids, so that the server does not read the rows in flight.
-func notInFlight(skip []relay.RowID) rawSQL {
+func notInFlight(skip []storeapi.RowID) rawSQL {
 	ids := rules.Integers(skip)
 	runs := runsOf(ids)
 	if len(runs) == 0 {
@@ -73,7 +73,7 @@ func notInFlight(skip []relay.RowID) rawSQL {
 
 // hasID is the condition for the rows with some ids, of which there is at least one. It names
 // ranges if there are few, because a range takes only one descent of the index.
-func hasID(wanted []relay.RowID) rawSQL {
+func hasID(wanted []storeapi.RowID) rawSQL {
 	ids := rules.Integers(wanted)
 	slices.Sort(ids)
 	runs := runsOf(ids)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
@@ -44,8 +44,8 @@ type heldRow struct {
 	rules.Held
 }
 
-// ReadKeys implements relay.Store.
-func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) (out []relay.KeyRead, err error) {
+// ReadKeys implements storeapi.Store.
+func (s *Store) ReadKeys(ctx context.Context, keys []storeapi.Key, limit int) (out []storeapi.KeyRead, err error) {
 	err = s.floorer.read(s.floorer.inUse.Load().ForKeys(keys), func(floors *horizon.Floors) (err error) {
 		out, err = s.keys.read(ctx, floors, keys, limit)
 		return err
@@ -53,14 +53,14 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) (out 
 	return out, err
 }
 
-func (kr *keyReader) read(ctx context.Context, floors *horizon.Floors, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
+func (kr *keyReader) read(ctx context.Context, floors *horizon.Floors, keys []storeapi.Key, limit int) ([]storeapi.KeyRead, error) {
 	if kr.db.opened.Load() == nil {
 		return nil, errNotOpen
 	}
 	if len(keys) == 0 {
 		return nil, nil
 	}
-	out := make([]relay.KeyRead, len(keys))
+	out := make([]storeapi.KeyRead, len(keys))
 	held := make([][]heldRow, len(keys))
 	ctx, cancel := context.WithTimeout(ctx, kr.db.cfg.StatementTimeout)
 	defer cancel()
@@ -100,12 +100,12 @@ func (kr *keyReader) read(ctx context.Context, floors *horizon.Floors, keys []re
 }
 
 // lookAtKeys reads the held rows of each key, one more than may be returned.
-func (kr *keyReader) lookAtKeys(ctx context.Context, c *conn, keys []relay.Key, limit int, held [][]heldRow, out []relay.KeyRead) error {
+func (kr *keyReader) lookAtKeys(ctx context.Context, c *conn, keys []storeapi.Key, limit int, held [][]heldRow, out []storeapi.KeyRead) error {
 	var statements []string
 	var readers []func(row) error
-	rowBytes, longest := relay.LimitsOf(ctx).RowBytes, kr.db.cfg.longestWait(ctx)
+	rowBytes, longest := storeapi.LimitsOf(ctx).RowBytes, kr.db.cfg.longestWait(ctx)
 	for i, k := range keys {
-		out[i] = relay.KeyRead{Key: k}
+		out[i] = storeapi.KeyRead{Key: k}
 		read := func(v row) error {
 			h := heldRow{id: integer(v[0]), bytes: integer(v[3])}
 			if h.bytes > rowBytes {
@@ -136,8 +136,8 @@ func (kr *keyReader) lookAtKeys(ctx context.Context, c *conn, keys []relay.Key, 
 
 // unheld returns, of the keys that have one in front of a held row, the lowest row
 // that is not held.
-func (kr *keyReader) unheld(ctx context.Context, c *conn, floors *horizon.Floors, keys []relay.Key, held [][]heldRow) (map[relay.Key]int64, error) {
-	highest, names, heads := map[string]int64{}, map[string][]string{}, map[relay.Key]int64{}
+func (kr *keyReader) unheld(ctx context.Context, c *conn, floors *horizon.Floors, keys []storeapi.Key, held [][]heldRow) (map[storeapi.Key]int64, error) {
+	highest, names, heads := map[string]int64{}, map[string][]string{}, map[storeapi.Key]int64{}
 	for i, k := range keys {
 		if n := len(held[i]); n > 0 && k.Key != "" {
 			highest[k.Topic] = max(highest[k.Topic], held[i][n-1].id)
@@ -145,7 +145,7 @@ func (kr *keyReader) unheld(ctx context.Context, c *conn, floors *horizon.Floors
 			heads[k] = held[i][0].id
 		}
 	}
-	found := map[relay.Key]int64{}
+	found := map[storeapi.Key]int64{}
 	if floors != nil && len(heads) > 0 {
 		check := kr.floorer.checkKeys(floors, heads, found, "0")
 		return found, c.query(ctx, check.text, check.read)
@@ -155,7 +155,7 @@ func (kr *keyReader) unheld(ctx context.Context, c *conn, floors *horizon.Floors
 	for topic, id := range highest {
 		statements = append(statements, bind(kr.db.sql.unheld, bytesValue(topic), id, bytesList(names[topic])))
 		readers = append(readers, func(v row) error {
-			found[relay.Key{Topic: topic, Key: text(v[0])}] = integer(v[1])
+			found[storeapi.Key{Topic: topic, Key: text(v[0])}] = integer(v[1])
 			return nil
 		})
 	}
@@ -166,7 +166,7 @@ func (kr *keyReader) unheld(ctx context.Context, c *conn, floors *horizon.Floors
 }
 
 // readChosen reads the rows that will be returned, and ends the snapshot.
-func (kr *keyReader) readChosen(ctx context.Context, c *conn, chosen map[int64]int, out []relay.KeyRead) error {
+func (kr *keyReader) readChosen(ctx context.Context, c *conn, chosen map[int64]int, out []storeapi.KeyRead) error {
 	if len(chosen) == 0 {
 		return c.query(ctx, "COMMIT")
 	}
@@ -178,15 +178,15 @@ func (kr *keyReader) readChosen(ctx context.Context, c *conn, chosen map[int64]i
 	d := newDecoder(ctx)
 	return c.query(ctx, bind(within(ctx, kr.db.sql.chosen), intList(ids))+commit, func(v row) error {
 		k := &out[chosen[integer(v[0])]]
-		k.Rows = append(k.Rows, relay.Row{})
+		k.Rows = append(k.Rows, storeapi.Row{})
 		return d.row(v, &k.Rows[len(k.Rows)-1])
 	})
 }
 
-// HeldKeys implements relay.Store.
-func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
+// HeldKeys implements storeapi.Store.
+func (s *Store) HeldKeys(ctx context.Context, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
 	if s.db.opened.Load() == nil {
-		return nil, relay.Key{}, errNotOpen
+		return nil, storeapi.Key{}, errNotOpen
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.db.cfg.StatementTimeout)
 	defer cancel()
@@ -201,34 +201,34 @@ func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys 
 		return c.query(ctx, "COMMIT")
 	})
 	if err != nil {
-		return nil, relay.Key{}, wrap("held keys", err)
+		return nil, storeapi.Key{}, wrap("held keys", err)
 	}
 	return keys, next, nil
 }
 
 // heldKeys reads the rest of the topic of after, and then the later topics together.
-func (kr *keyReader) heldKeys(ctx context.Context, c *conn, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
+func (kr *keyReader) heldKeys(ctx context.Context, c *conn, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
 	longest := kr.db.cfg.longestWait(ctx)
 	var sample []string
 	if err := c.query(ctx, bind(kr.db.sql.heldTopics, keysPerStatement), readTopics(&sample)); err != nil {
-		return nil, relay.Key{}, err
+		return nil, storeapi.Key{}, err
 	}
-	for looked, inTopic := 0, after != (relay.Key{}); ; {
+	for looked, inTopic := 0, after != (storeapi.Key{}); ; {
 		where := bind("topic = ? AND held_key > ?", bytesValue(after.Topic), bytesValue(after.Key))
 		if !inTopic {
 			topics, err := kr.heldTopics(ctx, c, sample, after.Topic)
 			if err != nil || len(topics) == 0 {
-				return keys, relay.Key{}, err
+				return keys, storeapi.Key{}, err
 			}
 			where = bind("topic IN (?)", bytesList(topics))
 		}
-		ready := map[relay.Key]bool{}
+		ready := map[storeapi.Key]bool{}
 		err := c.query(ctx, bind(kr.db.sql.heldKeys, longest, longest, rawSQL(where), keysPerStatement), func(v row) error {
-			ready[relay.Key{Topic: text(v[0]), Key: text(v[1])}] = v[2] != nil
+			ready[storeapi.Key{Topic: text(v[0]), Key: text(v[1])}] = v[2] != nil
 			return nil
 		})
 		if err != nil {
-			return nil, relay.Key{}, err
+			return nil, storeapi.Key{}, err
 		}
 		for _, after = range slices.SortedFunc(maps.Keys(ready), compareKeys) {
 			if ready[after] {
@@ -240,7 +240,7 @@ func (kr *keyReader) heldKeys(ctx context.Context, c *conn, after relay.Key, lim
 		}
 		full := len(ready) == keysPerStatement
 		if !full && !inTopic {
-			return keys, relay.Key{}, nil
+			return keys, storeapi.Key{}, nil
 		}
 		inTopic = full
 	}
@@ -258,6 +258,6 @@ func (kr *keyReader) heldTopics(ctx context.Context, c *conn, sample []string, a
 	return topics, err
 }
 
-func compareKeys(a, b relay.Key) int {
+func compareKeys(a, b storeapi.Key) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Key, b.Key))
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/stored/sourcereport"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
 )
 
@@ -51,20 +51,20 @@ func (le *leaser) transact(ctx context.Context, what string, f func(context.Cont
 	}
 }
 
-// Join implements relay.Leaser. A row of another claim mode keeps the caller out until it has
+// Join implements storeapi.Leaser. A row of another claim mode keeps the caller out until it has
 // not been renewed for a minute.
-func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
+func (s *Store) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	return s.leaser.join(ctx, m)
 }
 
-func (le *leaser) join(ctx context.Context, m relay.Member) (relay.Fence, error) {
+func (le *leaser) join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	return le.beats.Join(m, lease.RivalAge, lease.Table{
-		Insert: func() (int64, []relay.Member, error) { return le.insertLease(ctx, m) },
-		Remove: func(rival relay.Member) error { return wrap("join", le.end(ctx, rival)) },
+		Insert: func() (int64, []driver.Member, error) { return le.insertLease(ctx, m) },
+		Remove: func(rival driver.Member) error { return wrap("join", le.end(ctx, rival)) },
 	})
 }
 
-func (le *leaser) insertLease(ctx context.Context, m relay.Member) (epoch int64, rivals []relay.Member, err error) {
+func (le *leaser) insertLease(ctx context.Context, m driver.Member) (epoch int64, rivals []driver.Member, err error) {
 	err = le.transact(ctx, "join", func(ctx context.Context, c *conn) error {
 		epoch, rivals = 0, nil
 		name := textValue(m.Instance)
@@ -84,19 +84,19 @@ func (le *leaser) insertLease(ctx context.Context, m relay.Member) (epoch int64,
 	return epoch, rivals, err
 }
 
-// Renew implements relay.Leaser.
-func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) ([]relay.Member, error) {
+// Renew implements storeapi.Leaser.
+func (s *Store) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
 	unreachable = sourcereport.Attach(ctx, unreachable)
 	return s.leaser.renew(ctx, f, unreachable)
 }
 
-func (le *leaser) renew(ctx context.Context, f relay.Fence, unreachable []string) ([]relay.Member, error) {
-	return le.attendance.Renew(f, func(attends int64) ([]relay.Member, error) { return le.heartbeat(ctx, f, unreachable, attends) })
+func (le *leaser) renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
+	return le.attendance.Renew(f, func(attends int64) ([]driver.Member, error) { return le.heartbeat(ctx, f, unreachable, attends) })
 }
 
-func (le *leaser) heartbeat(ctx context.Context, f relay.Fence, unreachable []string, attends int64) ([]relay.Member, error) {
+func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, unreachable []string, attends int64) ([]driver.Member, error) {
 	var renewed int64
-	var members []relay.Member
+	var members []driver.Member
 	err := le.transact(ctx, "renew", func(ctx context.Context, c *conn) error {
 		members = nil
 		name := textValue(f.Instance)
@@ -122,17 +122,17 @@ func (le *leaser) heartbeat(ctx context.Context, f relay.Fence, unreachable []st
 	return members, nil
 }
 
-// Evict implements relay.Leaser.
-func (s *Store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (evicted bool, err error) {
+// Evict implements storeapi.Leaser.
+func (s *Store) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (evicted bool, err error) {
 	return s.leaser.evict(ctx, f, dead)
 }
 
-func (le *leaser) evict(ctx context.Context, f relay.Fence, dead relay.Member) (evicted bool, err error) {
+func (le *leaser) evict(ctx context.Context, f driver.Fence, dead driver.Member) (evicted bool, err error) {
 	fenced := false
 	err = le.transact(ctx, "evict", func(ctx context.Context, c *conn) error {
 		fenced, evicted = false, false
 		err := c.query(ctx, beginWrite+bind(le.db.sql.lockRelays, texts(f.Instance, dead.Instance)), func(v row) error {
-			found := relay.Fence{Instance: text(v[0]), Epoch: integer(v[1])}
+			found := driver.Fence{Instance: text(v[0]), Epoch: integer(v[1])}
 			fenced = fenced || found == f
 			evicted = evicted || found == dead.Fence && integer(v[2]) == dead.Beat
 			return nil
@@ -153,14 +153,14 @@ func (le *leaser) evict(ctx context.Context, f relay.Fence, dead relay.Member) (
 	return evicted && err == nil, err
 }
 
-// Claim implements relay.Leaser.
-func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (took relay.Lanes, err error) {
+// Claim implements storeapi.Leaser.
+func (s *Store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (took driver.Lanes, err error) {
 	return s.leaser.claim(ctx, f, lanes)
 }
 
-func (le *leaser) claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (took relay.Lanes, err error) {
+func (le *leaser) claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (took driver.Lanes, err error) {
 	err = le.transact(ctx, "claim", func(ctx context.Context, c *conn) error {
-		took = relay.Lanes{}
+		took = driver.Lanes{}
 		if live, err := le.fence(ctx, c, f); err != nil || !live {
 			return cmp.Or(err, lease.Lost(f))
 		}
@@ -174,17 +174,17 @@ func (le *leaser) claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (
 		return c.query(ctx, bind(le.db.sql.take, textValue(f.Instance), laneList(took)))
 	})
 	if err != nil {
-		return relay.Lanes{}, err
+		return driver.Lanes{}, err
 	}
 	return took, nil
 }
 
-// Release implements relay.Leaser.
-func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) error {
+// Release implements storeapi.Leaser.
+func (s *Store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
 	return s.leaser.release(ctx, f, lanes)
 }
 
-func (le *leaser) release(ctx context.Context, f relay.Fence, lanes relay.Lanes) error {
+func (le *leaser) release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
 	return le.transact(ctx, "release", func(ctx context.Context, c *conn) error {
 		if live, err := le.fence(ctx, c, f); err != nil || !live {
 			return cmp.Or(err, lease.Lost(f))
@@ -193,19 +193,19 @@ func (le *leaser) release(ctx context.Context, f relay.Fence, lanes relay.Lanes)
 	})
 }
 
-// Leave implements relay.Leaser. Leaving a lease that has ended is no error.
-func (s *Store) Leave(ctx context.Context, f relay.Fence) error {
+// Leave implements storeapi.Leaser. Leaving a lease that has ended is no error.
+func (s *Store) Leave(ctx context.Context, f driver.Fence) error {
 	return s.leaser.leave(ctx, f)
 }
 
-func (le *leaser) leave(ctx context.Context, f relay.Fence) error {
+func (le *leaser) leave(ctx context.Context, f driver.Fence) error {
 	le.attendance.End(f)
-	return le.end(ctx, relay.Member{Fence: f, Beat: -1})
+	return le.end(ctx, driver.Member{Fence: f, Beat: -1})
 }
 
 // end removes a lease row, if it is still as given (any beat if that is -1), and
 // frees its lanes.
-func (le *leaser) end(ctx context.Context, m relay.Member) error {
+func (le *leaser) end(ctx context.Context, m driver.Member) error {
 	as := rawSQL("")
 	if m.Beat >= 0 {
 		as = rawSQL(bind("AND beat = ?", m.Beat))
@@ -218,14 +218,14 @@ func (le *leaser) end(ctx context.Context, m relay.Member) error {
 
 // removeGone removes what relays long gone left behind.
 func (le *leaser) removeGone(ctx context.Context) error {
-	var rows, gone []relay.Member
+	var rows, gone []driver.Member
 	err := le.db.run(ctx, work, le.db.sql.beats+";"+le.db.sql.orphans,
 		func(v row) error {
 			rows = append(rows, leaseRow(v))
 			return nil
 		},
 		func(v row) error {
-			gone = append(gone, relay.Member{Fence: relay.Fence{Instance: text(v[0])}, Beat: -1})
+			gone = append(gone, driver.Member{Fence: driver.Fence{Instance: text(v[0])}, Beat: -1})
 			return nil
 		})
 	if err != nil {
@@ -240,14 +240,14 @@ func (le *leaser) removeGone(ctx context.Context) error {
 }
 
 // leaseRow reads the leaseColumns at the start of a row.
-func leaseRow(v row) relay.Member {
+func leaseRow(v row) driver.Member {
 	return lease.Row{
 		Instance: text(v[0]), Epoch: integer(v[1]), Beat: integer(v[2]), Started: integer(v[3]), Now: integer(v[4]),
 		Host: text(v[5]), Version: text(v[6]), Claim: text(v[7]), Lines: text(v[8]),
 	}.Member()
 }
 
-func laneList(l relay.Lanes) rawSQL {
+func laneList(l driver.Lanes) rawSQL {
 	ids := make([]int64, 0, l.Len())
 	for _, lane := range l.List() {
 		ids = append(ids, int64(lane))
@@ -263,7 +263,7 @@ func texts(instances ...string) rawSQL {
 
 // fence begins a transaction in which the caller's lease cannot end, and reports
 // whether there is one.
-func (le *leaser) fence(ctx context.Context, c *conn, f relay.Fence) (live bool, err error) {
+func (le *leaser) fence(ctx context.Context, c *conn, f driver.Fence) (live bool, err error) {
 	err = c.query(ctx, beginWrite+bind(le.db.sql.fenced, textValue(f.Instance), f.Epoch), func(row) error {
 		live = true
 		return nil
@@ -278,7 +278,7 @@ INSERT IGNORE INTO {{lane}} (lane)
 WITH RECURSIVE n (lane) AS (SELECT 0 UNION ALL SELECT lane + 1 FROM n WHERE lane < 255)
 SELECT lane FROM n WHERE EXISTS (SELECT 1 FROM {{version}})`
 
-// RestoreLanes implements relay.LaneRestorer.
+// RestoreLanes implements storeapi.LaneRestorer.
 func (s *Store) RestoreLanes(ctx context.Context) error {
 	return s.leaser.restoreLanes(ctx)
 }
@@ -300,14 +300,14 @@ type namedLocks struct {
 	single *facts
 }
 
-// Attend implements relay.Attender. The relay holds a named lock on the connection of the
+// Attend implements storeapi.Attender. The relay holds a named lock on the connection of the
 // leases. It is unsupported on Galera, where each node has its own locks.
-func (s *Store) Attend(ctx context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
+func (s *Store) Attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
 	return s.leaser.attend(ctx, f, others)
 }
 
-func (le *leaser) attend(ctx context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
-	absent, err := le.attendance.Attend(f, others, func(watched []relay.Fence) (held bool, absent []string, err error) {
+func (le *leaser) attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
+	absent, err := le.attendance.Attend(f, others, func(watched []driver.Fence) (held bool, absent []string, err error) {
 		err = le.transact(ctx, "attend", func(ctx context.Context, c *conn) (err error) {
 			held, absent, err = le.checkLocks(ctx, c, f, watched)
 			return err
@@ -320,7 +320,7 @@ func (le *leaser) attend(ctx context.Context, f relay.Fence, others []relay.Memb
 	return absent, err
 }
 
-func (le *leaser) checkLocks(ctx context.Context, c *conn, f relay.Fence, watched []relay.Fence) (held bool, absent []string, err error) {
+func (le *leaser) checkLocks(ctx context.Context, c *conn, f driver.Fence, watched []driver.Fence) (held bool, absent []string, err error) {
 	le.locks.mu.Lock()
 	defer le.locks.mu.Unlock()
 	if err := le.refuseGalera(ctx, c); err != nil {
@@ -376,6 +376,6 @@ func (le *leaser) refuseGalera(ctx context.Context, c *conn) error {
 }
 
 // lockName stays well below the limit of 64 characters.
-func lockName(f relay.Fence) textValue {
+func lockName(f driver.Fence) textValue {
 	return textValue(fmt.Sprintf("postrider.relay.%016x", lease.Key(f)))
 }

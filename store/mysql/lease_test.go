@@ -4,7 +4,8 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // A trigger makes the first join of each session fail as a deadlock's victim does.
@@ -17,7 +18,7 @@ func TestJoin_IsTriedAgainAfterADeadlock(t *testing.T) {
 			t.Fatal(err)
 		}
 		store := s.open(t)
-		fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
+		fence, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "a"}, Claim: spec.ClaimLanes})
 		must(t, err)
 		if members, err := store.Renew(t.Context(), fence, nil); err != nil || len(members) != 1 {
 			t.Errorf("members %+v, %v", members, err)

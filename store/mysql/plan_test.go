@@ -4,8 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // explain returns the access of each table in a plan: table, type, key, extra.
@@ -42,21 +43,21 @@ func TestS22_S53_PlansOfTheHotStatements(t *testing.T) {
 	onBothWith(t, "MariaDB MySQL", func(t *testing.T, d *database) {
 		s := newSetup(t, d, outbox.Names{})
 		store := s.open(t)
-		var skip []relay.RowID
+		var skip []storeapi.RowID
 		for i := range 300 {
-			skip = append(skip, relay.IntID(int64(1+2*i)))
+			skip = append(skip, storeapi.IntID(int64(1+2*i)))
 		}
-		refs := refList([]*relay.Ref{{ID: relay.IntID(1)}, {ID: relay.IntID(2)}})
+		refs := refList([]*storeapi.Ref{{ID: storeapi.IntID(1)}, {ID: storeapi.IntID(2)}})
 		topic := bytesValue("bench")
 		first := func(text string) string { before, _, _ := strings.Cut(text, ";"); return before }
-		single := func(r singleRead, q relay.FetchQuery) string {
+		single := func(r singleRead, q storeapi.FetchQuery) string {
 			r.inFlight, _ = mapIDs(skip[:3], skip[:1])
 			return r.statement(&store.db.sql, "''", q, 100).bound()
 		}
-		whole, partial := relay.FetchQuery{}, relay.FetchQuery{Lanes: &relay.Lanes{7}, Without: []string{"a", "z"}}
+		whole, partial := storeapi.FetchQuery{}, storeapi.FetchQuery{Lanes: &driver.Lanes{7}, Without: []string{"a", "z"}}
 		plans := map[string]struct{ query, key string }{
 			"fetch":            {bind(store.db.sql.rows, topic, notInFlight(nil), rawSQL(""), 100), "hot"},
-			"fetch in flight":  {bind(store.db.sql.rows, topic, notInFlight(skip), inLanes(&relay.Lanes{7}), 100), "hot"},
+			"fetch in flight":  {bind(store.db.sql.rows, topic, notInFlight(skip), inLanes(&driver.Lanes{7}), 100), "hot"},
 			"single":           {single(singleRead{}, whole), "hot"},
 			"single, partial":  {single(singleRead{}, partial), "hot"},
 			"peek":             {single(singleRead{scope: readyRows}, whole), "retry"},
@@ -65,14 +66,14 @@ func TestS22_S53_PlansOfTheHotStatements(t *testing.T) {
 			"short fetch":      {bind(store.db.sql.allRows, rawSQL(""), 100), "retry"},
 			"short in flight":  {bind(store.db.sql.allRows, notInFlight(skip[:3]), 100), "retry"},
 			"short with floor": {bind(store.db.sql.allFresh, notInFlight(skip[:3])+" AND o.id > 1", 100), "PRIMARY"},
-			"fetch, scattered": {bind(store.db.sql.rows, topic, skipping(skip), inLanes(&relay.Lanes{7}), 100), "hot"},
+			"fetch, scattered": {bind(store.db.sql.rows, topic, skipping(skip), inLanes(&driver.Lanes{7}), 100), "hot"},
 			"claim":            {bind(store.db.sql.claim, topic, 100), "hot"},
 			"claim of retries": {bind(store.db.sql.claimRetries, store.db.cfg.longestWait(t.Context()), bytesList(nil), 100), "retry"},
 			"due":              {first(bind(store.db.sql.due, bytesList(nil), rawSQL(""), int64(1), bytesList(nil), rawSQL(""))), "retry"},
 			"scheduled":        {bind(store.db.sql.scheduled, rawSQL(""), 100), "retry"},
 			"settle":           {first(bind(store.db.sql.drop, refs)), "PRIMARY"},
-			"settle a range":   {bind(strings.Replace(store.db.sql.dropRange, allLocked, "TRUE", 1), inRange([]*relay.Ref{{ID: relay.IntID(1)}, {ID: relay.IntID(1 << 40)}})), "PRIMARY"},
-			"split a range":    {bind(store.db.sql.removeRange, inRange([]*relay.Ref{{ID: relay.IntID(1)}, {ID: relay.IntID(1 << 40)}})), "PRIMARY"},
+			"settle a range":   {bind(strings.Replace(store.db.sql.dropRange, allLocked, "TRUE", 1), inRange([]*storeapi.Ref{{ID: storeapi.IntID(1)}, {ID: storeapi.IntID(1 << 40)}})), "PRIMARY"},
+			"split a range":    {bind(store.db.sql.removeRange, inRange([]*storeapi.Ref{{ID: storeapi.IntID(1)}, {ID: storeapi.IntID(1 << 40)}})), "PRIMARY"},
 			"split singles":    {bind(store.db.sql.removeSingles, rawSQL("'[1,2]'")), "PRIMARY"},
 			"probe":            {bind(store.db.sql.probe, hasID(skip[:maxRuns])), "PRIMARY"},
 			"closed keys":      {bind(store.db.sql.closed, hasID(skip[:3])), "PRIMARY"},
@@ -138,7 +139,7 @@ func TestS24_ABacklogCostsOtherTopicsNothing(t *testing.T) {
 		if n := read() - before; n > 1000 { // SHOW STATUS itself reads some hundred
 			t.Errorf("read %d rows for 2, with 20,000 of another topic", n)
 		}
-		f := fetchRows(t, store, relay.FetchQuery{Without: []string{"bench"}})
+		f := fetchRows(t, store, storeapi.FetchQuery{Without: []string{"bench"}})
 		if len(f.Rows) != 2 || f.More {
 			t.Errorf("%d rows, more %v", len(f.Rows), f.More)
 		}
@@ -146,12 +147,12 @@ func TestS24_ABacklogCostsOtherTopicsNothing(t *testing.T) {
 }
 
 func TestHasID(t *testing.T) {
-	ids := []relay.RowID{relay.IntID(7), relay.IntID(1), relay.IntID(2), relay.IntID(3)}
+	ids := []storeapi.RowID{storeapi.IntID(7), storeapi.IntID(1), storeapi.IntID(2), storeapi.IntID(3)}
 	if got := hasID(ids); got != "o.id BETWEEN 1 AND 3 OR o.id BETWEEN 7 AND 7" {
 		t.Errorf("few runs: %s", got)
 	}
 	for i := range int64(maxRuns) {
-		ids = append(ids, relay.IntID(10+2*i))
+		ids = append(ids, storeapi.IntID(10+2*i))
 	}
 	if got := string(hasID(ids)); !strings.HasPrefix(got, "o.id IN (1,2,3,7,10,") || strings.Count(got, ",") != len(ids)-1 {
 		t.Errorf("many runs: %s", got)
@@ -159,9 +160,9 @@ func TestHasID(t *testing.T) {
 }
 
 func TestNotInFlight(t *testing.T) {
-	ids := func(ids ...int64) (out []relay.RowID) {
+	ids := func(ids ...int64) (out []storeapi.RowID) {
 		for _, id := range ids {
-			out = append(out, relay.IntID(id))
+			out = append(out, storeapi.IntID(id))
 		}
 		return out
 	}
@@ -175,9 +176,9 @@ func TestNotInFlight(t *testing.T) {
 		t.Errorf("no id: %s", got)
 	}
 	// More runs than a statement may have ranges: every id is still left out.
-	var many []relay.RowID
+	var many []storeapi.RowID
 	for i := range int64(500) {
-		many = append(many, relay.IntID(2*i))
+		many = append(many, storeapi.IntID(2*i))
 	}
 	got := string(notInFlight(many))
 	if strings.Count(got, "BETWEEN") != maxRuns-1 || !strings.Contains(got, "NOT IN (") {

@@ -2,7 +2,7 @@ package mysql
 
 import (
 	"context"
-	"database/sql/driver"
+	sqldriver "database/sql/driver"
 	"errors"
 	"io"
 	"net"
@@ -15,8 +15,9 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestPrepared_OnceForEachConnection(t *testing.T) {
@@ -27,7 +28,7 @@ func TestPrepared_OnceForEachConnection(t *testing.T) {
 		const fetches = 5
 		fetch := func() {
 			for i := range fetches {
-				_, err := store.Fetch(ctx, relay.FetchQuery{Rows: 10 + i, Peek: i%2 == 0, Lanes: &relay.Lanes{uint64(i)}, Skip: []relay.RowID{relay.IntID(int64(1 + i))}})
+				_, err := store.Fetch(ctx, storeapi.FetchQuery{Rows: 10 + i, Peek: i%2 == 0, Lanes: &driver.Lanes{uint64(i)}, Skip: []storeapi.RowID{storeapi.IntID(int64(1 + i))}})
 				must(t, err)
 			}
 		}
@@ -40,14 +41,14 @@ func TestPrepared_OnceForEachConnection(t *testing.T) {
 
 		closed := counted(t, store, "Com_stmt_close", func() {
 			for topics := range 3 * maxPrepared {
-				fetchRows(t, store, relay.FetchQuery{Peek: true, Without: make([]string, topics)})
+				fetchRows(t, store, storeapi.FetchQuery{Peek: true, Without: make([]string, topics)})
 			}
 		})
 		if closed != 2*maxPrepared {
 			t.Errorf("%d of %d statements were closed", closed, 3*maxPrepared)
 		}
 
-		_, _, err := store.Floors(t.Context(), relay.FloorQuery{})
+		_, _, err := store.Floors(t.Context(), storeapi.FloorQuery{})
 		must(t, err)
 		store.floorer.askedAt.Store(new(time.Now().Add(time.Hour))) // however slow the machine is
 		if prepared := counted(t, store, "Com_stmt_execute", fetch); prepared != 0 {
@@ -73,7 +74,7 @@ func TestPrepared_AProxyThatCannotPrepareChangesNothing(t *testing.T) {
 		} {
 			store := s.open(t, func(c *Config) { c.URL = p.listen(t, c.URL) })
 			for range 3 {
-				if f := fetchRows(t, store, relay.FetchQuery{Peek: true}); len(f.Rows) != 1 || string(f.Rows[0].Payload) != "x" {
+				if f := fetchRows(t, store, storeapi.FetchQuery{Peek: true}); len(f.Rows) != 1 || string(f.Rows[0].Payload) != "x" {
 					t.Errorf("a proxy that %s: %+v", name, f)
 				}
 			}
@@ -168,16 +169,18 @@ func TestPreparing_IsTriedAgainEverMoreRarely(t *testing.T) {
 
 // failingStatement is a connection whose only statement returns what fail does.
 type failingStatement struct {
-	driver.Conn
-	driver.Stmt
+	sqldriver.Conn
+	sqldriver.Stmt
 	fail func() error
 }
 
 func (s failingStatement) Close() error { return nil }
 
-func (s failingStatement) PrepareContext(context.Context, string) (driver.Stmt, error) { return s, nil }
+func (s failingStatement) PrepareContext(context.Context, string) (sqldriver.Stmt, error) {
+	return s, nil
+}
 
-func (s failingStatement) QueryContext(context.Context, []driver.NamedValue) (driver.Rows, error) {
+func (s failingStatement) QueryContext(context.Context, []sqldriver.NamedValue) (sqldriver.Rows, error) {
 	return nil, s.fail()
 }
 
@@ -190,7 +193,7 @@ func TestPrepared_OnlyARefusalTurnsItOff(t *testing.T) {
 		"forgotten":               {err: &mysql.MySQLError{Number: 1243}, hasRun: true, refusal: true},
 		"hung up at once":         {err: mysql.ErrInvalidConn, refusal: true},
 		"hung up later":           {err: mysql.ErrInvalidConn, hasRun: true},
-		"not sent":                {err: driver.ErrBadConn, hasRun: true},
+		"not sent":                {err: sqldriver.ErrBadConn, hasRun: true},
 		"reset":                   {err: &net.OpError{Op: "write", Err: io.ErrClosedPipe}, hasRun: true},
 		"connection killed":       {err: &mysql.MySQLError{Number: 1927}, hasRun: true},
 		"query killed":            {err: &mysql.MySQLError{Number: 1317}},
@@ -205,7 +208,7 @@ func TestPrepared_OnlyARefusalTurnsItOff(t *testing.T) {
 			}
 			return c.err
 		}}
-		own := &conn{pooled: &pooledConn{Conn: stmt, prepared: map[string]driver.Stmt{}}}
+		own := &conn{pooled: &pooledConn{Conn: stmt, prepared: map[string]sqldriver.Stmt{}}}
 		if c.hasRun {
 			own.pooled.prepared["SELECT 1"] = stmt
 		}

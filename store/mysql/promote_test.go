@@ -7,8 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // A trigger stops the promotion in the middle of its INSERT, while a writer inserts.
@@ -54,7 +55,7 @@ func TestPromote_KeepsEveryValue(t *testing.T) {
 		if n, err := store.Promote(t.Context(), 10); n != 3 || err != nil {
 			t.Fatalf("promoted %d of 3, %v", n, err)
 		}
-		f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 10, Bytes: 1 << 20})
+		f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10, Bytes: 1 << 20})
 		if err != nil || len(f.Rows) != 6 {
 			t.Fatalf("%d of 6 rows, %v", len(f.Rows), err)
 		}
@@ -98,13 +99,13 @@ func TestKeep_ADelayHidesNoOtherError(t *testing.T) {
 		s := newSetup(t, d, outbox.Names{Prefix: "delayed"})
 		store := s.open(t)
 		store.db.sql.oldDelivered = "DO ?; SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1205"
-		if _, err := store.Keep(t.Context()); relay.TroubleOf(err) != "database: locked" {
+		if _, err := store.Keep(t.Context()); errclass.TroubleOf(err) != "database: locked" {
 			t.Errorf("the delay alone: %v", err)
 		}
 		s.Exec(t, "RENAME TABLE {{lane}} TO elsewhere")
 		defer s.Exec(t, "RENAME TABLE elsewhere TO {{lane}}")
-		if _, err := store.Keep(t.Context()); relay.TroubleOf(err) != "database: missing table" {
-			t.Errorf("%s: %v", relay.TroubleOf(err), err)
+		if _, err := store.Keep(t.Context()); errclass.TroubleOf(err) != "database: missing table" {
+			t.Errorf("%s: %v", errclass.TroubleOf(err), err)
 		}
 	})
 }

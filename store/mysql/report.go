@@ -6,7 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -18,18 +19,18 @@ const (
 	reportTopics = 1000
 )
 
-// Report implements relay.Reporter. A count that reached 10,000 is a lower bound and
+// Report implements storeapi.Reporter. A count that reached 10,000 is a lower bound and
 // sets Estimated. It has a connection of its own, so that no fetch waits for it, and
 // each statement its own snapshot.
-func (s *Store) Report(ctx context.Context) (relay.Report, error) {
+func (s *Store) Report(ctx context.Context) (driver.Report, error) {
 	if s.db.opened.Load() == nil {
-		return relay.Report{}, errNotOpen
+		return driver.Report{}, errNotOpen
 	}
-	r := &counts{topics: map[string]*relay.TopicReport{}}
+	r := &counts{topics: map[string]*driver.TopicReport{}}
 	var fresh freshTopics
 	names, floors, err := s.topicsToReport(ctx, &fresh)
 	if err != nil {
-		return relay.Report{}, wrap("report", err)
+		return driver.Report{}, wrap("report", err)
 	}
 	var timed, dead int64 // their limits are for all topics together
 	err = s.db.run(ctx, report, bind(s.db.sql.reportRest, reportRows, reportRows),
@@ -52,7 +53,7 @@ func (s *Store) Report(ctx context.Context) (relay.Report, error) {
 		err = s.reportTopicsOf(ctx, names, floors, &fresh, r)
 	}
 	if err != nil {
-		return relay.Report{}, wrap("report", err)
+		return driver.Report{}, wrap("report", err)
 	}
 	return r.sum(), nil
 }
@@ -102,14 +103,14 @@ func (s *Store) reportTopicsOf(ctx context.Context, names []string, floors *hori
 
 // counts collects what is counted, by topic.
 type counts struct {
-	relay.Report
-	topics map[string]*relay.TopicReport
+	driver.Report
+	topics map[string]*driver.TopicReport
 }
 
-func (r *counts) topic(name string) *relay.TopicReport {
+func (r *counts) topic(name string) *driver.TopicReport {
 	t := r.topics[name]
 	if t == nil {
-		t = &relay.TopicReport{Topic: name}
+		t = &driver.TopicReport{Topic: name}
 		r.topics[name] = t
 	}
 	return t
@@ -131,19 +132,19 @@ func (r *counts) pending(topic string, n int64, age any) {
 	t.OldestPendingSeconds = max(t.OldestPendingSeconds, float64(integer(age))/1e6)
 }
 
-func (r *counts) sum() relay.Report {
+func (r *counts) sum() driver.Report {
 	out := r.Report
-	out.Topics = []relay.TopicReport{}
+	out.Topics = []driver.TopicReport{}
 	for _, t := range r.topics {
 		rules.AddTopic(&out, *t)
 	}
-	slices.SortFunc(out.Topics, func(a, b relay.TopicReport) int { return cmp.Compare(a.Topic, b.Topic) })
+	slices.SortFunc(out.Topics, func(a, b driver.TopicReport) int { return cmp.Compare(a.Topic, b.Topic) })
 	return out
 }
 
-var _ relay.Sizer = (*Store)(nil)
+var _ storeapi.Sizer = (*Store)(nil)
 
-// DiskBytes implements relay.Sizer, by InnoDB's statistics, which the server renews when
+// DiskBytes implements storeapi.Sizer, by InnoDB's statistics, which the server renews when
 // a tenth of a table has changed.
 func (s *Store) DiskBytes(ctx context.Context) (n int64, err error) {
 	if s.db.opened.Load() == nil {

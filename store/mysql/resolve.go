@@ -12,32 +12,33 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/reconnect"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/rules"
 	"github.com/postrider/postrider/store/internal/sqlscan"
 	"github.com/postrider/postrider/store/internal/written"
 )
 
-var _ relay.Resolver = (*Store)(nil)
+var _ storeapi.Resolver = (*Store)(nil)
 
-// Resolve implements [relay.Resolver]. The operator's query runs in a read-only
+// Resolve implements [storeapi.Resolver]. The operator's query runs in a read-only
 // transaction, over connections that nothing else waits for, and as a prepared
 // statement: the server takes one statement alone, and tells a question mark in a text
 // from the one that stands for the ids.
-func (s *Store) Resolve(ctx context.Context, query string, ids []relay.RowID, row func(relay.RowID, []byte) error) (string, error) {
+func (s *Store) Resolve(ctx context.Context, query string, ids []storeapi.RowID, row func(storeapi.RowID, []byte) error) (string, error) {
 	list := rules.Integers(ids)
 	return writtenOutbox(ctx, s.db, ids).Resolve(query, row, func(query string, row written.Row) (string, error) {
 		return s.resolve(ctx, query, list, func(id any, payload []byte) error {
 			n, ok := id.(int64)
 			if !ok {
-				return relay.Hint(errors.New("its first column is no id"), "select the id first: an integer")
+				return errclass.Hint(errors.New("its first column is no id"), "select the id first: an integer")
 			}
-			return row(relay.IntID(n), payload)
+			return row(storeapi.IntID(n), payload)
 		})
 	})
 }
@@ -61,13 +62,13 @@ SELECT VIEW_DEFINITION FROM information_schema.VIEWS WHERE TABLE_SCHEMA NOT IN (
 UNION ALL
 SELECT ROUTINE_DEFINITION FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA <> 'sys' AND FIND_IN_SET(CAST(LOWER(ROUTINE_NAME) AS BINARY), ?)`
 
-func writtenOutbox(ctx context.Context, db *client, ids []relay.RowID) written.Outbox {
+func writtenOutbox(ctx context.Context, db *client, ids []storeapi.RowID) written.Outbox {
 	return written.Outbox{
 		Dialect: sqldialect.MySQL, Syntax: sqlscan.MySQL, Table: db.cfg.Names.Table, Topic: "SUBSTRING_INDEX(topic, x'1f40', 1)",
 		Describe: func() (database string, columns []string, err error) {
-			refs := make([]*relay.Ref, len(ids))
+			refs := make([]*storeapi.Ref, len(ids))
 			for i, id := range ids {
-				refs[i] = &relay.Ref{ID: id}
+				refs[i] = &storeapi.Ref{ID: id}
 			}
 			err = db.run(ctx, work, bind(db.cfg.expand(queryColumnsForCopies), idList(refs)), func(v row) error {
 				database, columns = text(v[0]), append(columns, text(v[1]))
@@ -88,7 +89,7 @@ func writtenOutbox(ctx context.Context, db *client, ids []relay.RowID) written.O
 // ResolveUUIDs is Resolve for a table beside ours whose ids are uuids, as texts or as
 // their 16 bytes. The query is given each in all four spellings, with hyphens and
 // without, in either case.
-func (s *Store) ResolveUUIDs(ctx context.Context, query string, ids []relay.RowID, row func(relay.RowID, []byte) error) (string, error) {
+func (s *Store) ResolveUUIDs(ctx context.Context, query string, ids []storeapi.RowID, row func(storeapi.RowID, []byte) error) (string, error) {
 	list := rules.UUIDTexts(ids)
 	return s.resolve(ctx, query, list, func(id any, payload []byte) error {
 		b, _ := id.([]byte)
@@ -96,9 +97,9 @@ func (s *Store) ResolveUUIDs(ctx context.Context, query string, ids []relay.RowI
 			b, _ = hex.DecodeString(strings.ReplaceAll(string(b), "-", "")) // what is no uuid has another length
 		}
 		if len(b) != 16 {
-			return relay.Hint(errors.New("its first column is no id"), "select the id first: a uuid")
+			return errclass.Hint(errors.New("its first column is no id"), "select the id first: a uuid")
 		}
-		return row(relay.RowID{Hi: binary.BigEndian.Uint64(b), Lo: binary.BigEndian.Uint64(b[8:])}, payload)
+		return row(storeapi.RowID{Hi: binary.BigEndian.Uint64(b), Lo: binary.BigEndian.Uint64(b[8:])}, payload)
 	})
 }
 
@@ -157,7 +158,7 @@ func (c *conn) answers(ctx context.Context, query, ids string, pass func(id any,
 	}
 	defer prepared.Close() //nolint:errcheck // the connection tells, if it matters
 	if n := prepared.NumInput(); n != 1 {
-		return relay.Hint(fmt.Errorf("it has %d parameters", n), "write one ? in it, for the ids")
+		return errclass.Hint(fmt.Errorf("it has %d parameters", n), "write one ? in it, for the ids")
 	}
 	rows, err := prepared.(driver.StmtQueryContext).QueryContext(ctx, []driver.NamedValue{{Ordinal: 1, Value: ids}})
 	if err != nil {
@@ -170,7 +171,7 @@ func (c *conn) answers(ctx context.Context, query, ids string, pass func(id any,
 	}()
 	values := make(row, len(rows.Columns()))
 	if len(values) != 2 {
-		return relay.Hint(fmt.Errorf("it returns %d columns", len(values)), "select two: id and payload")
+		return errclass.Hint(fmt.Errorf("it returns %d columns", len(values)), "select two: id and payload")
 	}
 	for {
 		if err := rows.Next(values); err == io.EOF { //nolint:errorlint // drivers return it as it is
@@ -179,11 +180,11 @@ func (c *conn) answers(ctx context.Context, query, ids string, pass func(id any,
 			return err
 		}
 		if values[0] == nil {
-			return relay.Hint(errors.New("it returned a row without an id"), "let an outer join begin with the outbox")
+			return errclass.Hint(errors.New("it returned a row without an id"), "let an outer join begin with the outbox")
 		}
 		payload, ok := values[1].([]byte)
 		if !ok && values[1] != nil {
-			return relay.Hint(errors.New("its second column is no payload"), "cast it to CHAR or BINARY")
+			return errclass.Hint(errors.New("its second column is no payload"), "cast it to CHAR or BINARY")
 		}
 		if err := pass(values[0], payload); err != nil {
 			return err
@@ -199,17 +200,17 @@ func explainQuery(err error) error {
 	code := mysqlserver.Kind(err)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return relay.Hint(err, slow)
+		return errclass.Hint(err, slow)
 	case code == sqlcode.None, code != sqlcode.ReadOnly && isStale(err):
 		return err
 	case code == sqlcode.ReadOnly:
-		return relay.Hint(errors.New(err.Error()), "the query may only read")
+		return errclass.Hint(errors.New(err.Error()), "the query may only read")
 	case code.In(sqlcode.Timeout, sqlcode.Interrupted):
-		return relay.Hint(errors.New(err.Error()), slow)
+		return errclass.Hint(errors.New(err.Error()), slow)
 	case code == sqlcode.Denied:
-		return relay.Misconfigured(relay.Hint(errors.New(err.Error()), "grant the relay's user SELECT on what the query reads"))
+		return errclass.Misconfigured(errclass.Hint(errors.New(err.Error()), "grant the relay's user SELECT on what the query reads"))
 	case code.In(sqlcode.NoTable, sqlcode.NoColumn, sqlcode.Syntax, sqlcode.WrongType):
-		return relay.Misconfigured(errors.New(err.Error()))
+		return errclass.Misconfigured(errors.New(err.Error()))
 	}
-	return relay.Hint(errors.New(plain(err).Error()), "run the query by hand: the server's message is left out here, since it may quote data")
+	return errclass.Hint(errors.New(plain(err).Error()), "run the query by hand: the server's message is left out here, since it may quote data")
 }

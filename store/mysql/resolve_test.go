@@ -6,8 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // askedIDs is how a query finds the ids that it is asked for, as docs/guides/resolve.md has it.
@@ -30,13 +31,13 @@ func TestResolve_BuildsPayloadsAndOnlyReads(t *testing.T) {
 				t.Fatalf("%s: %v", statement, err)
 			}
 		}
-		fetched, err := s.Fetch(t.Context(), relay.FetchQuery{Rows: 10})
+		fetched, err := s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10})
 		if err != nil || len(fetched.Rows) != 2 {
 			t.Fatalf("fetched %d rows, %v", len(fetched.Rows), err)
 		}
-		ids := []relay.RowID{fetched.Rows[0].ID, fetched.Rows[1].ID}
+		ids := []storeapi.RowID{fetched.Rows[0].ID, fetched.Rows[1].ID}
 		resolve := func(ctx context.Context, query string) (last string, err error) {
-			_, err = s.Resolve(ctx, setup.names.Expand(outbox.MySQL, query), ids, func(_ relay.RowID, p []byte) error { last = string(p); return nil })
+			_, err = s.Resolve(ctx, setup.names.Expand(outbox.MySQL, query), ids, func(_ storeapi.RowID, p []byte) error { last = string(p); return nil })
 			return last, err
 		}
 		const asked = " FROM {{outbox}} o LEFT JOIN features f ON f.id = o.`key` WHERE o.id IN " + askedIDs
@@ -52,12 +53,12 @@ func TestResolve_BuildsPayloadsAndOnlyReads(t *testing.T) {
 			"DELETE FROM {{outbox}} WHERE id IN " + askedIDs:            {"READ ONLY", "only read"},
 			"SELECT s.id, 'x' FROM secrets s WHERE s.id IN " + askedIDs: {"denied", "SELECT"},
 		} {
-			if _, err := resolve(t.Context(), query); err == nil || !strings.Contains(err.Error(), want[0]) || !strings.Contains(relay.HintOf(err), want[1]) {
-				t.Errorf("%s: %v (hint: %s)", query, err, relay.HintOf(err))
+			if _, err := resolve(t.Context(), query); err == nil || !strings.Contains(err.Error(), want[0]) || !strings.Contains(errclass.HintOf(err), want[1]) {
+				t.Errorf("%s: %v (hint: %s)", query, err, errclass.HintOf(err))
 			}
 		}
 		_, err = resolve(t.Context(), "SELECT s.id, 'x' FROM secrets s WHERE s.id IN "+askedIDs)
-		if !relay.IsMisconfigured(err) {
+		if !errclass.IsMisconfigured(err) {
 			t.Errorf("a relay would take a missing privilege for an outage: %v", err)
 		}
 		eventually(t, "the hint for a slow query", func() bool { // on a slow machine the time may be over before it begins
@@ -67,9 +68,9 @@ func TestResolve_BuildsPayloadsAndOnlyReads(t *testing.T) {
 			if err == nil {
 				t.Fatal("a query outlived its context")
 			}
-			return strings.Contains(relay.HintOf(err), "faster")
+			return strings.Contains(errclass.HintOf(err), "faster")
 		})
-		if f, err := s.Fetch(t.Context(), relay.FetchQuery{Rows: 10}); err != nil || len(f.Rows) != 2 {
+		if f, err := s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10}); err != nil || len(f.Rows) != 2 {
 			t.Errorf("fetched %d rows after it, %v", len(f.Rows), err)
 		}
 	})
@@ -80,7 +81,7 @@ func TestResolve_UUIDs(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		s := newSetup(t, d, outbox.Names{}).open(t)
 		const uuid = "0190a1b2-c3d4-7e5f-8a6b-7c8d9eafb0c1"
-		id := relay.RowID{Hi: 0x0190a1b2c3d47e5f, Lo: 0x8a6b7c8d9eafb0c1}
+		id := storeapi.RowID{Hi: 0x0190a1b2c3d47e5f, Lo: 0x8a6b7c8d9eafb0c1}
 		for name, c := range map[string]struct{ typ, value, asked string }{
 			"texts": {"CHAR(36)", "'" + uuid + "'", askedUUIDs},
 			"other": {"CHAR(36) CHARACTER SET utf8mb4 COLLATE utf8mb4_unicode_ci", "'" + uuid + "'", askedUUIDs},
@@ -93,7 +94,7 @@ func TestResolve_UUIDs(t *testing.T) {
 				}
 			}
 			n := 0
-			_, err := s.ResolveUUIDs(t.Context(), "SELECT id, 'x' FROM "+name+" WHERE id IN "+c.asked, []relay.RowID{id}, func(got relay.RowID, p []byte) error {
+			_, err := s.ResolveUUIDs(t.Context(), "SELECT id, 'x' FROM "+name+" WHERE id IN "+c.asked, []storeapi.RowID{id}, func(got storeapi.RowID, p []byte) error {
 				if n++; got != id || string(p) != "x" {
 					t.Errorf("%s: row %x with %q", name, got, p)
 				}

@@ -13,10 +13,12 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // write commits events in one transaction.
@@ -30,7 +32,7 @@ func (s *setup) write(t testing.TB, events ...outbox.Event) {
 	must(t, errors.Join(w.Write(t.Context(), tx, events...), tx.Commit()))
 }
 
-func fetchRows(t testing.TB, s *Store, q relay.FetchQuery) relay.Fetched {
+func fetchRows(t testing.TB, s *Store, q storeapi.FetchQuery) storeapi.Fetched {
 	t.Helper()
 	q.Rows = max(q.Rows, 1000)
 	f, err := s.Fetch(t.Context(), q)
@@ -38,9 +40,9 @@ func fetchRows(t testing.TB, s *Store, q relay.FetchQuery) relay.Fetched {
 	return f
 }
 
-func settleRows(t testing.TB, s *Store, rows []relay.Row) {
+func settleRows(t testing.TB, s *Store, rows []storeapi.Row) {
 	t.Helper()
-	var batch relay.Settlement
+	var batch storeapi.Settlement
 	for _, r := range rows {
 		batch.Delivered = append(batch.Delivered, r.Ref)
 	}
@@ -57,12 +59,12 @@ func TestS08_IDsGoOnAfterARestart(t *testing.T) {
 	s := newSetup(t, newDatabase(t, server), outbox.Names{Prefix: "outbox"})
 	store := s.open(t)
 	s.write(t, outbox.Event{Topic: "t"}, outbox.Event{Topic: "t"}, outbox.Event{Topic: "t"})
-	rows := fetchRows(t, store, relay.FetchQuery{}).Rows
+	rows := fetchRows(t, store, storeapi.FetchQuery{}).Rows
 	settleRows(t, store, rows)
 	for _, restart := range []func(){server.Restart, func() { server.Kill(); server.Start() }} {
 		restart()
 		s.write(t, outbox.Event{Topic: "t"})
-		fresh := fetchRows(t, store, relay.FetchQuery{}).Rows
+		fresh := fetchRows(t, store, storeapi.FetchQuery{}).Rows
 		if len(fresh) != 1 || fresh[0].ID.Int() <= rows[len(rows)-1].ID.Int() {
 			t.Fatalf("after %d: %+v", rows[len(rows)-1].ID.Int(), fresh)
 		}
@@ -80,7 +82,7 @@ func TestS09_EachPollSeesWhatWasCommitted(t *testing.T) {
 	store := s.open(t)
 	for i := range 5 {
 		for range 3 {
-			if f := fetchRows(t, store, relay.FetchQuery{}); len(f.Rows) != i {
+			if f := fetchRows(t, store, storeapi.FetchQuery{}); len(f.Rows) != i {
 				t.Fatalf("%d rows, want %d", len(f.Rows), i)
 			}
 		}
@@ -102,14 +104,14 @@ func TestS14_S53_ClaimsAreBoundedAndDisjoint(t *testing.T) {
 		}
 		s.write(t, events...)
 		s.Exec(t, "UPDATE {{outbox}} SET queued_at = '2020-01-01', created_at = '2020-01-01'")
-		seen := map[relay.RowID]bool{}
-		var claim func(depth int) relay.Settlement
-		claim = func(depth int) relay.Settlement {
+		seen := map[storeapi.RowID]bool{}
+		var claim func(depth int) storeapi.Settlement
+		claim = func(depth int) storeapi.Settlement {
 			if depth == 3 {
-				return relay.Settlement{}
+				return storeapi.Settlement{}
 			}
 			store := s.open(t)
-			n, err := store.Compete(t.Context(), 10, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+			n, err := store.Compete(t.Context(), 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 				for _, r := range rows {
 					if seen[r.ID] {
 						t.Errorf("row %d was claimed twice", r.ID.Int())
@@ -121,7 +123,7 @@ func TestS14_S53_ClaimsAreBoundedAndDisjoint(t *testing.T) {
 			if n != 10 || err != nil {
 				t.Errorf("claim %d: %d rows of 10, %v", depth, n, err)
 			}
-			return relay.Settlement{}
+			return storeapi.Settlement{}
 		}
 		claim(0)
 	})
@@ -151,11 +153,11 @@ func TestS54_WritersMeetNoLockOfTheRelay(t *testing.T) {
 						return
 					default:
 					}
-					f := fetchRows(t, store, relay.FetchQuery{})
-					var batch relay.Settlement
+					f := fetchRows(t, store, storeapi.FetchQuery{})
+					var batch storeapi.Settlement
 					for i, r := range f.Rows {
 						if i%5 == 0 {
-							batch.Marks = append(batch.Marks, relay.Mark{Ref: r.Ref, Held: relay.HeldRetry, Attempts: 1})
+							batch.Marks = append(batch.Marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldRetry, Attempts: 1})
 						} else {
 							batch.Delivered = append(batch.Delivered, r.Ref)
 						}
@@ -189,14 +191,14 @@ func TestS54_SettleDoesNotWaitForAnOpenTransaction(t *testing.T) {
 		for range 3 {
 			s.write(t, outbox.Event{Topic: "t", Key: "a"}, outbox.Event{Topic: "t", Key: "b"}, outbox.Event{Topic: "t", Key: "c"})
 			open := s.Begin(t)
-			open.Insert(t, relay.Row{Key: relay.Key{Topic: "t", Key: "d"}})
-			rows := fetchRows(t, store, relay.FetchQuery{}).Rows
+			open.Insert(t, storeapi.Row{Key: storeapi.Key{Topic: "t", Key: "d"}})
+			rows := fetchRows(t, store, storeapi.FetchQuery{}).Rows
 			settleRows(t, store, rows[1:])
-			batch := relay.Settlement{Marks: []relay.Mark{{Ref: rows[0].Ref, Held: relay.HeldBlocked}}}
+			batch := storeapi.Settlement{Marks: []storeapi.Mark{{Ref: rows[0].Ref, Held: storeapi.HeldBlocked}}}
 			if _, err := store.Settle(t.Context(), batch); err != nil {
 				t.Fatal(err)
 			}
-			batch = relay.Settlement{Dead: []relay.Death{{Ref: rows[0].Ref, Class: "c", Cause: "c"}}}
+			batch = storeapi.Settlement{Dead: []storeapi.Death{{Ref: rows[0].Ref, Class: "c", Cause: "c"}}}
 			if _, err := store.Settle(t.Context(), batch); err != nil {
 				t.Fatal(err)
 			}
@@ -300,7 +302,7 @@ func TestS59_NothingIsCut(t *testing.T) {
 		if err := insert(strings.Repeat("é", 127), strings.Repeat("🔑", 256)); err != nil {
 			t.Error(err)
 		}
-		if f := fetchRows(t, s.open(t), relay.FetchQuery{}); len(f.Rows) != 1 || f.Rows[0].Key.Key != strings.Repeat("🔑", 256) {
+		if f := fetchRows(t, s.open(t), storeapi.FetchQuery{}); len(f.Rows) != 1 || f.Rows[0].Key.Key != strings.Repeat("🔑", 256) {
 			t.Errorf("%+v", f.Rows)
 		}
 	})
@@ -316,7 +318,7 @@ func TestS65_S67_S68_PayloadsArriveAsWritten(t *testing.T) {
 		for _, p := range payloads {
 			s.write(t, outbox.Event{Topic: "t", Payload: []byte(p)})
 		}
-		rows := fetchRows(t, s.open(t), relay.FetchQuery{}).Rows
+		rows := fetchRows(t, s.open(t), storeapi.FetchQuery{}).Rows
 		for i, p := range payloads {
 			if !bytes.Equal(rows[i].Payload, []byte(p)) || rows[i].Payload == nil {
 				t.Errorf("payload %q, want %q", rows[i].Payload, p)
@@ -336,10 +338,10 @@ func TestS51_AnyNamesInAnyDatabase(t *testing.T) {
 		two.write(t, outbox.Event{Topic: "t", Key: "two"})
 		for key, s := range map[string]*setup{"one": one, "two": two} {
 			store := s.open(t)
-			if _, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: key}, Claim: relay.ClaimLanes}); err != nil {
+			if _, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: key}, Claim: spec.ClaimLanes}); err != nil {
 				t.Error(err)
 			}
-			rows := fetchRows(t, store, relay.FetchQuery{}).Rows
+			rows := fetchRows(t, store, storeapi.FetchQuery{}).Rows
 			if len(rows) != 1 || rows[0].Key.Key != key {
 				t.Fatalf("outbox %s: %+v", key, rows)
 			}

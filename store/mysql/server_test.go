@@ -7,16 +7,16 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 func TestFacts_ServersThatCannotBeServed(t *testing.T) {
 	statements := facts{variables: map[string]string{"log_bin": "ON", "binlog_format": "STATEMENT"}}
-	if err := statements.unfit(); !relay.IsMisconfigured(err) || relay.HintOf(err) == "" {
+	if err := statements.unfit(); !errclass.IsMisconfigured(err) || errclass.HintOf(err) == "" {
 		t.Errorf("a log of statements: %v", err)
 	}
 	for _, value := range []string{"ON", "1", "NO_LOCK"} {
-		if err := (facts{variables: map[string]string{"read_only": value}}).unfit(); !errors.Is(err, errReadOnly) || relay.IsMisconfigured(err) {
+		if err := (facts{variables: map[string]string{"read_only": value}}).unfit(); !errors.Is(err, errReadOnly) || errclass.IsMisconfigured(err) {
 			t.Errorf("read_only=%s: %v", value, err)
 		}
 	}
@@ -47,8 +47,8 @@ func TestS44_S69_ErrorsAreClassed(t *testing.T) {
 		1040: "database: no connection left", 1114: "database: no space left", 1292: "database: statement refused",
 	} {
 		err := wrap("settle", &mysql.MySQLError{Number: number, Message: "near 'secret'"})
-		if relay.TroubleOf(err) != want || relay.IsMisconfigured(err) {
-			t.Errorf("%d: %q, want %q", number, relay.TroubleOf(err), want)
+		if errclass.TroubleOf(err) != want || errclass.IsMisconfigured(err) {
+			t.Errorf("%d: %q, want %q", number, errclass.TroubleOf(err), want)
 		}
 		if number == 1292 && strings.Contains(err.Error(), "secret") || !strings.Contains(err.Error(), "near") {
 			t.Errorf("want the server's text without the value: %v", err)

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // One connection uses one core of the server, which limits a drain. So two connections each move
@@ -28,15 +28,15 @@ const (
 )
 
 // overlap settles what it can of a large batch, and returns the delivered rows that are left.
-func (se *settler) overlap(ctx context.Context, c *conn, batch relay.Settlement, history bool) ([]relay.Ref, error) {
+func (se *settler) overlap(ctx context.Context, c *conn, batch storeapi.Settlement, history bool) ([]storeapi.Ref, error) {
 	if len(batch.Delivered) < overlapRows || len(batch.Dropped)+len(batch.Marks)+len(batch.Dead) > 0 {
 		return batch.Delivered, nil
 	}
 	rows := slices.Clone(batch.Delivered)
-	slices.SortFunc(rows, func(a, b relay.Ref) int { return byID(&a, &b) })
+	slices.SortFunc(rows, func(a, b storeapi.Ref) int { return byID(&a, &b) })
 	half := len(rows) / 2
-	lower, lowerOK := planRanges(relay.Settlement{Delivered: rows[:half]})
-	upper, upperOK := planRanges(relay.Settlement{Delivered: rows[half:]})
+	lower, lowerOK := planRanges(storeapi.Settlement{Delivered: rows[:half]})
+	upper, upperOK := planRanges(storeapi.Settlement{Delivered: rows[half:]})
 	if !lowerOK || !upperOK {
 		return rows, nil
 	}

@@ -6,9 +6,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // newOverlapFixture has a delivered batch of one key, whose rows are not in the order of their ids.
@@ -16,8 +17,8 @@ func newOverlapFixture(t *testing.T, d *database, rows int) rangeFixture {
 	s := newSetup(t, d, outbox.Names{})
 	f := rangeFixture{setup: s, store: s.open(t)}
 	s.write(t, slices.Repeat([]outbox.Event{{Topic: "orders", Key: "a", Payload: []byte("{}")}}, rows)...)
-	fetchRows(t, f.store, relay.FetchQuery{Rows: 1}) // the store learns the size of a row
-	for _, r := range slices.Backward(fetchRows(t, f.store, relay.FetchQuery{Rows: rows}).Rows) {
+	fetchRows(t, f.store, storeapi.FetchQuery{Rows: 1}) // the store learns the size of a row
+	for _, r := range slices.Backward(fetchRows(t, f.store, storeapi.FetchQuery{Rows: rows}).Rows) {
 		f.batch.Delivered = append(f.batch.Delivered, r.Ref)
 	}
 	if len(f.batch.Delivered) != rows {
@@ -84,7 +85,7 @@ func TestOverlap_SettlesWhatOneConnectionWould(t *testing.T) {
 				f := newOverlapFixture(t, d, overlapRows)
 				f.Exec(t, bind("ALTER TABLE {{delivered}} ADD CHECK (id <> ?)", f.lowest(n)))
 				got, err := f.store.Settle(t.Context(), f.batch)
-				if err != nil || got.Missed != 0 || !errors.Is(got.History, relay.ErrNoHistory) {
+				if err != nil || got.Missed != 0 || !errors.Is(got.History, errclass.ErrNoHistory) {
 					t.Errorf("%+v, %v", got, err)
 				}
 				f.expect(t, 0, n/(overlapRows/2)*(overlapRows/2))

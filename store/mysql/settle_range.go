@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
@@ -19,15 +19,15 @@ const minRange = 64
 // changes nothing unless it has locked every row with its expected event id and generation.
 type rangeSettlement struct {
 	// ranges each have consecutive ids, one generation and one digest.
-	ranges [][]*relay.Ref
+	ranges [][]*storeapi.Ref
 	// singles are the other rows. They include the row after each range: InnoDB also locks the
 	// record that ends a scan, which could otherwise be a writer's uncommitted row.
-	singles []*relay.Ref
+	singles []*storeapi.Ref
 	rows    int
 }
 
 // planRanges reports false unless the batch has only delivered rows, at least half of them in ranges.
-func planRanges(batch relay.Settlement) (rangeSettlement, bool) {
+func planRanges(batch storeapi.Settlement) (rangeSettlement, bool) {
 	if len(batch.Delivered) <= minRange || len(batch.Dropped)+len(batch.Marks)+len(batch.Dead) > 0 {
 		return rangeSettlement{}, false
 	}
@@ -87,13 +87,13 @@ func (p rangeSettlement) runAt(ctx context.Context, c *conn, sql *queries, histo
 
 // inRange is the condition for the rows of a range. The generation also keeps the primary key
 // from counting as a covering index, which the server may scan whole despite FORCE INDEX.
-func inRange(rows []*relay.Ref) rawSQL {
+func inRange(rows []*storeapi.Ref) rawSQL {
 	first, last := rows[0], rows[len(rows)-1]
 	return rawSQL(bind("o.id BETWEEN ? AND ? AND o.generation = ?", first.ID.Int(), last.ID.Int(), int64(rules.Saturate(first.Generation))))
 }
 
 // hasDigest is the condition for the copies of one branch, or "" for other rows.
-func hasDigest(r *relay.Ref) rawSQL {
+func hasDigest(r *storeapi.Ref) rawSQL {
 	if r.Digest == 0 {
 		return ""
 	}
@@ -101,7 +101,7 @@ func hasDigest(r *relay.Ref) rawSQL {
 }
 
 // eventIDs concatenates the event ids. The string is binary, so SUBSTRING takes constant time.
-func eventIDs(rows []*relay.Ref) rawSQL {
+func eventIDs(rows []*storeapi.Ref) rawSQL {
 	var b strings.Builder
 	b.Grow(36*len(rows) + len("_binary''"))
 	b.WriteString("_binary'")

@@ -7,27 +7,28 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestPlanRanges(t *testing.T) {
-	refs := func(first, n, generation int) (out []relay.Ref) {
+	refs := func(first, n, generation int) (out []storeapi.Ref) {
 		for i := range n {
-			out = append(out, relay.Ref{ID: relay.IntID(int64(first + i)), Generation: generation})
+			out = append(out, storeapi.Ref{ID: storeapi.IntID(int64(first + i)), Generation: generation})
 		}
 		return out
 	}
 	for name, c := range map[string]struct {
-		batch relay.Settlement
+		batch storeapi.Settlement
 		want  []run
 	}{
-		"gaps":        {relay.Settlement{Delivered: slices.Concat(refs(201, 100, 0), refs(150, 3, 0), refs(1, 100, 0))}, []run{{1, 99}, {201, 299}}},
-		"generations": {relay.Settlement{Delivered: slices.Concat(refs(1, 100, 0), refs(101, 100, 1))}, []run{{1, 99}, {101, 199}}},
-		"short runs":  {batch: relay.Settlement{Delivered: slices.Concat(refs(1, 60, 0), refs(101, 60, 0), refs(201, 70, 0))}},
-		"repeated id": {batch: relay.Settlement{Delivered: slices.Concat(refs(1, 200, 0), refs(100, 1, 1))}},
-		"mark":        {batch: relay.Settlement{Delivered: refs(1, 100, 0), Marks: make([]relay.Mark, 1)}},
-		"dead letter": {batch: relay.Settlement{Delivered: refs(1, 100, 0), Dead: make([]relay.Death, 1)}},
+		"gaps":        {storeapi.Settlement{Delivered: slices.Concat(refs(201, 100, 0), refs(150, 3, 0), refs(1, 100, 0))}, []run{{1, 99}, {201, 299}}},
+		"generations": {storeapi.Settlement{Delivered: slices.Concat(refs(1, 100, 0), refs(101, 100, 1))}, []run{{1, 99}, {101, 199}}},
+		"short runs":  {batch: storeapi.Settlement{Delivered: slices.Concat(refs(1, 60, 0), refs(101, 60, 0), refs(201, 70, 0))}},
+		"repeated id": {batch: storeapi.Settlement{Delivered: slices.Concat(refs(1, 200, 0), refs(100, 1, 1))}},
+		"mark":        {batch: storeapi.Settlement{Delivered: refs(1, 100, 0), Marks: make([]storeapi.Mark, 1)}},
+		"dead letter": {batch: storeapi.Settlement{Delivered: refs(1, 100, 0), Dead: make([]storeapi.Death, 1)}},
 	} {
 		plan, ok := planRanges(c.batch)
 		var got []run
@@ -47,7 +48,7 @@ type rangeFixture struct {
 	*setup
 	store  *Store
 	writer *sql.Tx
-	batch  relay.Settlement
+	batch  storeapi.Settlement
 }
 
 func newRangeFixture(t *testing.T, d *database) rangeFixture {
@@ -62,7 +63,7 @@ func newRangeFixture(t *testing.T, d *database) rangeFixture {
 		s.write(t, slices.Repeat([]outbox.Event{{Topic: "orders", Key: "a", Payload: []byte("{}")}}, 100)...)
 		f.inWriter(t, insert)
 	}
-	for _, r := range fetchRows(t, f.store, relay.FetchQuery{Rows: 1000}).Rows {
+	for _, r := range fetchRows(t, f.store, storeapi.FetchQuery{Rows: 1000}).Rows {
 		f.batch.Delivered = append(f.batch.Delivered, r.Ref)
 	}
 	return f
@@ -141,7 +142,7 @@ func TestRangeSettlement_GoesOnWithoutAnUnwritableHistory(t *testing.T) {
 		// The last row fails, after the ranges have been moved.
 		f.Exec(t, bind("ALTER TABLE {{delivered}} ADD CHECK (id <> ?)", f.batch.Delivered[199].ID.Int()))
 		got, err := f.store.Settle(t.Context(), f.batch)
-		if err != nil || got.Missed != 0 || !errors.Is(got.History, relay.ErrNoHistory) {
+		if err != nil || got.Missed != 0 || !errors.Is(got.History, errclass.ErrNoHistory) {
 			t.Errorf("%+v, %v", got, err)
 		}
 		f.expect(t, 0, 0)
@@ -154,7 +155,7 @@ func TestSettle_OnlyItsOwnMissingPrivilegeCostsTheHistory(t *testing.T) {
 		s := newSetup(t, d, outbox.Names{Prefix: "denied_history"})
 		store := s.open(t)
 		s.write(t, outbox.Event{Topic: "orders", Key: "a", Payload: []byte("{}")})
-		batch := relay.Settlement{Delivered: []relay.Ref{fetchRows(t, store, relay.FetchQuery{Rows: 1}).Rows[0].Ref}}
+		batch := storeapi.Settlement{Delivered: []storeapi.Ref{fetchRows(t, store, storeapi.FetchQuery{Rows: 1}).Rows[0].Ref}}
 
 		s.Exec(t, "REVOKE DELETE ON {{outbox}} FROM "+account(s.relayUser))
 		failure := store.db.on(t.Context(), work, func(ctx context.Context, c *conn) error {
@@ -170,7 +171,7 @@ func TestSettle_OnlyItsOwnMissingPrivilegeCostsTheHistory(t *testing.T) {
 
 		s.Exec(t, "GRANT DELETE ON {{outbox}} TO "+account(s.relayUser))
 		s.Exec(t, "REVOKE INSERT ON {{delivered}} FROM "+account(s.relayUser))
-		if got, err := store.Settle(t.Context(), batch); err != nil || got.Missed != 0 || !errors.Is(got.History, relay.ErrNoHistory) {
+		if got, err := store.Settle(t.Context(), batch); err != nil || got.Missed != 0 || !errors.Is(got.History, errclass.ErrNoHistory) {
 			t.Errorf("without INSERT on the history: %+v, %v", got, err)
 		}
 	})

@@ -3,7 +3,8 @@ package mysql
 import (
 	"strings"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -60,14 +61,14 @@ func (sp *splitter) findBefore(rows []branches.Row, byKey bool, into branches.Ea
 	if len(keys.Keys) == 0 {
 		return nil
 	}
-	ids := make([]relay.RowID, len(rows))
-	for i, row := range rules.LockOrder(rows, func(r *branches.Row) *relay.Ref { return &r.Ref }) {
+	ids := make([]storeapi.RowID, len(rows))
+	for i, row := range rules.LockOrder(rows, func(r *branches.Row) *storeapi.Ref { return &r.Ref }) {
 		ids[i] = row.ID
 	}
 	note := func(v row) error {
 		for _, id := range v[2:] {
 			if id != nil {
-				into.Note(relay.Key{Topic: text(v[0]), Key: text(v[1])}, integer(id))
+				into.Note(storeapi.Key{Topic: text(v[0]), Key: text(v[1])}, integer(id))
 			}
 		}
 		return nil
@@ -76,10 +77,10 @@ func (sp *splitter) findBefore(rows []branches.Row, byKey bool, into branches.Ea
 	if byKey {
 		return []statement{{bind(sp.db.sql.earlierOfKeys, named, named, last), note}}
 	}
-	var lanes relay.Lanes
+	var lanes driver.Lanes
 	highest := map[string]int64{}
 	for i, k := range keys.Keys {
-		lanes.Add(relay.LaneOf(k.Key, [16]byte{}))
+		lanes.Add(storeapi.LaneOf(k.Key, [16]byte{}))
 		highest[k.Topic] = max(highest[k.Topic], keys.Last[i].Int())
 	}
 	var topics, fronts []string

@@ -7,18 +7,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // splitOfAll records the branches a and b for the topic t, and returns the split of all rows.
-func splitOfAll(t *testing.T, store *Store) relay.Split {
+func splitOfAll(t *testing.T, store *Store) storeapi.Split {
 	t.Helper()
-	split := relay.Split{Topic: "t", Branches: []string{"a", "b"}}
+	split := storeapi.Split{Topic: "t", Branches: []string{"a", "b"}}
 	_, err := store.SetBranches(t.Context(), "t", split.Branches)
 	must(t, err)
-	for _, r := range fetchRows(t, store, relay.FetchQuery{}).Rows {
-		split.Rows = append(split.Rows, relay.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
+	for _, r := range fetchRows(t, store, storeapi.FetchQuery{}).Rows {
+		split.Rows = append(split.Rows, storeapi.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
 	}
 	return split
 }
@@ -63,7 +63,7 @@ func TestSplit_InsertsInBulkAndCostsAPeekNoRoundTrip(t *testing.T) {
 			_, err := store.Split(t.Context(), split)
 			must(t, err)
 		})
-		f := fetchRows(t, store, relay.FetchQuery{Peek: true})
+		f := fetchRows(t, store, storeapi.FetchQuery{Peek: true})
 		if trips := store.topics.trips.Load(); inserts != 1 || len(f.Rows) != 200 || len(f.Paused) != 1 || trips != 1 {
 			t.Errorf("%d inserts; a peek has %d rows and the controls %v after %d round trips", inserts, len(f.Rows), f.Paused, trips)
 		}

@@ -8,11 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // A server that becomes read-only, as the old primary of a failover does, is named as
@@ -27,15 +30,15 @@ func TestStore_NamesAReadOnlyServer(t *testing.T) {
 		url := c.URL
 		c.URLFunc = func(context.Context) (string, error) { connections.Add(1); return url, nil }
 	})
-	f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "me"}, Claim: relay.ClaimLanes})
+	f, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "me"}, Claim: spec.ClaimLanes})
 	must(t, err)
 	s.write(t, outbox.Event{Topic: "t"})
-	rows := fetchRows(t, store, relay.FetchQuery{}).Rows
+	rows := fetchRows(t, store, storeapi.FetchQuery{}).Rows
 	server.Exec(t, "SET GLOBAL read_only = 1")
 	for what, do := range map[string]func() error{
-		"fetch": func() error { _, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 1}); return err },
+		"fetch": func() error { _, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1}); return err },
 		"settle": func() error {
-			_, err := store.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}})
+			_, err := store.Settle(t.Context(), storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}})
 			return err
 		},
 		"renew": func() error { _, err := store.Renew(t.Context(), f, nil); return err },
@@ -44,8 +47,8 @@ func TestStore_NamesAReadOnlyServer(t *testing.T) {
 		before := int64(0)
 		for range 2 {
 			before = connections.Load()
-			if err := do(); relay.TroubleOf(err) != "database: read-only" || relay.IsMisconfigured(err) {
-				t.Errorf("%s: %q, %v", what, relay.TroubleOf(err), err)
+			if err := do(); errclass.TroubleOf(err) != "database: read-only" || errclass.IsMisconfigured(err) {
+				t.Errorf("%s: %q, %v", what, errclass.TroubleOf(err), err)
 			}
 		}
 		if connections.Load() == before {
@@ -53,7 +56,7 @@ func TestStore_NamesAReadOnlyServer(t *testing.T) {
 		}
 	}
 	server.Exec(t, "SET GLOBAL read_only = 0")
-	settleRows(t, store, fetchRows(t, store, relay.FetchQuery{}).Rows)
+	settleRows(t, store, fetchRows(t, store, storeapi.FetchQuery{}).Rows)
 }
 
 // A password that is rotated reaches the next connection, and TLS is checked as asked.
@@ -68,7 +71,7 @@ func TestStore_TLSAndARotatedPassword(t *testing.T) {
 	url = strings.Replace(url, testenv.Password, "another", 1)
 	server.Restart()
 	s.write(t, outbox.Event{Topic: "t"})
-	settleRows(t, store, fetchRows(t, store, relay.FetchQuery{}).Rows)
+	settleRows(t, store, fetchRows(t, store, storeapi.FetchQuery{}).Rows)
 	if _, err := s.store(t, func(c *Config) { c.URL = server.URL(s.relayUser, s.database.name) + "?ssl-mode=VERIFY_IDENTITY" }).Open(t.Context()); err == nil {
 		t.Error("a certificate of an unknown authority was taken")
 	}
@@ -85,14 +88,14 @@ func TestFetch_ManyTopicsWithNothingToSend(t *testing.T) {
 			events[i] = outbox.Event{Topic: fmt.Sprint(i), AvailableAt: time.Now().Add(time.Hour)}
 		}
 		s.write(t, events...)
-		for fetches := 1; fetchRows(t, store, relay.FetchQuery{}).More; fetches++ {
+		for fetches := 1; fetchRows(t, store, storeapi.FetchQuery{}).More; fetches++ {
 			if fetches == 10 {
 				t.Fatal("there is more for ever")
 			}
 		}
 		s.write(t, outbox.Event{Topic: "7"})
 		for fetches := 1; ; fetches++ {
-			if f := fetchRows(t, store, relay.FetchQuery{}); len(f.Rows) == 1 {
+			if f := fetchRows(t, store, storeapi.FetchQuery{}); len(f.Rows) == 1 {
 				break
 			} else if fetches == 10 {
 				t.Fatal("a row was not found")
@@ -115,7 +118,7 @@ func TestFetch_LearnsHowLargeRowsAre(t *testing.T) {
 	before := int64(0)
 	for range 3 {
 		before = connections.Load()
-		if f := fetchRows(t, store, relay.FetchQuery{Bytes: 5 << 20}); len(f.Rows) != 1 || !f.More {
+		if f := fetchRows(t, store, storeapi.FetchQuery{Bytes: 5 << 20}); len(f.Rows) != 1 || !f.More {
 			t.Fatalf("%d rows, more %t", len(f.Rows), f.More)
 		}
 	}
@@ -131,11 +134,11 @@ func TestFetch_FindsIDsThatCameAgain(t *testing.T) {
 		s.Exec(t, "TRUNCATE TABLE {{outbox}}")
 		store := s.open(t)
 		s.write(t, outbox.Event{Topic: "t"}, outbox.Event{Topic: "t"}, outbox.Event{Topic: "t"})
-		settleRows(t, store, fetchRows(t, store, relay.FetchQuery{}).Rows)
+		settleRows(t, store, fetchRows(t, store, storeapi.FetchQuery{}).Rows)
 		s.Exec(t, "TRUNCATE TABLE {{outbox}}")
 		s.write(t, outbox.Event{Topic: "t"}, outbox.Event{Topic: "t"})
 		for range 2 {
-			if f := fetchRows(t, store, relay.FetchQuery{}); len(f.Rows) != 2 {
+			if f := fetchRows(t, store, storeapi.FetchQuery{}); len(f.Rows) != 2 {
 				t.Fatalf("%d rows of 2", len(f.Rows))
 			}
 		}
@@ -181,13 +184,13 @@ func TestSettle_ManyLongErrors(t *testing.T) {
 		s := newSetup(t, d, outbox.Names{})
 		store := s.open(t)
 		fill(t, s, 1500, 1500, 1)
-		var batch relay.Settlement
-		for i, r := range fetchRows(t, store, relay.FetchQuery{Rows: 1500}).Rows {
+		var batch storeapi.Settlement
+		for i, r := range fetchRows(t, store, storeapi.FetchQuery{Rows: 1500}).Rows {
 			cause := fmt.Sprint(i) + strings.Repeat("x", 1000)
 			if i%2 == 0 {
-				batch.Marks = append(batch.Marks, relay.Mark{Ref: r.Ref, Held: relay.HeldRetry, Attempts: 1, Error: cause})
+				batch.Marks = append(batch.Marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldRetry, Attempts: 1, Error: cause})
 			} else {
-				batch.Dead = append(batch.Dead, relay.Death{Ref: r.Ref, Class: "permanent", Cause: cause})
+				batch.Dead = append(batch.Dead, storeapi.Death{Ref: r.Ref, Class: "permanent", Cause: cause})
 			}
 		}
 		if out, err := store.Settle(t.Context(), batch); err != nil || out.Missed != 0 || len(batch.Dead) == 0 {

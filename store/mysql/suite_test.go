@@ -3,10 +3,10 @@ package mysql
 import (
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // Each case has an outbox of its own beside the others'. CI runs the suite on MySQL, because it

@@ -10,12 +10,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
-	"github.com/postrider/postrider/store/storetest"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 const insertEvent = "INSERT INTO {{outbox}} (topic, payload) VALUES ('t', 'x')"
@@ -102,9 +106,9 @@ func startTail(t *testing.T, store *Store, timeout time.Duration) *tailing {
 	l := &tailing{started: make(chan struct{}), waiting: make(chan error, 1), ended: make(chan error, 1)}
 	var running sync.WaitGroup
 	running.Go(func() {
-		l.ended <- store.Tail(ctx, relay.Tail{
+		l.ended <- store.Tail(ctx, storeapi.Tail{
 			Bytes: 1, Timeout: timeout, Ring: func() { l.rings.Add(1) },
-			Started: func(relay.Stream) { close(l.started) },
+			Started: func(storeapi.Stream) { close(l.started) },
 			Waiting: func(why error) {
 				select {
 				case l.waiting <- why:
@@ -156,8 +160,8 @@ func (l *tailing) rung(t *testing.T, what string, n int64) {
 
 func wantObstacle(t *testing.T, err error, kind, text string) {
 	t.Helper()
-	if relay.TroubleOf(err) != kind || !strings.Contains(fmt.Sprint(err, " ", relay.HintOf(err)), text) {
-		t.Fatalf("%v (%s, hint %q), want %s with %q", err, relay.TroubleOf(err), relay.HintOf(err), kind, text)
+	if errclass.TroubleOf(err) != kind || !strings.Contains(fmt.Sprint(err, " ", errclass.HintOf(err)), text) {
+		t.Fatalf("%v (%s, hint %q), want %s with %q", err, errclass.TroubleOf(err), errclass.HintOf(err), kind, text)
 	}
 }
 
@@ -170,10 +174,10 @@ type tailingRelay struct {
 func startRelay(t *testing.T, store *Store) tailingRelay {
 	t.Helper()
 	broker := memory.NewBroker(memory.ServerConfig{})
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "shop", Store: store, Read: relay.ReadTail, PollInterval: time.Hour}},
-		Brokers:   map[string]relay.Broker{"default": broker},
-		Routes:    []relay.Route{{Topic: "*"}},
+	r, err := relay.New(spec.Config{
+		Databases: []spec.Database{{Name: "shop", Store: store, Read: spec.ReadTail, PollInterval: time.Hour}},
+		Brokers:   map[string]driver.Broker{"default": broker},
+		Routes:    []spec.Route{{Topic: "*"}},
 	})
 	must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -183,7 +187,7 @@ func startRelay(t *testing.T, store *Store) tailingRelay {
 	return tailingRelay{r, broker}
 }
 
-func (r tailingRelay) status(t *testing.T) relay.DatabaseStatus {
+func (r tailingRelay) status(t *testing.T) spec.DatabaseStatus {
 	return r.Status(t.Context()).Databases[0]
 }
 

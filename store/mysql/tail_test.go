@@ -10,12 +10,12 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/mysql/internal/binlog"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // The rings are counted from the start, so one too many fails every later step.
@@ -27,9 +27,9 @@ func TestTail_RingsForInsertsIntoTheOutboxOnly(t *testing.T) {
 			"CREATE TRIGGER ordered AFTER INSERT ON orders FOR EACH ROW "+insertEvent, insertEvent)
 		store := s.open(t)
 		l, second := tail(t, store), tail(t, store)
-		f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 10, Bytes: 1 << 20})
+		f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10, Bytes: 1 << 20})
 		must(t, err)
-		if _, err := store.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{f.Rows[0].Ref}}); err != nil {
+		if _, err := store.Settle(t.Context(), storeapi.Settlement{Delivered: []storeapi.Ref{f.Rows[0].Ref}}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -254,7 +254,7 @@ func testHeartbeats(t *testing.T, s *setup) {
 }
 
 func testFilter(t *testing.T, s *setup) {
-	err := s.open(t).TailTable(t.Context(), relay.Tail{Timeout: storetest.Patience}, outbox.Publication{Schema: "unlogged", Table: "events"})
+	err := s.open(t).TailTable(t.Context(), storeapi.Tail{Timeout: storetest.Patience}, outbox.Publication{Schema: "unlogged", Table: "events"})
 	wantObstacle(t, err, "binlog filter", "binlog-ignore-db")
 }
 

@@ -9,8 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // manyTopics inserts a row of the key "k" into each of n topics that sort before "healthy".
@@ -47,11 +48,11 @@ func counted(t *testing.T, store *Store, variables string, do func()) int {
 // claimedTopics makes a claim that settles nothing.
 func claimedTopics(t *testing.T, store *Store, without []string) (topics []string) {
 	t.Helper()
-	_, err := store.Compete(t.Context(), 500, without, func(_ context.Context, rows []relay.Row) relay.Settlement {
+	_, err := store.Compete(t.Context(), 500, without, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		for _, r := range rows {
 			topics = append(topics, r.Topic)
 		}
-		return relay.Settlement{}
+		return storeapi.Settlement{}
 	})
 	must(t, err)
 	return topics
@@ -65,7 +66,7 @@ func TestManyTopics_BlockedAndScheduledOnesAreNotRead(t *testing.T) {
 		s.manyTopics(t, 3000, "NULL, '2999-01-01'")
 		s.write(t, outbox.Event{Topic: "healthy"})
 		read := counted(t, store, "Handler_read%", func() {
-			if f := fetchRows(t, store, relay.FetchQuery{}); len(f.Rows) != 1 || f.More {
+			if f := fetchRows(t, store, storeapi.FetchQuery{}); len(f.Rows) != 1 || f.More {
 				t.Errorf("fetched %d rows, more %t", len(f.Rows), f.More)
 			}
 			if got := claimedTopics(t, store, nil); len(got) != 1 {
@@ -78,8 +79,8 @@ func TestManyTopics_BlockedAndScheduledOnesAreNotRead(t *testing.T) {
 
 		s.Exec(t, "UPDATE {{outbox}} SET held = 'behind' WHERE topic = 'healthy'")
 		selects := counted(t, store, "Com_select", func() {
-			keys, next, err := store.HeldKeys(t.Context(), relay.Key{}, 500)
-			if must(t, err); len(keys) != 1 || keys[0].Topic != "healthy" || next != (relay.Key{}) {
+			keys, next, err := store.HeldKeys(t.Context(), storeapi.Key{}, 500)
+			if must(t, err); len(keys) != 1 || keys[0].Topic != "healthy" || next != (storeapi.Key{}) {
 				t.Errorf("held keys %v, next %v", keys, next)
 			}
 		})
@@ -96,16 +97,16 @@ func TestManyTopics_UnwantedRowsHideNoTopic(t *testing.T) {
 				s := newSetup(t, d, outbox.Names{})
 				store := s.open(t)
 				topics := s.manyTopics(t, n, "NULL, NULL")
-				var ids []relay.RowID
+				var ids []storeapi.RowID
 				must(t, store.db.run(t.Context(), work, store.db.cfg.expand("SELECT id FROM {{outbox}} ORDER BY id"), func(v row) error {
-					ids = append(ids, relay.IntID(integer(v[0])))
+					ids = append(ids, storeapi.IntID(integer(v[0])))
 					return nil
 				}))
 				s.write(t, outbox.Event{Topic: "healthy", Key: "other"})
-				var lanes relay.Lanes
-				lanes.Add(relay.LaneOf("other", outbox.ID{}))
-				for name, q := range map[string]relay.FetchQuery{"paused": {Without: topics}, "in flight": {Skip: ids}, "other lanes": {Lanes: &lanes}} {
-					var f relay.Fetched
+				var lanes driver.Lanes
+				lanes.Add(storeapi.LaneOf("other", outbox.ID{}))
+				for name, q := range map[string]storeapi.FetchQuery{"paused": {Without: topics}, "in flight": {Skip: ids}, "other lanes": {Lanes: &lanes}} {
+					var f storeapi.Fetched
 					selects := counted(t, store, "Com_select", func() { f = fetchRows(t, store, q) })
 					if len(f.Rows) != 1 || f.Rows[0].Topic != "healthy" || f.More || selects > 12 {
 						t.Errorf("%s: %d rows in %d statements, more %t", name, len(f.Rows), selects, f.More)
@@ -126,7 +127,7 @@ func TestManyTopics_TakeTurns(t *testing.T) {
 		topics := s.manyTopics(t, 2*maxTopics+50, "NULL, NULL")
 		fetched, claimed := map[string]bool{}, map[string]bool{}
 		for range 3 {
-			for _, r := range fetchRows(t, store, relay.FetchQuery{Rows: len(topics) / 3}).Rows {
+			for _, r := range fetchRows(t, store, storeapi.FetchQuery{Rows: len(topics) / 3}).Rows {
 				fetched[r.Topic] = true
 			}
 			for _, topic := range claimedTopics(t, store, nil) {
@@ -148,10 +149,10 @@ func TestManyTopics_APausedBacklogIsNotRead(t *testing.T) {
 		s.write(t, outbox.Event{Topic: "healthy"})
 		s.Exec(t, "ANALYZE TABLE {{outbox}}")
 		read := counted(t, store, "Handler_read%", func() {
-			if f := fetchRows(t, store, relay.FetchQuery{Without: []string{"bench"}}); len(f.Rows) != 1 {
+			if f := fetchRows(t, store, storeapi.FetchQuery{Without: []string{"bench"}}); len(f.Rows) != 1 {
 				t.Errorf("fetched %d rows", len(f.Rows))
 			}
-			_, _, err := store.HeldKeys(t.Context(), relay.Key{}, 500)
+			_, _, err := store.HeldKeys(t.Context(), storeapi.Key{}, 500)
 			must(t, err)
 		})
 		if read > 5000 {
@@ -168,11 +169,11 @@ func TestHeldKeys_PagesWithinAndAcrossTopics(t *testing.T) {
 		s.manyTopics(t, each, "'behind', NULL")
 		s.Exec(t, "INSERT INTO {{outbox}} (topic, `key`, held) SELECT 'customer.3', topic, held FROM {{outbox}}")
 		for _, limit := range []int{170, 3 * each} {
-			var all []relay.Key
-			for after := (relay.Key{}); ; {
+			var all []storeapi.Key
+			for after := (storeapi.Key{}); ; {
 				keys, next, err := store.HeldKeys(t.Context(), after, limit)
 				must(t, err)
-				if all, after = append(all, keys...), next; next == (relay.Key{}) {
+				if all, after = append(all, keys...), next; next == (storeapi.Key{}) {
 					break
 				}
 			}
@@ -198,8 +199,8 @@ func TestManyTopics_RowsInFlightAddLittleToAFetch(t *testing.T) {
 					events[i].Topic = fmt.Sprint("customer.", topicOf(i))
 				}
 				s.write(t, events...)
-				q := relay.FetchQuery{Rows: rows / 2}
-				var f relay.Fetched
+				q := storeapi.FetchQuery{Rows: rows / 2}
+				var f storeapi.Fetched
 				fetch := func() { f = fetchRows(t, store, q) }
 				alone := counted(t, store, "Bytes_received", fetch)
 				q.Skip = sortedIDs(f.Rows)
@@ -219,11 +220,11 @@ func TestManyTopics_RowsInFlightAddLittleToAFetch(t *testing.T) {
 	})
 }
 
-func sortedIDs(rows []relay.Row, more ...relay.RowID) []relay.RowID {
+func sortedIDs(rows []storeapi.Row, more ...storeapi.RowID) []storeapi.RowID {
 	ids := slices.Clone(more)
 	for _, r := range rows {
 		ids = append(ids, r.ID)
 	}
-	slices.SortFunc(ids, func(a, b relay.RowID) int { return cmp.Compare(a.Int(), b.Int()) })
+	slices.SortFunc(ids, func(a, b storeapi.RowID) int { return cmp.Compare(a.Int(), b.Int()) })
 	return ids
 }

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // waker wakes a quiet relay when the server commits anything (commits.go).
@@ -40,15 +40,15 @@ const (
 func restAfter(quiet time.Duration) time.Duration { return min(commitRest+quiet/32, longestRest) }
 
 var (
-	errNoDoorbell = fmt.Errorf("with the doorbell off, the outbox %w", ability.ErrPollingOnly)
-	errNoGTIDs    = relay.Hint(fmt.Errorf("a server without a binary log and GTIDs of its own %w", ability.ErrPollingOnly),
+	errNoDoorbell = fmt.Errorf("with the doorbell off, the outbox %w", storeapi.ErrPollingOnly)
+	errNoGTIDs    = errclass.Hint(fmt.Errorf("a server without a binary log and GTIDs of its own %w", storeapi.ErrPollingOnly),
 		"turn on log_bin and, on MySQL, gtid_mode, and restart the relays; in a replication group or a Percona XtraDB Cluster use read: tail; or set doorbell: off")
-	errRationed = relay.Hint(fmt.Errorf("under max_user_connections, an outbox without its own max_connections %w", ability.ErrPollingOnly),
+	errRationed = errclass.Hint(fmt.Errorf("under max_user_connections, an outbox without its own max_connections %w", storeapi.ErrPollingOnly),
 		"set max_connections in the relay's databases, so that all relays stay within the user's limit; or set doorbell: off")
-	errElsewhere = fmt.Errorf("an address that leads to several servers %w", ability.ErrPollingOnly)
+	errElsewhere = fmt.Errorf("an address that leads to several servers %w", storeapi.ErrPollingOnly)
 )
 
-// Listen implements relay.Waker. It needs no privilege, but the server must write a binary log with
+// Listen implements storeapi.Waker. It needs no privilege, but the server must write a binary log with
 // GTIDs. It has a connection only for a minute after an event.
 func (s *Store) Listen(ctx context.Context, ring func()) error {
 	for w := s.waker; ; {
@@ -76,17 +76,17 @@ func (s *Store) Listen(ctx context.Context, ring func()) error {
 	}
 }
 
-// Arm implements relay.Waker. It has nothing to do, because the arming by a fetch does not expire.
+// Arm implements storeapi.Waker. It has nothing to do, because the arming by a fetch does not expire.
 func (s *Store) Arm(context.Context) error { return nil }
 
 // fetched is told of each fetch, and reports whether that has armed the waker.
-func (w *waker) fetched(q relay.FetchQuery, f *relay.Fetched) bool {
+func (w *waker) fetched(q storeapi.FetchQuery, f *storeapi.Fetched) bool {
 	if len(f.Rows)+len(f.Closed) > 0 {
 		w.lastEvent.Store(new(time.Now()))
 		w.armed.Store(false)
 		return false
 	}
-	if q.Lanes != nil && *q.Lanes != relay.AllLanes { // a ring would cost each relay a whole fetch
+	if q.Lanes != nil && *q.Lanes != storeapi.AllLanes { // a ring would cost each relay a whole fetch
 		w.armed.Store(false)
 		return false
 	}

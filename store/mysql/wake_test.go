@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // listening is a running Listen of a store with the least privileges.
@@ -45,12 +45,12 @@ func listen(t *testing.T, d *database) *listening {
 }
 
 func (l *listening) arm(t *testing.T) bool {
-	return fetchRows(t, l.opened, relay.FetchQuery{Arm: time.Second}).Armed
+	return fetchRows(t, l.opened, storeapi.FetchQuery{Arm: time.Second}).Armed
 }
 
 func (l *listening) deliver(t *testing.T) {
 	l.Exec(t, insertEvent)
-	settleRows(t, l.opened, fetchRows(t, l.opened, relay.FetchQuery{}).Rows)
+	settleRows(t, l.opened, fetchRows(t, l.opened, storeapi.FetchQuery{}).Rows)
 }
 
 func (l *listening) ringsAfter(t *testing.T, what string, do func()) {
@@ -71,11 +71,11 @@ func TestListen_WatchesOnlyAfterAnEvent(t *testing.T) {
 			t.Error("an outbox without events is watched")
 		}
 		l.deliver(t)
-		if fetchRows(t, l.opened, relay.FetchQuery{Arm: time.Second, Lanes: &relay.Lanes{7}}).Armed {
+		if fetchRows(t, l.opened, storeapi.FetchQuery{Arm: time.Second, Lanes: &driver.Lanes{7}}).Armed {
 			t.Error("a relay that shares the lanes watches")
 		}
 		l.ringsAfter(t, "the start", func() { l.arm(t) })
-		fetchRows(t, l.opened, relay.FetchQuery{Peek: true, Disarm: true})
+		fetchRows(t, l.opened, storeapi.FetchQuery{Peek: true, Disarm: true})
 		l.ringsAfter(t, "a commit after a needless ring", func() { l.Exec(t, insertEvent) })
 		if l.arm(t) || l.opened.waker.armed.Load() {
 			t.Error("armed after a fetch with rows")
@@ -95,10 +95,10 @@ func TestListen_WatchesOnlyAfterAnEvent(t *testing.T) {
 func TestListen_StopsOnceTheLanesAreShared(t *testing.T) {
 	w := &waker{tailer: &tailer{}}
 	w.lastEvent.Store(new(time.Now()))
-	if !w.fetched(relay.FetchQuery{Arm: time.Second}, &relay.Fetched{}) {
+	if !w.fetched(storeapi.FetchQuery{Arm: time.Second}, &storeapi.Fetched{}) {
 		t.Fatal("not armed with all lanes")
 	}
-	w.fetched(relay.FetchQuery{Peek: true, Lanes: &relay.Lanes{7}}, &relay.Fetched{})
+	w.fetched(storeapi.FetchQuery{Peek: true, Lanes: &driver.Lanes{7}}, &storeapi.Fetched{})
 	if w.armed.Load() {
 		t.Error("still armed with some lanes")
 	}
@@ -162,7 +162,7 @@ func TestListen_ReportsALostConnection(t *testing.T) {
 		l.deliver(t)
 		l.ringsAfter(t, "the start", func() { l.arm(t) })
 		l.Exec(t, fmt.Sprint("KILL ", l.sessions(t, "MAX(ID)")))
-		if err := receive(t, "the end", l.ended); err == nil || errors.Is(err, ability.ErrPollingOnly) {
+		if err := receive(t, "the end", l.ended); err == nil || errors.Is(err, storeapi.ErrPollingOnly) {
 			t.Errorf("ended with %v", err)
 		}
 	})
@@ -191,7 +191,7 @@ func TestListen_NeedsGTIDsAndTheDoorbell(t *testing.T) {
 			server:    mysqlserver.Version{MariaDB: c.maria},
 			variables: map[string]string{"log_bin": c.log, "gtid_mode": c.mode, "group_replication_group_name": c.group, "wsrep_on": c.wsrep},
 		})
-		if err := store.Listen(ctx, nil); errors.Is(err, ability.ErrPollingOnly) == c.want {
+		if err := store.Listen(ctx, nil); errors.Is(err, storeapi.ErrPollingOnly) == c.want {
 			t.Errorf("%+v: %v", c, err)
 		}
 		must(t, store.Close())

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestDoorbell_RingsAfterItsSchemaIsRenamed(t *testing.T) {
@@ -119,7 +119,7 @@ func TestFetch_GoesOnOrNamesAColumnWhoseTypeChanged(t *testing.T) {
 	} {
 		must(t, fetchAgain())
 		s.Exec(t, "ALTER TABLE {{outbox}} ALTER "+c[0]+" TYPE "+c[1])
-		if err := fetchAgain(); err == nil || !strings.Contains(err.Error(), "column "+c[0]) || !strings.Contains(relay.HintOf(err), "restore") {
+		if err := fetchAgain(); err == nil || !strings.Contains(err.Error(), "column "+c[0]) || !strings.Contains(errclass.HintOf(err), "restore") {
 			t.Errorf("%s as %s: %v", c[0], c[1], err)
 		}
 		s.Exec(t, "ALTER TABLE {{outbox}} ALTER "+c[0]+" TYPE "+c[2])

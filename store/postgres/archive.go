@@ -11,23 +11,23 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/archive"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
 var (
-	_ relay.Archiver = (*Store)(nil)
-	_ relay.Archiver = (*Schemas)(nil)
+	_ storeapi.Archiver = (*Store)(nil)
+	_ storeapi.Archiver = (*Schemas)(nil)
 )
 
-// Archive implements relay.Archiver. Each call of the archive opens one connection, within the
+// Archive implements storeapi.Archiver. Each call of the archive opens one connection, within the
 // limit of the store.
-func (s *Store) Archive() relay.Archive { return s.db.archive() }
+func (s *Store) Archive() storeapi.Archive { return s.db.archive() }
 
-// Archive implements relay.Archiver. The checkpoints are in the hub.
-func (s *Schemas) Archive() relay.Archive {
+// Archive implements storeapi.Archiver. The checkpoints are in the hub.
+func (s *Schemas) Archive() storeapi.Archive {
 	a := s.hub.db.archive()
 	a.Schemas = func() ([]string, error) {
 		s.mu.Lock()

@@ -8,7 +8,8 @@ import (
 
 	"github.com/postrider/postrider/internal/conn/connpool"
 	"github.com/postrider/postrider/internal/test/testenv"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/internal/attendtest"
 )
 
@@ -41,7 +42,7 @@ func TestAttend_IsRestoredAfterItsSessionWasTerminated(t *testing.T) {
 	s.Exec(t, `SELECT pg_terminate_backend(pid)`+advisoryLocks)
 	b := attendtest.Join(t, two, "b")
 	eventually(t, "a is absent", func() bool { return len(attendtest.Attend(t, two, b.Fence, a)) == 1 })
-	if _, err := one.Attend(t.Context(), a.Fence, []relay.Member{b}); err == nil || errors.Is(err, errors.ErrUnsupported) {
+	if _, err := one.Attend(t.Context(), a.Fence, []driver.Member{b}); err == nil || errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("attend over the terminated session: %v", err)
 	}
 	if attendtest.Renew(t, one, a.Fence).Attends {
@@ -84,7 +85,7 @@ func TestAttend_IsUnsupportedWithoutTheRightToLock(t *testing.T) {
 	s := newSetup(t, option{})
 	s.Exec(t, `REVOKE EXECUTE ON FUNCTION pg_try_advisory_lock(bigint) FROM PUBLIC`)
 	store := s.open(t)
-	f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
+	f, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "a"}, Claim: spec.ClaimLanes})
 	must(t, err)
 	if _, err := store.Attend(t.Context(), f, nil); !errors.Is(err, errors.ErrUnsupported) || attendtest.Renew(t, store, f).Attends {
 		t.Errorf("attend: %v", err)
@@ -108,7 +109,7 @@ func TestJoin_EndsALongSilentRivalAtFirstSight(t *testing.T) {
 	attendtest.Join(t, s.open(t), "renewed")
 	s.Exec(t, fmt.Sprintf(`UPDATE {{relay}} SET beat = beat - 2 * %d`, (2*time.Minute).Milliseconds()))
 	s.Exec(t, `INSERT INTO {{relay}} (instance, epoch, beat, host, version, started_at) VALUES ('joined', 1, 0, '', '', now() - interval '2 minutes')`)
-	m := relay.Member{Fence: relay.Fence{Instance: "b"}, Claim: relay.ClaimCompeting}
+	m := driver.Member{Fence: driver.Fence{Instance: "b"}, Claim: spec.ClaimCompeting}
 	if _, err := s.open(t).Join(t.Context(), m); err != nil {
 		t.Errorf("first join: %v", err)
 	}

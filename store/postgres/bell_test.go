@@ -12,9 +12,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	_ "github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // load is a number of writers that insert and commit until the test ends.
@@ -140,7 +140,7 @@ func TestS46_TheTriggerRingsOnlyWhileARelaySleeps(t *testing.T) {
 
 	// One that was woken takes the flag back.
 	arm()
-	if _, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 1, Bytes: 1 << 20, Disarm: true}); err != nil {
+	if _, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1, Bytes: 1 << 20, Disarm: true}); err != nil {
 		t.Fatal(err)
 	}
 	if s.Count(t, `SELECT count(*) FROM `+s.names.Expand(outbox.Postgres, "{{bell}}")+` WHERE last_value > extract(epoch FROM clock_timestamp()) * 1000`) > 0 {

@@ -3,7 +3,7 @@ package postgres
 import (
 	"testing"
 
-	"github.com/postrider/postrider/store/storetest"
+	"github.com/postrider/postrider/internal/test/storetest"
 )
 
 func BenchmarkStore(b *testing.B) {

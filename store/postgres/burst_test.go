@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // A healthy outbox is empty when autovacuum looks at it. To the planner every plan then costs
@@ -73,18 +73,18 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 		}
 	}
 	open := store.db.opened.Load()
-	for name, q := range map[string]relay.FetchQuery{
-		"fetch": {}, "peek": {Peek: true}, "fetch with floors": {Floors: map[string]relay.RowID{"t": {}}},
+	for name, q := range map[string]storeapi.FetchQuery{
+		"fetch": {}, "peek": {Peek: true}, "fetch with floors": {Floors: map[string]storeapi.RowID{"t": {}}},
 	} {
 		q.Rows = batch
 		run(name, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, open, generalForm))
 		run("plain "+name, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, open, plainFormOf(q)))
 		run(name+" by ranges", fetchSettings, store.fetcher.fetchStatement(t.Context(), q, open, rangesForm))
 	}
-	run("short fetch", fetchSettings, store.fetcher.fetchStatement(t.Context(), relay.FetchQuery{Rows: batch}, open, shortForm))
-	run("read keys", readKeysSettings, store.readKeysStatement(t.Context(), nil, []relay.Key{{Topic: "t", Key: "held7"}}, batch))
-	ref := relay.Ref{ID: relay.IntID(200)}
-	all := relay.Settlement{Delivered: []relay.Ref{ref}, Marks: []relay.Mark{{Ref: ref}}, Dead: []relay.Death{{Ref: ref}}}
+	run("short fetch", fetchSettings, store.fetcher.fetchStatement(t.Context(), storeapi.FetchQuery{Rows: batch}, open, shortForm))
+	run("read keys", readKeysSettings, store.readKeysStatement(t.Context(), nil, []storeapi.Key{{Topic: "t", Key: "held7"}}, batch))
+	ref := storeapi.Ref{ID: storeapi.IntID(200)}
+	all := storeapi.Settlement{Delivered: []storeapi.Ref{ref}, Marks: []storeapi.Mark{{Ref: ref}}, Dead: []storeapi.Death{{Ref: ref}}}
 	for _, history := range []bool{true, false} {
 		list, _ := store.settler.statements(all, history, true)
 		for i, st := range list {
@@ -95,10 +95,10 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 	run("report", fetchSettings, store.fetcher.count(int32(batch), nil, nil))
 	run("compete", settleSettings, store.claimStatement(t.Context(), batch, nil))
 	run("copy", settleSettings, store.settler.copyStatement(all))
-	run("split", splitSettings, store.splitter.moveStatement(branches.PartOf(splitOf([]relay.Row{{Ref: ref, Key: relay.Key{Topic: "t"}}})), "", nil))
+	run("split", splitSettings, store.splitter.moveStatement(branches.PartOf(splitOf([]storeapi.Row{{Ref: ref, Key: storeapi.Key{Topic: "t"}}})), "", nil))
 	run("topics of copies", settleSettings, store.splitter.topicsOfCopies([]string{"t"}, new([]string)))
 	run("promote", settleSettings, statement{sql: store.db.cfg.expand(queryPromote("")), params: []param{limit}})
-	_, err := store.Fetch(t.Context(), storetest.RaiseFloors(t, store, relay.FetchQuery{}, relay.IntID(1)))
+	_, err := store.Fetch(t.Context(), storetest.RaiseFloors(t, store, storeapi.FetchQuery{}, storeapi.IntID(1)))
 	must(t, err)
 	run("schedule floor", fetchSettings, store.fetcher.raiseSchedule(store.fetcher.inUse.Load(), nil))
 	run("promote with floors", settleSettings, store.fetcher.promotion(int32(batch), ""))

@@ -5,16 +5,16 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/silence"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
-// Compete implements relay.Claimer.
+// Compete implements storeapi.Claimer.
 //
 // The claim's transaction is open while publish runs, at most
 // Config.PublishTimeout. A relay that is paused longer than twice that loses the
 // connection, and with it the claim: the server's own timeout lets the rows go.
-func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (claimed int, err error) {
+func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (claimed int, err error) {
 	open := s.db.opened.Load()
 	if open == nil {
 		return 0, errNotOpen
@@ -29,16 +29,16 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 	defer func() { s.db.release(conn, err) }()
 	pg := conn.Value
 
-	var rows []relay.Row
+	var rows []storeapi.Row
 	d := open.decoder()
-	room := relay.ClaimBytes(ctx)
+	room := storeapi.ClaimBytes(ctx)
 	claim := s.claimStatement(ctx, limit, without)
 	claim.fields = eventFields(0)
 	claim.row = func(v [][]byte) error {
 		if len(rows) > 0 && room <= 0 {
 			return nil // The row stays locked, but unchanged, until the claim ends.
 		}
-		rows = append(rows, relay.Row{})
+		rows = append(rows, storeapi.Row{})
 		r := &rows[len(rows)-1]
 		err := d.row(v, r)
 		room -= int64(len(r.Payload))
@@ -65,6 +65,6 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 
 func (s *Store) claimStatement(ctx context.Context, limit int, without []string) statement {
 	return statement{sql: s.db.sql.compete, params: []param{
-		int4Param(int32(min(max(limit, 1), 1<<20))), texts(without), boolParam(relay.ClaimsRetries(ctx)), s.db.cfg.longestWait(ctx), rowBytes(ctx),
+		int4Param(int32(min(max(limit, 1), 1<<20))), texts(without), boolParam(storeapi.ClaimsRetries(ctx)), s.db.cfg.longestWait(ctx), rowBytes(ctx),
 	}}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // The claim must not take more than its limit under any plan: a semi-join ran the
@@ -57,20 +57,20 @@ func TestCompete_APausedRelayLetsGo(t *testing.T) {
 	s := newSetup(t, option{})
 	s.insert(t, 3)
 	paused, other := s.open(t, func(c *Config) { c.PublishTimeout = 200 * time.Millisecond }), s.open(t)
-	n, err := paused.Compete(t.Context(), 10, nil, func(ctx context.Context, rows []relay.Row) relay.Settlement {
+	n, err := paused.Compete(t.Context(), 10, nil, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
 		if _, bounded := ctx.Deadline(); !bounded {
 			t.Error("publish is not bounded in time")
 		}
 		eventually(t, "another relay claims the rows", func() bool {
-			n, err := other.Compete(t.Context(), 10, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
-				return relay.Settlement{Delivered: refsOf(rows)}
+			n, err := other.Compete(t.Context(), 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+				return storeapi.Settlement{Delivered: refsOf(rows)}
 			})
 			if err != nil {
 				t.Error(err)
 			}
 			return n == 3
 		})
-		return relay.Settlement{Delivered: refsOf(rows)}
+		return storeapi.Settlement{Delivered: refsOf(rows)}
 	})
 	if n != 3 || err == nil {
 		t.Errorf("the paused relay claimed %d and settled: %v", n, err)
@@ -89,11 +89,11 @@ func TestCompete_FairBetweenTopics(t *testing.T) {
 		s.Exec(t, `INSERT INTO {{outbox}} (topic, payload) SELECT $1::text, '\x01' FROM generate_series(1, $2::int)`, topic, n)
 	}
 	got := map[string]int{}
-	_, err := s.open(t).Compete(t.Context(), 30, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+	_, err := s.open(t).Compete(t.Context(), 30, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		for _, r := range rows {
 			got[r.Topic]++
 		}
-		return relay.Settlement{}
+		return storeapi.Settlement{}
 	})
 	if err != nil || got["a"] != 2 || got["b"] != 2 || got["deep"] < 10 {
 		t.Errorf("claimed %s, %v", fmt.Sprint(got), err)

@@ -12,8 +12,9 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/postrider/postrider/internal/conn/connpool"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/retention"
 )
@@ -24,7 +25,7 @@ type Doorbell string
 const (
 	// DoorbellAuto uses the doorbell if its trigger is installed.
 	DoorbellAuto Doorbell = "auto"
-	// DoorbellOn is DoorbellAuto with a [relay.Finding] if there is no trigger.
+	// DoorbellOn is DoorbellAuto with a [driver.Finding] if there is no trigger.
 	DoorbellOn Doorbell = "on"
 	// DoorbellOff neither arms nor listens.
 	DoorbellOff Doorbell = "off"
@@ -84,8 +85,8 @@ type Config struct {
 	Doorbell Doorbell
 	// MaxBackoff is the longest wait the relay gives a retry: a retry_at further
 	// ahead was written by a clock that has since been set back, and counts as
-	// due. Default relay.LongestWait, which stands for the relay's own
-	// relay.Limits.LongestWait.
+	// due. Default storeapi.LongestWait, which stands for the relay's own
+	// storeapi.Limits.LongestWait.
 	MaxBackoff time.Duration
 	// PublishTimeout bounds the publish of a competing claim. Default 5s.
 	PublishTimeout time.Duration
@@ -110,7 +111,7 @@ func (c Config) withDefaults() Config {
 	c.Retention = cmp.Or(c.Retention, 24*time.Hour)
 	c.History = cmp.Or(c.History, HistoryFull)
 	c.Doorbell = cmp.Or(c.Doorbell, DoorbellAuto)
-	c.MaxBackoff = cmp.Or(c.MaxBackoff, relay.LongestWait)
+	c.MaxBackoff = cmp.Or(c.MaxBackoff, storeapi.LongestWait)
 	c.PublishTimeout = cmp.Or(c.PublishTimeout, 5*time.Second)
 	c.StatementTimeout = cmp.Or(c.StatementTimeout, 30*time.Second)
 	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 5*time.Second)
@@ -151,7 +152,7 @@ func (c Config) validate() error {
 		errs = append(errs, err)
 	}
 	if err := errors.Join(errs...); err != nil {
-		return relay.Misconfigured(err)
+		return errclass.Misconfigured(err)
 	}
 	return nil
 }

@@ -4,11 +4,12 @@ import (
 	"context"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/horizon"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // indexReads makes each transaction of the store count the index entries of the outbox that it
@@ -52,7 +53,7 @@ func TestFetch_PassesOverDeletedRowsOnce(t *testing.T) {
 	s.keepDeletedRows(t)
 	s.Exec(t, `DELETE FROM {{outbox}} WHERE id <= $1`, deleted)
 	read := s.indexReads(store)
-	f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 99, Bytes: 1 << 20})
+	f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 99, Bytes: 1 << 20})
 	if err != nil || len(f.Rows) != 30 || read() < deleted || read() > deleted+100 {
 		t.Errorf("read %d index entries for %d rows behind %d deleted ones: %v", read(), len(f.Rows), deleted, err)
 	}
@@ -67,22 +68,22 @@ func TestFloors_KeepEveryReadOffTheDeletedRows(t *testing.T) {
 	s.keepDeletedRows(t)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' || i % 3 FROM generate_series(1, $1::int + 2) i`, deleted)
 	s.Exec(t, `DELETE FROM {{outbox}} WHERE id <= $1`, deleted)
-	floored := provenFloors(t, store, relay.FetchQuery{Rows: 100})
+	floored := provenFloors(t, store, storeapi.FetchQuery{Rows: 100})
 	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held, retry_at) VALUES ('t1', 'k', 'retry', now()), ('t2', 'k', NULL, NULL)`)
-	buffers := func(q relay.FetchQuery) map[string]int {
+	buffers := func(q storeapi.FetchQuery) map[string]int {
 		floors, out := horizon.FloorsOf(q), map[string]int{}
 		for name, p := range map[string]plan{
 			"fetch":  store.explainFetch(t, q),
 			"peek":   store.explain(t, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), peekForm)),
-			"floors": store.explain(t, fetchSettings, statement{sql: store.db.sql.floors, params: floorParams(relay.FloorQuery{Floors: q.Floors, High: q.High}, deleted+4)}),
-			"retry":  store.explain(t, readKeysSettings, store.readKeysStatement(t.Context(), floors, []relay.Key{{Topic: "t1", Key: "k"}}, 10)),
+			"floors": store.explain(t, fetchSettings, statement{sql: store.db.sql.floors, params: floorParams(storeapi.FloorQuery{Floors: q.Floors, High: q.High}, deleted+4)}),
+			"retry":  store.explain(t, readKeysSettings, store.readKeysStatement(t.Context(), floors, []storeapi.Key{{Topic: "t1", Key: "k"}}, 10)),
 			"report": store.explain(t, fetchSettings, store.fetcher.count(reportRows, floors, nil)),
 		} {
 			out[name] = int(p.buffers())
 		}
 		return out
 	}
-	without, with := buffers(relay.FetchQuery{Rows: 100}), buffers(floored)
+	without, with := buffers(storeapi.FetchQuery{Rows: 100}), buffers(floored)
 	t.Logf("buffers without floors %v, with floors %v", without, with)
 	for name := range with {
 		if with[name] > 100 || without[name] < 250 {
@@ -100,9 +101,9 @@ func TestReport_SkipsDeletedRowsWithFloorsOfSomeLanes(t *testing.T) {
 	s.keepDeletedRows(t)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic, key) SELECT 't' || i % 3, i FROM generate_series(1, $1::int + 20) i`, deleted)
 	s.Exec(t, `DELETE FROM {{outbox}} WHERE id <= $1`, deleted)
-	q := relay.FetchQuery{Rows: 100, Lanes: &relay.Lanes{1}}
+	q := storeapi.FetchQuery{Rows: 100, Lanes: &driver.Lanes{1}}
 	for added := range int64(3) { // from scratch, and then from the last floors
-		q = storetest.RaiseFloors(t, store, q, relay.IntID(deleted+20+added))
+		q = storetest.RaiseFloors(t, store, q, storeapi.IntID(deleted+20+added))
 		_, err := store.Fetch(t.Context(), q)
 		must(t, err)
 		s.Exec(t, `INSERT INTO {{outbox}} (topic) VALUES ('new')`)
@@ -126,7 +127,7 @@ func TestFloors_HideNoTopicBehindManyNewRows(t *testing.T) {
 	s := newSetup(t, option{})
 	store := s.open(t)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic) VALUES ('paused')`)
-	q := provenFloors(t, store, relay.FetchQuery{Rows: 100, Without: []string{"paused"}})
+	q := provenFloors(t, store, storeapi.FetchQuery{Rows: 100, Without: []string{"paused"}})
 	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 'paused' FROM generate_series(1, 10 * `+freshRows+`)`)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic) VALUES ('quiet')`)
 	for range 2 {
@@ -147,11 +148,11 @@ func TestSettle_OnlyABulkOfRowsWaitsForTheDisk(t *testing.T) {
 	}}
 	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' FROM generate_series(1, $1::int)`, 2*bulkRows)
 	for rows, want := range map[int]string{bulkRows: "local", bulkRows - 1: "off"} {
-		f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: rows})
+		f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: rows})
 		if err != nil || len(f.Rows) != rows {
 			t.Fatalf("%d rows of %d: %v", len(f.Rows), rows, err)
 		}
-		var all relay.Settlement
+		var all storeapi.Settlement
 		for _, r := range f.Rows {
 			all.Delivered = append(all.Delivered, r.Ref)
 		}

@@ -9,9 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 func TestS35_ListenNoticesATransactionPooler(t *testing.T) {
@@ -23,7 +26,7 @@ func TestS35_ListenNoticesATransactionPooler(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		err := through.Listen(ctx, func() { t.Error("rang"); cancel() })
-		return t.Failed() || strings.Contains(relay.HintOf(err), "direct_url")
+		return t.Failed() || strings.Contains(errclass.HintOf(err), "direct_url")
 	})
 	s.insert(t, 5)
 	if f, err := fetchAll(t.Context(), through); err != nil || len(f.Rows) != 5 {
@@ -81,10 +84,10 @@ func TestS51_NoCrosstalkOfNotifyOrLeases(t *testing.T) {
 	if f, err := fetchAll(t.Context(), sa); err != nil || len(f.Rows) != 0 {
 		t.Errorf("a fetched %d rows of b, %v", len(f.Rows), err)
 	}
-	fa, err1 := sa.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "x"}, Claim: relay.ClaimLanes})
-	fb, err2 := sb.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "x"}, Claim: relay.ClaimCompeting})
-	la, err3 := sa.Claim(t.Context(), fa, relay.AllLanes)
-	lb, err4 := sb.Claim(t.Context(), fb, relay.AllLanes)
+	fa, err1 := sa.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "x"}, Claim: spec.ClaimLanes})
+	fb, err2 := sb.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "x"}, Claim: spec.ClaimCompeting})
+	la, err3 := sa.Claim(t.Context(), fa, storeapi.AllLanes)
+	lb, err4 := sb.Claim(t.Context(), fb, storeapi.AllLanes)
 	if err := errors.Join(err1, err2, err3, err4); err != nil || la.Len() != 256 || lb.Len() != 256 {
 		t.Errorf("%d and %d lanes, %v", la.Len(), lb.Len(), err)
 	}
@@ -141,7 +144,7 @@ func TestDoorbell_WithoutTriggerOrRightsThePollWorks(t *testing.T) {
 		if err := store.Listen(t.Context(), func() {}); !errors.Is(err, errNoBell) {
 			t.Errorf("%s: listen: %v", name, err)
 		}
-		if f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 1, Arm: time.Second}); err != nil || f.Armed {
+		if f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1, Arm: time.Second}); err != nil || f.Armed {
 			t.Errorf("%s: fetch armed %v, %v", name, f.Armed, err)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/limits"
 )
@@ -136,11 +136,11 @@ const (
 var errResult = errors.New("result not as expected")
 
 // row decodes the columns of rowColumns, and the one that sentColumns has behind them.
-func (d *decoder) row(v [][]byte, r *relay.Row) error {
+func (d *decoder) row(v [][]byte, r *storeapi.Row) error {
 	if len(v) < 16 || len(v[0]) != 8 || len(v[1]) != 16 || len(v[2]) != 4 {
 		return fmt.Errorf("event row: %w", errResult)
 	}
-	r.ID = relay.IntID(int64(binary.BigEndian.Uint64(v[0])))
+	r.ID = storeapi.IntID(int64(binary.BigEndian.Uint64(v[0])))
 	copy(r.EventID[:], v[1])
 	r.Generation = int(int32(binary.BigEndian.Uint32(v[2])))
 	r.Topic = d.intern(v[3])

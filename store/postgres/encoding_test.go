@@ -3,9 +3,9 @@ package postgres
 import (
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestFetch_TextsComeInUTF8(t *testing.T) {
@@ -20,7 +20,7 @@ func TestFetch_TextsComeInUTF8(t *testing.T) {
 			t.Parallel()
 			s := newSetup(t, option{in: newDatabase(t, o)})
 			s.Exec(t, `INSERT INTO {{outbox}} (topic, key, headers) VALUES ('t', chr(252), jsonb_build_object('h', chr(252)))`)
-			f, err := s.open(t).Fetch(t.Context(), relay.FetchQuery{Rows: 1})
+			f, err := s.open(t).Fetch(t.Context(), storeapi.FetchQuery{Rows: 1})
 			if err != nil || len(f.Rows) != 1 {
 				t.Fatalf("%d rows, %v", len(f.Rows), err)
 			}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/relay"
 )
 
 // errNotOpen is returned by every method but New, Open and Close while the store
@@ -28,9 +28,9 @@ var errNotPrimary = errors.New("server is read-only or in recovery")
 // notWritable is errNotPrimary with its cause.
 func notWritable(standby bool) error {
 	if standby {
-		return relay.Hint(fmt.Errorf("%w: it is a standby", errNotPrimary), "give the address of the primary")
+		return errclass.Hint(fmt.Errorf("%w: it is a standby", errNotPrimary), "give the address of the primary")
 	}
-	return relay.Hint(fmt.Errorf("%w: it is a primary with default_transaction_read_only = on", errNotPrimary),
+	return errclass.Hint(fmt.Errorf("%w: it is a primary with default_transaction_read_only = on", errNotPrimary),
 		"a hosted primary may set that when its disk is full, so check the disk; then turn it off for the server, the database and the role")
 }
 
@@ -81,10 +81,10 @@ func explain(err error) error {
 	default:
 		return err
 	}
-	if hint != "" && relay.HintOf(err) == "" {
-		err = relay.Hint(err, hint)
+	if hint != "" && errclass.HintOf(err) == "" {
+		err = errclass.Hint(err, hint)
 	}
-	return relay.Trouble(err, what)
+	return errclass.Trouble(err, what)
 }
 
 // passwords finds them in what a server or a library may quote. The libraries

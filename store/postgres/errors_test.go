@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 func TestErrors_SayWhatIsWrongAndWhatToDo(t *testing.T) {
@@ -43,8 +43,8 @@ func TestErrors_SayWhatIsWrongAndWhatToDo(t *testing.T) {
 			store = s.open(t)
 			s.pg.Exec(t, s.admin, c.before)
 		}
-		if err := c.try(store); relay.TroubleOf(err) != c.what || !strings.Contains(relay.HintOf(err), c.hint) {
-			t.Errorf("%q, hint %q for %v, want %q", relay.TroubleOf(err), relay.HintOf(err), err, c.what)
+		if err := c.try(store); errclass.TroubleOf(err) != c.what || !strings.Contains(errclass.HintOf(err), c.hint) {
+			t.Errorf("%q, hint %q for %v, want %q", errclass.TroubleOf(err), errclass.HintOf(err), err, c.what)
 		}
 		if c.after != "" {
 			s.pg.Exec(t, s.admin, c.after)
@@ -59,10 +59,10 @@ func TestErrors_SayWhatIsWrongAndWhatToDo(t *testing.T) {
 	if _, err := tx.Exec("LOCK TABLE " + outbox + " IN ACCESS EXCLUSIVE MODE"); err != nil {
 		t.Fatal(err)
 	}
-	if err := fetch(store); relay.TroubleOf(err) != "database: no answer in time" || !strings.Contains(relay.HintOf(err), "pg_locks") {
-		t.Errorf("%q, hint %q for %v", relay.TroubleOf(err), relay.HintOf(err), err)
+	if err := fetch(store); errclass.TroubleOf(err) != "database: no answer in time" || !strings.Contains(errclass.HintOf(err), "pg_locks") {
+		t.Errorf("%q, hint %q for %v", errclass.TroubleOf(err), errclass.HintOf(err), err)
 	}
-	if what := relay.TroubleOf(wrap("fetch", context.DeadlineExceeded)); what != "database: no answer in time" {
+	if what := errclass.TroubleOf(wrap("fetch", context.DeadlineExceeded)); what != "database: no answer in time" {
 		t.Error(what)
 	}
 }

@@ -13,9 +13,11 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 func eventually(t testing.TB, what string, holds func() bool) {
@@ -45,8 +47,8 @@ func (s *setup) insert(t testing.TB, n int) {
 	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, payload) SELECT 't', 'k' || i, '\x01' FROM generate_series(1, $1::int) i`, n)
 }
 
-func fetchAll(ctx context.Context, s *Store) (relay.Fetched, error) {
-	return s.Fetch(ctx, relay.FetchQuery{Rows: 1000, Bytes: 1 << 20})
+func fetchAll(ctx context.Context, s *Store) (storeapi.Fetched, error) {
+	return s.Fetch(ctx, storeapi.FetchQuery{Rows: 1000, Bytes: 1 << 20})
 }
 
 func TestS03_AnOldTransactionHidesNothing(t *testing.T) {
@@ -110,7 +112,7 @@ func TestS41_AReadOnlyServerIsLeft(t *testing.T) {
 	}
 	set("on")
 	eventually(t, "fetch is refused", func() bool { _, err := fetchAll(t.Context(), store); return errors.Is(err, errNotPrimary) })
-	mark := relay.Settlement{Marks: []relay.Mark{{Ref: f.Rows[0].Ref, Held: relay.HeldRetry, Attempts: 1}}}
+	mark := storeapi.Settlement{Marks: []storeapi.Mark{{Ref: f.Rows[0].Ref, Held: storeapi.HeldRetry, Attempts: 1}}}
 	if _, err := store.Settle(t.Context(), mark); sqlcode.Postgres(err) != sqlcode.ReadOnly {
 		t.Errorf("settle: %v", err)
 	}
@@ -133,19 +135,19 @@ func TestS42_OneConnectionIsEnough(t *testing.T) {
 		var group sync.WaitGroup
 		for i := range 10 {
 			group.Go(func() {
-				f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 20, Bytes: 1 << 20})
+				f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 20, Bytes: 1 << 20})
 				if err == nil {
-					_, err = store.Settle(t.Context(), relay.Settlement{Delivered: refsOf(f.Rows)})
+					_, err = store.Settle(t.Context(), storeapi.Settlement{Delivered: refsOf(f.Rows)})
 				}
 				if err == nil {
 					_, err = store.Keep(t.Context())
 				}
 				if err == nil {
-					_, err = store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: fmt.Sprint(i)}, Claim: relay.ClaimLanes})
+					_, err = store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: fmt.Sprint(i)}, Claim: spec.ClaimLanes})
 				}
 				if err == nil {
-					_, err = store.Compete(t.Context(), 5, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
-						return relay.Settlement{Delivered: refsOf(rows)}
+					_, err = store.Compete(t.Context(), 5, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+						return storeapi.Settlement{Delivered: refsOf(rows)}
 					})
 				}
 				if err != nil {
@@ -159,8 +161,8 @@ func TestS42_OneConnectionIsEnough(t *testing.T) {
 	}
 }
 
-func refsOf(rows []relay.Row) []relay.Ref {
-	out := make([]relay.Ref, len(rows))
+func refsOf(rows []storeapi.Row) []storeapi.Ref {
+	out := make([]storeapi.Ref, len(rows))
 	for i, r := range rows {
 		out[i] = r.Ref
 	}
@@ -175,9 +177,9 @@ func TestS38_NoAdvisoryLocks(t *testing.T) {
 	for i := range 20 {
 		store := s.open(t)
 		group.Go(func() {
-			f, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: fmt.Sprint(i)}, Claim: relay.ClaimLanes})
+			f, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: fmt.Sprint(i)}, Claim: spec.ClaimLanes})
 			if err == nil {
-				_, err = store.Claim(t.Context(), f, relay.AllLanes)
+				_, err = store.Claim(t.Context(), f, storeapi.AllLanes)
 			}
 			if err == nil {
 				_, err = store.Keep(t.Context())

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/internal/sql/schema"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/branches"
 )
 
@@ -26,7 +26,7 @@ const queryFence = `SELECT ` + schema.Version + `::int, ` + schema.Fences + `, `
 const (
 	queryRaiseFence = `INSERT ` + schema.IntoFence + ` ON CONFLICT DO NOTHING`
 	queryLockFence  = `LOCK TABLE {{version}} IN SHARE ROW EXCLUSIVE MODE`
-	withoutRecords  = ` AND NOT EXISTS (SELECT FROM {{control}} WHERE kind = '` + relay.ControlBranches + `')`
+	withoutRecords  = ` AND NOT EXISTS (SELECT FROM {{control}} WHERE kind = '` + storeapi.ControlBranches + `')`
 )
 
 // fenceState is the result of queryFence.

@@ -3,8 +3,8 @@ package postgres
 import (
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestVersionFence_OtherVersionsAndPrivileges(t *testing.T) {
@@ -26,7 +26,7 @@ func TestSchemas_HousekeepingRestoresAFence(t *testing.T) {
 	t.Parallel()
 	e := newEstate(t, newDatabase(t, databaseOption{}))
 	a := e.tenant(t, "a")
-	a.Pause(t, relay.BranchRecord("t", []string{"a"}))
+	a.Pause(t, storeapi.BranchRecord("t", []string{"a"}))
 	_, err := e.open(t).Keep(t.Context())
 	if err != nil || !a.Fenced(t) || e.hub.Fenced(t) {
 		t.Errorf("the tenant is fenced %v, the hub %v; %v", a.Fenced(t), e.hub.Fenced(t), err)

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/golden"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // Each form is recorded with and without floors and lanes, and once with all its options. The other
@@ -53,18 +53,18 @@ func subsets(all []string) [][]string {
 }
 
 func renderFetch(t *testing.T, s *Store, open *opened, form fetchForm, options []string) string {
-	ctx, q := t.Context(), relay.FetchQuery{Rows: 100}
+	ctx, q := t.Context(), storeapi.FetchQuery{Rows: 100}
 	for _, option := range options {
 		switch option {
 		case "floors":
-			q.Floors = map[string]relay.RowID{}
+			q.Floors = map[string]storeapi.RowID{}
 		case "lanes":
-			q.Lanes = &relay.Lanes{1}
+			q.Lanes = &driver.Lanes{1}
 		case "no_records":
-			ctx = ability.WithoutRecords(ctx)
+			ctx = storeapi.WithoutRecords(ctx)
 		case "busy_keys":
 			for id := range int64(1000) {
-				q.Skip = append(q.Skip, relay.IntID(id))
+				q.Skip = append(q.Skip, storeapi.IntID(id))
 			}
 		case "without_keys":
 			q.WithoutKeys = map[string][]string{"orders": {"17"}}

@@ -5,8 +5,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // # The short statement
@@ -91,8 +91,8 @@ func (f *fetchReader) readRecord(row [][]byte) error {
 	case len(v) == eventRecord:
 		return f.readEvent(v[:len(rowTypes)], boolValue(v[len(rowTypes)]))
 	case len(v) == probeRecord && len(v[0]) == 8 && len(v[1]) == len(outbox.ID{}):
-		id := relay.IntID(int8Value(v[0]))
-		f.out.Probed[id] = relay.Ref{ID: id, EventID: outbox.ID(v[1])}
+		id := storeapi.IntID(int8Value(v[0]))
+		f.out.Probed[id] = storeapi.Ref{ID: id, EventID: outbox.ID(v[1])}
 	case len(v) == controlRecord:
 		f.out.Paused = append(f.out.Paused, controlOf(v))
 	case len(v) == statusRecord:
@@ -105,11 +105,11 @@ func (f *fetchReader) readRecord(row [][]byte) error {
 	return nil
 }
 
-func controlOf(v [][]byte) relay.Control {
-	if string(v[0]) != relay.ControlBranches {
-		return relay.Control{Kind: string(v[0]), Name: string(v[1]), By: string(v[2]), Reason: string(v[3]), Since: timestamp(v[4])}
+func controlOf(v [][]byte) storeapi.Control {
+	if string(v[0]) != storeapi.ControlBranches {
+		return storeapi.Control{Kind: string(v[0]), Name: string(v[1]), By: string(v[2]), Reason: string(v[3]), Since: timestamp(v[4])}
 	}
-	record := relay.BranchRecord(string(v[1]), nil)
+	record := storeapi.BranchRecord(string(v[1]), nil)
 	record.Reason = string(v[3])
 	return record
 }

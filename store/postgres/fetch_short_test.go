@@ -7,15 +7,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 )
 
 // comparableFetch removes what differs between two fetches of the same outbox.
-func comparableFetch(f relay.Fetched) relay.Fetched {
+func comparableFetch(f storeapi.Fetched) storeapi.Fetched {
 	f.Now, f.Took, f.Next = time.Time{}, 0, f.Next.Round(time.Hour)
-	slices.SortFunc(f.Rows, func(a, b relay.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
-	slices.SortFunc(f.Paused, func(a, b relay.Control) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(f.Rows, func(a, b storeapi.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
+	slices.SortFunc(f.Paused, func(a, b storeapi.Control) int { return cmp.Compare(a.Name, b.Name) })
 	return f
 }
 
@@ -38,7 +38,7 @@ func TestFetch_AQuietRelayLearnsWhatTheGeneralStatementTells(t *testing.T) {
 		{"a few rows", ready + `VALUES ('t', 'k', 'x'), ('u', '', ''), ('t', 'k', NULL), ('t', 'ü', repeat('x', 3000)::bytea)`, true},
 		{"a blocked key", held + `('t', 'k', 'blocked', NULL), ('t', 'k', NULL, NULL), ('t', 'other', NULL, NULL)`, true},
 		{"branches and a pause", `INSERT INTO {{control}} (kind, name, by, reason)
-			VALUES ('` + relay.ControlBranches + `', 't', '` + relay.GuardAuthor + `', 'a b'), ('topic', 'u', 'ann', ''), ('topic', 'v', '` + relay.GuardAuthor + `', '')`, true},
+			VALUES ('` + storeapi.ControlBranches + `', 't', '` + storeapi.GuardAuthor + `', 'a b'), ('topic', 'u', 'ann', ''), ('topic', 'v', '` + storeapi.GuardAuthor + `', '')`, true},
 		{"a scheduled row", scheduled + `now() + interval '1 hour'`, true},
 		{"a row for a distant time", scheduled + `'200000-01-01'`, true},
 		{"a row that never falls due", scheduled + `'infinity'`, true},
@@ -50,8 +50,8 @@ func TestFetch_AQuietRelayLearnsWhatTheGeneralStatementTells(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s.Exec(t, `TRUNCATE {{outbox}}, {{control}} RESTART IDENTITY`)
-			inFlight := []relay.RowID{relay.IntID(1), relay.IntID(9999)}
-			q := relay.FetchQuery{Rows: 1000, Bytes: 1 << 20, Skip: inFlight, Probe: inFlight, Arm: time.Second}
+			inFlight := []storeapi.RowID{storeapi.IntID(1), storeapi.IntID(9999)}
+			q := storeapi.FetchQuery{Rows: 1000, Bytes: 1 << 20, Skip: inFlight, Probe: inFlight, Arm: time.Second}
 			for range plainRest + 1 {
 				_, err := store.Fetch(t.Context(), q)
 				must(t, err)
@@ -77,7 +77,7 @@ func TestFetch_ABacklogIsNotReadTwice(t *testing.T) {
 	store := s.open(t)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' FROM generate_series(1, 20)`)
 	for range 2 * plainRest {
-		f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 10})
+		f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10})
 		if quiet := store.fetcher.quiet.Load(); err != nil || !f.More || quiet != 0 {
 			t.Fatalf("more %t, quiet for %d fetches: %v", f.More, quiet, err)
 		}

@@ -7,28 +7,28 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
-// Floors implements relay.Floorer. The package horizon describes the proof.
+// Floors implements storeapi.Floorer. The package horizon describes the proof.
 //
 // A statement that writes the outbox holds a ROW EXCLUSIVE lock on it from before it draws
 // an id until its transaction ends, so the lock table lists all writers. Neither xmin nor a
 // row's xid would do: an id is drawn before its transaction has an xid.
-func (s *Store) Floors(ctx context.Context, q relay.FloorQuery) (map[string]relay.RowID, relay.RowID, error) {
+func (s *Store) Floors(ctx context.Context, q storeapi.FloorQuery) (map[string]storeapi.RowID, storeapi.RowID, error) {
 	return s.fetcher.floors(ctx, q)
 }
 
-func (fe *fetcher) floors(ctx context.Context, q relay.FloorQuery) (map[string]relay.RowID, relay.RowID, error) {
+func (fe *fetcher) floors(ctx context.Context, q storeapi.FloorQuery) (map[string]storeapi.RowID, storeapi.RowID, error) {
 	if fe.db.opened.Load() == nil {
-		return nil, relay.RowID{}, errNotOpen
+		return nil, storeapi.RowID{}, errNotOpen
 	}
 	var now, atNext, atLast horizon.Observation
 	var writers []string
 	if err := fe.db.run(ctx, fetchSettings, fe.db.sql.observe(0, &now), fe.db.sql.listWriters(&writers)); err != nil {
-		return nil, relay.RowID{}, wrap("floors", err)
+		return nil, storeapi.RowID{}, wrap("floors", err)
 	}
 	fe.floorsRefused.Store(now.Drawn == 0)
 	next, proven := fe.proof.Advance(now, writers)
@@ -37,15 +37,15 @@ func (fe *fetcher) floors(ctx context.Context, q relay.FloorQuery) (map[string]r
 		next = last
 	}
 	if next.ID == 0 {
-		return nil, relay.RowID{}, nil
+		return nil, storeapi.RowID{}, nil
 	}
 	if !last.Vouches(&horizon.Floors{High: q.High}) {
-		q.Floors, q.High = nil, relay.RowID{}
+		q.Floors, q.High = nil, storeapi.RowID{}
 	}
-	floors, starts := map[string]relay.RowID{}, map[string]relay.RowID{}
+	floors, starts := map[string]storeapi.RowID{}, map[string]storeapi.RowID{}
 	read := statement{sql: fe.db.sql.floors, params: floorParams(q, next.ID), row: func(v [][]byte) error {
 		topic := string(v[0])
-		floors[topic], starts[topic] = relay.IntID(int8Value(v[1])), relay.IntID(int8Value(v[2]))
+		floors[topic], starts[topic] = storeapi.IntID(int8Value(v[1])), storeapi.IntID(int8Value(v[2]))
 		return nil
 	}}
 	schedule := &scheduleFloor{high: next.High()}
@@ -55,10 +55,10 @@ func (fe *fetcher) floors(ctx context.Context, q relay.FloorQuery) (map[string]r
 		list = append(list, fe.db.sql.findHeldFloor(next, proven, starts, held))
 	}
 	if err := fe.db.run(ctx, fetchSettings, append(list, fe.db.sql.observe(last.ID, &atLast))...); err != nil {
-		return nil, relay.RowID{}, wrap("floors", err)
+		return nil, storeapi.RowID{}, wrap("floors", err)
 	}
 	if last.ID > 0 && !fe.proof.Check(last, atLast) || !fe.proof.Accept(next, atNext) {
-		return nil, relay.RowID{}, nil
+		return nil, storeapi.RowID{}, nil
 	}
 	fe.schedule.Store(schedule)
 	if fromScratch {
@@ -108,7 +108,7 @@ func (q *queries) listWriters(into *[]string) statement {
 	}}
 }
 
-func floorParams(q relay.FloorQuery, upTo int64) []param {
+func floorParams(q storeapi.FloorQuery, upTo int64) []param {
 	lanes := param{pgtype.ByteaOID, nil}
 	if q.Lanes != nil {
 		lanes = byteaParam(laneBits(*q.Lanes))

@@ -8,19 +8,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // provenFloors returns q with its floors moved up.
-func provenFloors(t *testing.T, store *Store, q relay.FetchQuery) relay.FetchQuery {
+func provenFloors(t *testing.T, store *Store, q storeapi.FetchQuery) storeapi.FetchQuery {
 	t.Helper()
 	eventually(t, "floors", func() bool {
-		floors, high, err := store.Floors(t.Context(), relay.FloorQuery{Floors: q.Floors, High: q.High})
+		floors, high, err := store.Floors(t.Context(), storeapi.FloorQuery{Floors: q.Floors, High: q.High})
 		must(t, err)
-		if high == (relay.RowID{}) {
+		if high == (storeapi.RowID{}) {
 			return false
 		}
 		q.Floors, q.High = floors, high
@@ -61,7 +62,7 @@ func TestFloors_HideNothingAfterIDsAreReused(t *testing.T) {
 			fetching, proving := s.open(t), s.open(t)
 			s.insert(t, 1000)
 			s.Exec(t, `DELETE FROM {{outbox}}`)
-			q := provenFloors(t, fetching, relay.FetchQuery{Rows: 2000})
+			q := provenFloors(t, fetching, storeapi.FetchQuery{Rows: 2000})
 			provenFloors(t, proving, q)
 			reporting := s.open(t)
 			_, err := reporting.Fetch(t.Context(), provenFloors(t, reporting, q))
@@ -71,7 +72,7 @@ func TestFloors_HideNothingAfterIDsAreReused(t *testing.T) {
 			if r, err := reporting.Report(t.Context()); err != nil || int(r.PendingEvents) != s.Count(t, `SELECT count(*) FROM {{outbox}}`) {
 				t.Errorf("report: %d events, %v", r.PendingEvents, err)
 			}
-			check := func(what string, store *Store, q relay.FetchQuery) {
+			check := func(what string, store *Store, q storeapi.FetchQuery) {
 				f, err := store.Fetch(t.Context(), q)
 				if want := s.Count(t, `SELECT count(*) FROM {{outbox}}`); err != nil || len(f.Rows) != want {
 					t.Errorf("%s: %d rows of %d, %v", what, len(f.Rows), want, err)
@@ -90,7 +91,7 @@ func TestFloors_StayBelowAnImportedID(t *testing.T) {
 	store := s.open(t)
 	s.insert(t, 3)
 	s.Exec(t, fmt.Sprintf(importRow, 1_000_000))
-	if _, high, err := store.Floors(t.Context(), relay.FloorQuery{Seen: relay.IntID(1_000_000)}); err != nil || high.Int() != 3 {
+	if _, high, err := store.Floors(t.Context(), storeapi.FloorQuery{Seen: storeapi.IntID(1_000_000)}); err != nil || high.Int() != 3 {
 		t.Errorf("proven up to %v, want 3: %v", high, err)
 	}
 }
@@ -100,8 +101,8 @@ func TestFloors_AreUsedUntilTheCacheIsRaised(t *testing.T) {
 	s := newSetup(t, option{})
 	store := s.open(t)
 	s.put(t, "a", "b")
-	q := provenFloors(t, store, relay.FetchQuery{Rows: 10})
-	q.Floors["t"] = relay.IntID(2) // too high, so that the result shows whether it was used
+	q := provenFloors(t, store, storeapi.FetchQuery{Rows: 10})
+	q.Floors["t"] = storeapi.IntID(2) // too high, so that the result shows whether it was used
 	for _, want := range []int{1, 2} {
 		if f, err := store.Fetch(t.Context(), q); err != nil || len(f.Rows) != want {
 			t.Errorf("%d rows, want %d: %v", len(f.Rows), want, err)
@@ -117,11 +118,11 @@ func TestFloors_CostIsLinearInTopics(t *testing.T) {
 	s := newSetup(t, option{})
 	store := s.open(t)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' || i FROM generate_series(1, $1::int) i`, topics)
-	q := provenFloors(t, store, provenFloors(t, store, relay.FetchQuery{Rows: 100}))
-	if len(q.Floors) != topics || q.Floors["t700"] != relay.IntID(700) {
+	q := provenFloors(t, store, provenFloors(t, store, storeapi.FetchQuery{Rows: 100}))
+	if len(q.Floors) != topics || q.Floors["t700"] != storeapi.IntID(700) {
 		t.Fatalf("%d floors, that of t700 is %v", len(q.Floors), q.Floors["t700"])
 	}
-	floors := statement{sql: store.db.sql.floors, params: floorParams(relay.FloorQuery{Floors: q.Floors, High: q.High}, topics)}
+	floors := statement{sql: store.db.sql.floors, params: floorParams(storeapi.FloorQuery{Floors: q.Floors, High: q.High}, topics)}
 	for _, p := range []plan{store.explain(t, fetchSettings, floors), store.explainFetch(t, q)} {
 		p.walk(func(n plan) {
 			if rows := (n.Rows + n.Removed) * n.Loops; rows > 3*topics {
@@ -134,7 +135,7 @@ func TestFloors_CostIsLinearInTopics(t *testing.T) {
 func TestFetch_SaysHowLongTheServerTook(t *testing.T) {
 	t.Parallel()
 	store := newSetup(t, option{}).open(t)
-	for _, q := range []relay.FetchQuery{{}, {Peek: true}, {Arm: time.Second}} {
+	for _, q := range []storeapi.FetchQuery{{}, {Peek: true}, {Arm: time.Second}} {
 		began := time.Now()
 		if f, err := store.Fetch(t.Context(), q); err != nil || f.Took <= 0 || f.Took >= time.Since(began) {
 			t.Errorf("took %v of a call of %v: %v", f.Took, time.Since(began), err)
@@ -145,7 +146,7 @@ func TestFetch_SaysHowLongTheServerTook(t *testing.T) {
 // The server fills the status row's columns before it searches for due keys.
 func TestFetch_TookIncludesTheSearchForDueKeys(t *testing.T) {
 	t.Parallel()
-	reader := fetchReader{out: relay.Fetched{Took: time.Millisecond}, status: &fetchStatusRow{Primary: true, Took: 30000}}
+	reader := fetchReader{out: storeapi.Fetched{Took: time.Millisecond}, status: &fetchStatusRow{Primary: true, Took: 30000}}
 	must(t, reader.finish(nil))
 	if reader.out.Took != 30*time.Millisecond {
 		t.Errorf("took %v, want 30ms", reader.out.Took)
@@ -155,15 +156,15 @@ func TestFetch_TookIncludesTheSearchForDueKeys(t *testing.T) {
 	}
 }
 
-func aboutSequence(findings []relay.Finding) []relay.Finding {
-	return slices.DeleteFunc(findings, func(f relay.Finding) bool { return !strings.Contains(f.Problem, "outbox_id_seq") })
+func aboutSequence(findings []driver.Finding) []driver.Finding {
+	return slices.DeleteFunc(findings, func(f driver.Finding) bool { return !strings.Contains(f.Problem, "outbox_id_seq") })
 }
 
 func TestSequence_IsNamedUntilTheHintIsFollowed(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)
-	findings := func() []relay.Finding {
+	findings := func() []driver.Finding {
 		kept, err := store.Keep(t.Context())
 		must(t, err)
 		server, err := s.store(t).Open(t.Context())
@@ -197,7 +198,7 @@ func TestSequence_AMissingGrantIsNamedOnceFloorsAreWanted(t *testing.T) {
 		if kept, err := store.Keep(t.Context()); err != nil || len(aboutSequence(kept.Findings)) != want {
 			t.Errorf("want %d findings: %v, %v", want, kept.Findings, err)
 		}
-		if _, high, err := store.Floors(t.Context(), relay.FloorQuery{}); err != nil || high != (relay.RowID{}) {
+		if _, high, err := store.Floors(t.Context(), storeapi.FloorQuery{}); err != nil || high != (storeapi.RowID{}) {
 			t.Errorf("proven up to %v, %v", high, err)
 		}
 	}
@@ -213,8 +214,8 @@ func TestSchemas_NoticeReusedIDsAndASequenceThatIsBehind(t *testing.T) {
 	old := await(t, s, "old")[0]
 	a.Exec(t, `TRUNCATE {{outbox}} RESTART IDENTITY`)
 	a.put(t, "new")
-	ids := []relay.RowID{old.ID}
-	if got := ask(t, s, relay.FetchQuery{Skip: ids, Probe: ids}).Probed[old.ID]; got.ID != old.ID || got.EventID == old.EventID {
+	ids := []storeapi.RowID{old.ID}
+	if got := ask(t, s, storeapi.FetchQuery{Skip: ids, Probe: ids}).Probed[old.ID]; got.ID != old.ID || got.EventID == old.EventID {
 		t.Errorf("probed %v in the place of %v", got, old.Ref)
 	}
 	a.Exec(t, fmt.Sprintf(importRow, 5000))

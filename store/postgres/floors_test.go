@@ -5,8 +5,9 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -22,14 +23,14 @@ func TestFloors_S06_NothingIsProvenWhileAWriterIsOpen(t *testing.T) {
 	const insert = `INSERT INTO {{outbox}} (topic, key) VALUES ('t', 'k') RETURNING id`
 	var lower int64
 	must(t, late.QueryRow(s.names.Expand("postgres", insert)).Scan(&lower))
-	seen := relay.IntID(int64(s.Count(t, insert)))
+	seen := storeapi.IntID(int64(s.Count(t, insert)))
 	for range 3 {
-		if _, upTo, err := store.Floors(t.Context(), relay.FloorQuery{Seen: seen}); err != nil || upTo != (relay.RowID{}) {
+		if _, upTo, err := store.Floors(t.Context(), storeapi.FloorQuery{Seen: seen}); err != nil || upTo != (storeapi.RowID{}) {
 			t.Fatalf("proven up to %v, %v while a writer is open", upTo, err)
 		}
 	}
 	must(t, late.Commit())
-	floors, upTo, err := store.Floors(t.Context(), relay.FloorQuery{Seen: seen})
+	floors, upTo, err := store.Floors(t.Context(), storeapi.FloorQuery{Seen: seen})
 	if err != nil || upTo != seen {
 		t.Fatalf("proven up to %v, %v, want %v", upTo, err, seen)
 	}
@@ -51,8 +52,8 @@ func TestFloors_S03_AnUnrelatedTransactionDoesNotMatter(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.insert(t, 3)
-	seen := relay.IntID(int64(s.Count(t, `SELECT max(id) FROM {{outbox}}`)))
-	if _, upTo, err := store.Floors(t.Context(), relay.FloorQuery{Seen: seen}); err != nil || upTo != seen {
+	seen := storeapi.IntID(int64(s.Count(t, `SELECT max(id) FROM {{outbox}}`)))
+	if _, upTo, err := store.Floors(t.Context(), storeapi.FloorQuery{Seen: seen}); err != nil || upTo != seen {
 		t.Errorf("proven up to %v, %v, want %v", upTo, err, seen)
 	}
 }
@@ -64,25 +65,25 @@ func TestFloors_PassOverTheBacklogOfOtherLanes(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)
-	var mine relay.Lanes
+	var mine driver.Lanes
 	for lane := range 128 {
 		mine.Add(uint8(lane))
 	}
 	keys := map[bool]string{} // one of ours, one of theirs
 	for i := 0; len(keys) < 2; i++ {
 		k := strconv.Itoa(i)
-		keys[mine.Has(relay.LaneOf(k, [16]byte{}))] = k
+		keys[mine.Has(storeapi.LaneOf(k, [16]byte{}))] = k
 	}
 	const insert = `INSERT INTO {{outbox}} (topic, key, payload) SELECT 't', $1::text, '\x01' FROM generate_series(1, $2::int) i`
 	s.Exec(t, insert, keys[false], 20000)
 	s.Exec(t, insert, keys[true], 10)
 	s.Exec(t, insert, keys[false], 10)
-	q := relay.FloorQuery{Lanes: &mine}
+	q := storeapi.FloorQuery{Lanes: &mine}
 	var err error
-	if q.Floors, q.High, err = store.Floors(t.Context(), q); err != nil || q.Floors["t"] != relay.IntID(20001) || q.High != relay.IntID(20020) {
+	if q.Floors, q.High, err = store.Floors(t.Context(), q); err != nil || q.Floors["t"] != storeapi.IntID(20001) || q.High != storeapi.IntID(20020) {
 		t.Fatalf("floors %v up to %v, %v", q.Floors, q.High, err)
 	}
-	fetch := relay.FetchQuery{Rows: 100, Bytes: 1 << 20, Lanes: &mine}
+	fetch := storeapi.FetchQuery{Rows: 100, Bytes: 1 << 20, Lanes: &mine}
 	slow := store.explainFetch(t, fetch).buffers()
 	fetch.Floors, fetch.High = q.Floors, q.High
 	if n := store.explainFetch(t, fetch).buffers(); n > 100 || n > slow/5 {
@@ -97,7 +98,7 @@ func TestFloors_PassOverTheBacklogOfOtherLanes(t *testing.T) {
 		t.Errorf("%d buffers for moving the floors up", n)
 	}
 	s.Exec(t, `DELETE FROM {{outbox}} WHERE key = $1`, keys[true])
-	if floors, _, err := store.Floors(t.Context(), q); err != nil || floors["t"] != relay.IntID(20021) {
+	if floors, _, err := store.Floors(t.Context(), q); err != nil || floors["t"] != storeapi.IntID(20021) {
 		t.Errorf("floors %v where nothing of ours is left, %v", floors, err)
 	}
 }
@@ -131,7 +132,7 @@ func TestFloors_NothingIsProvenWhereIDsAreCached(t *testing.T) {
 	s.Exec(t, `ALTER TABLE {{outbox}} ALTER COLUMN id SET CACHE 20`)
 	store := s.open(t)
 	s.insert(t, 3)
-	if _, upTo, err := store.Floors(t.Context(), relay.FloorQuery{}); err != nil || upTo != (relay.RowID{}) {
+	if _, upTo, err := store.Floors(t.Context(), storeapi.FloorQuery{}); err != nil || upTo != (storeapi.RowID{}) {
 		t.Errorf("proven up to %v, %v", upTo, err)
 	}
 }

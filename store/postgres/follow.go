@@ -7,12 +7,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/internal/conn/switchover"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 var (
-	_ relay.Follower = (*Store)(nil)
-	_ relay.Follower = (*Schemas)(nil)
+	_ driver.Follower = (*Store)(nil)
+	_ driver.Follower = (*Schemas)(nil)
 )
 
 const (
@@ -20,12 +20,12 @@ const (
 	queryLatestBeat = "SELECT max(beat) FROM {{relay}}"
 )
 
-// Follow implements relay.Follower.
-func (s *Store) Follow(ctx context.Context) (relay.Switchover, error) { return s.FollowTables(ctx) }
+// Follow implements driver.Follower.
+func (s *Store) Follow(ctx context.Context) (driver.Switchover, error) { return s.FollowTables(ctx) }
 
 // FollowTables is Follow for events that also wait in other tables, such as an adopted one. Each
 // query selects the number 1 for each undelivered event.
-func (s *Store) FollowTables(ctx context.Context, queries ...string) (relay.Switchover, error) {
+func (s *Store) FollowTables(ctx context.Context, queries ...string) (driver.Switchover, error) {
 	r, err := s.db.pool.tracker.CheckOutbox(ctx, switchover.Outbox{
 		Pending: strings.Join(append([]string{s.db.cfg.expand(queryPending)}, queries...), " UNION ALL "),
 		Beat:    s.db.cfg.expand(queryLatestBeat),
@@ -33,8 +33,8 @@ func (s *Store) FollowTables(ctx context.Context, queries ...string) (relay.Swit
 	return r.Switchover, wrap("check for a switchover", err)
 }
 
-// Follow implements relay.Follower.
-func (s *Schemas) Follow(ctx context.Context) (relay.Switchover, error) {
+// Follow implements driver.Follower.
+func (s *Schemas) Follow(ctx context.Context) (driver.Switchover, error) {
 	var queries []string
 	s.mu.Lock()
 	for schema := range s.tenants {

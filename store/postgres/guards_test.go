@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // deliverAgo puts a row into a part of the history.
@@ -63,12 +63,12 @@ func TestSchemas_AnOwedSettlementOutlastsItsFailures(t *testing.T) {
 	rows := await(t, s, "a")
 	a.asOwner(t, `CREATE SEQUENCE public.refusals; GRANT USAGE ON SEQUENCE public.refusals TO PUBLIC`)
 	a.Exec(t, `ALTER TABLE {{dead}} ADD CONSTRAINT picky CHECK (nextval('public.refusals') < 0)`)
-	_, err := s.Settle(t.Context(), relay.Settlement{Dead: []relay.Death{{Ref: rows[0].Ref, Class: "c", Cause: "c"}}})
+	_, err := s.Settle(t.Context(), storeapi.Settlement{Dead: []storeapi.Death{{Ref: rows[0].Ref, Class: "c", Cause: "c"}}})
 	must(t, err)
 	fetchUntil := func(what, query string, above int) {
 		t.Helper()
 		eventually(t, what, func() bool {
-			if len(ask(t, s, relay.FetchQuery{}).Rows) > 0 {
+			if len(ask(t, s, storeapi.FetchQuery{}).Rows) > 0 {
 				t.Fatalf("the event is fetched again before %s", what)
 			}
 			return a.Count(t, query) > above

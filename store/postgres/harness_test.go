@@ -11,12 +11,12 @@ import (
 
 	_ "github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/leaktest"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 func TestMain(m *testing.M) {
@@ -161,17 +161,17 @@ func (s *setup) store(t testing.TB, change ...func(*Config)) *Store {
 func (s *setup) harness(t testing.TB) storetest.Harness {
 	utf8 := s.Count(t, `SELECT count(*) FROM pg_database WHERE datname = current_database() AND encoding = 6`) == 1
 	return storetest.Harness{
-		Connect: func(t testing.TB) relay.Store { return s.open(t) },
+		Connect: func(t testing.TB) storeapi.Store { return s.open(t) },
 		Begin:   s.Begin, Look: s.Look, Pause: s.Pause,
 		Caps: storetest.Caps{
 			Lanes: utf8, Writers: true, AnyKey: utf8, WithoutKeys: true, Probes: true, Floors: true, LockDead: s.LockDead, LockRow: s.LockRow,
 			TellsCopies: true, RefuseCopies: s.RefuseCopies,
 			Fenced: s.Fenced, RemoveFence: s.RemoveFence,
 			Resolve: `SELECT id, payload FROM ` + s.names.Expand(outbox.Postgres, "{{name:outbox}}") + ` WHERE id = ANY($1)`,
-			NoRetention: func(t testing.TB) relay.Store {
+			NoRetention: func(t testing.TB) storeapi.Store {
 				return s.open(t, func(c *Config) { c.Retention = NoRetention })
 			},
-			ShortRetention: func(t testing.TB) relay.Store {
+			ShortRetention: func(t testing.TB) storeapi.Store {
 				return s.open(t, func(c *Config) { c.Retention, c.DeadRetention = time.Second, time.Second })
 			},
 		},

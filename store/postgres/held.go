@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -86,7 +86,7 @@ SELECT min(id), count(*), least($1::timestamptz, (
 
 // findHeldFloor computes the floors at a horizon, which is recent unless an open writer holds it
 // back. An earlier statement must have filled ready with the floors of all lanes.
-func (q *queries) findHeldFloor(h horizon.Horizon, recent bool, ready map[string]relay.RowID, into *heldFloor) statement {
+func (q *queries) findHeldFloor(h horizon.Horizon, recent bool, ready map[string]storeapi.RowID, into *heldFloor) statement {
 	return statement{sql: q.heldFloor, params: []param{{pgtype.TimestamptzOID, int8Param(h.Clock).value}}, row: func(v [][]byte) error {
 		*into = heldFloor{epoch: h.Epoch, id: h.ID + 1, retry: int8Value(v[2])}
 		for _, floor := range ready {

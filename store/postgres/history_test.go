@@ -6,8 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestSettle_S32_TheHistoryNeverFailsASettle(t *testing.T) {
@@ -35,8 +36,8 @@ func TestSettle_S32_TheHistoryNeverFailsASettle(t *testing.T) {
 			} else {
 				s.pg.Exec(t, s.admin, strings.ReplaceAll(s.names.Expand(outbox.Postgres, sql), "/relay/", identifier(s.relayRole)))
 			}
-			out, err := store.Settle(t.Context(), relay.Settlement{Delivered: refsOf(f.Rows)})
-			if err != nil || out.Missed != 0 || !errors.Is(out.History, relay.ErrNoHistory) {
+			out, err := store.Settle(t.Context(), storeapi.Settlement{Delivered: refsOf(f.Rows)})
+			if err != nil || out.Missed != 0 || !errors.Is(out.History, errclass.ErrNoHistory) {
 				t.Errorf("%+v, %v", out, err)
 			}
 			if n := s.Count(t, `SELECT count(*) FROM {{outbox}}`); n != 0 {
@@ -54,7 +55,7 @@ func TestSettle_AMissingPrivilegeOnTheOutboxDoesNotCostTheHistory(t *testing.T) 
 	s.insert(t, 10)
 	f, err := fetchAll(t.Context(), store)
 	must(t, err)
-	batch := relay.Settlement{Delivered: refsOf(f.Rows)}
+	batch := storeapi.Settlement{Delivered: refsOf(f.Rows)}
 	s.pg.Exec(t, s.admin, s.names.Expand(outbox.Postgres, `REVOKE DELETE ON {{outbox}} FROM `)+identifier(s.relayRole))
 	_, failure := store.settler.attempt(t.Context(), batch, true)
 	if failure == nil || store.settler.historyAtFault(t.Context(), batch, failure) {
@@ -72,7 +73,7 @@ func TestKeep_NeverWaitsForAReader(t *testing.T) {
 	s.insert(t, 10)
 	f, err := fetchAll(t.Context(), store)
 	must(t, err)
-	if _, err := store.Settle(t.Context(), relay.Settlement{Delivered: refsOf(f.Rows)}); err != nil {
+	if _, err := store.Settle(t.Context(), storeapi.Settlement{Delivered: refsOf(f.Rows)}); err != nil {
 		t.Fatal(err)
 	}
 	reader, err := s.DB.BeginTx(t.Context(), nil)

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/conn/schemachoice"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
 )
 
@@ -51,7 +51,7 @@ type schemaSlot = schemachoice.Slot
 
 // judgeSchema applies the rule of package schemachoice. It returns the home for the lease row,
 // which is empty if a schema is named or the tables are older than version 6.
-func (ca *catalog) judgeSchema(ctx context.Context, server serverFacts, tables map[string]table) (home string, _ []relay.Finding, err error) {
+func (ca *catalog) judgeSchema(ctx context.Context, server serverFacts, tables map[string]table) (home string, _ []driver.Finding, err error) {
 	if before := ca.db.opened.Load(); before != nil { // a relay that runs is not stopped
 		return before.home, nil, nil
 	}

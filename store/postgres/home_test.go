@@ -5,10 +5,12 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/conn/schemachoice"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/postgres"
 )
 
@@ -30,14 +32,14 @@ func TestJoin_AdmitsOneHomeOfThoseThatOpenedTogether(t *testing.T) {
 		testutil.Must(t, err)
 		return store
 	}
-	join := func(store *postgres.Store) (relay.Fence, error) {
-		return store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: outbox.NewID().String()}, Claim: relay.ClaimLanes})
+	join := func(store *postgres.Store) (driver.Fence, error) {
+		return store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: outbox.NewID().String()}, Claim: spec.ClaimLanes})
 	}
 	shop, billing := open("shop", ""), open("billing,public", "")
 	first, err := join(shop)
 	testutil.Must(t, err)
 	_, err = join(billing)
-	if leases := pg.Query(t, database, "SELECT instance FROM outbox_relay"); !relay.IsMisconfigured(err) || len(leases) != 1 {
+	if leases := pg.Query(t, database, "SELECT instance FROM outbox_relay"); !errclass.IsMisconfigured(err) || len(leases) != 1 {
 		t.Fatalf("the second home got %v, and the leases are %v", err, leases)
 	}
 
@@ -59,13 +61,13 @@ func TestJoin_IgnoresTheHomeOfARelayThatWasKilled(t *testing.T) {
 	t.Cleanup(func() { store.Close() })
 	schemachoice.Explain(store, schemachoice.Choice{Schema: schemachoice.Default, Source: schemachoice.Unnamed, Delivers: true})
 	_, err = store.Open(t.Context())
-	if !relay.IsMisconfigured(err) {
+	if !errclass.IsMisconfigured(err) {
 		t.Fatalf("beside a relay that renews its lease, Open returned %v", err)
 	}
 
 	pg.Exec(t, database, "UPDATE outbox_relay SET beat = extract(epoch FROM now() - interval '61 seconds') * 2000")
 	_, err = store.Open(t.Context())
 	testutil.Must(t, err)
-	_, err = store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: outbox.NewID().String()}, Claim: relay.ClaimLanes})
+	_, err = store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: outbox.NewID().String()}, Claim: spec.ClaimLanes})
 	testutil.Must(t, err)
 }

@@ -7,8 +7,10 @@ import (
 	"github.com/postrider/postrider/internal/conn/sighting"
 	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/sql/pgserver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // A row's lock is written to the log, and leaves its transaction in xmax.
@@ -16,9 +18,9 @@ func TestKeep_LocksTheLanesOnlyToFreeOrphans(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t)
-	fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
+	fence, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "a"}, Claim: spec.ClaimLanes})
 	must(t, err)
-	_, err = store.Claim(t.Context(), fence, relay.AllLanes)
+	_, err = store.Claim(t.Context(), fence, storeapi.AllLanes)
 	must(t, err)
 	const lastLocker = `SELECT max(xmax::text::bigint) FROM {{lane}}`
 	before := s.Count(t, lastLocker)

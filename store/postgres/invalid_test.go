@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 const dropCheck = `DROP TRIGGER {{name:outbox_check}} ON {{outbox}}`
@@ -16,17 +16,17 @@ func TestReadKeys_AnUnknownHoldIsBlocked(t *testing.T) {
 	s := newSetup(t, option{})
 	s.Exec(t, dropCheck+`; INSERT INTO {{outbox}} (topic, key, held, retry_at) VALUES ('t', 'k', 'no', NULL), ('t', '', '', now())`)
 	store := s.open(t)
-	reads, err := store.ReadKeys(t.Context(), []relay.Key{{Topic: "t", Key: "k"}, {Topic: "t"}}, 9)
+	reads, err := store.ReadKeys(t.Context(), []storeapi.Key{{Topic: "t", Key: "k"}, {Topic: "t"}}, 9)
 	must(t, err)
 	for _, k := range reads {
 		if !k.Blocked || len(k.Rows) > 0 {
 			t.Errorf("%+v", k)
 		}
 	}
-	if keys, _, err := store.HeldKeys(t.Context(), relay.Key{}, 9); err != nil || len(keys) > 0 {
+	if keys, _, err := store.HeldKeys(t.Context(), storeapi.Key{}, 9); err != nil || len(keys) > 0 {
 		t.Errorf("ready are %v, %v", keys, err)
 	}
-	if n, err := store.Compete(t.Context(), 9, nil, func(context.Context, []relay.Row) relay.Settlement { return relay.Settlement{} }); err != nil || n > 0 {
+	if n, err := store.Compete(t.Context(), 9, nil, func(context.Context, []storeapi.Row) storeapi.Settlement { return storeapi.Settlement{} }); err != nil || n > 0 {
 		t.Errorf("%d rows claimed, %v", n, err)
 	}
 }
@@ -35,11 +35,11 @@ func TestFetch_AKeyThatGrowsInUTF8IsValid(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{in: newDatabase(t, databaseOption{encoding: "LATIN1"})})
 	s.Exec(t, dropCheck+`; INSERT INTO {{outbox}} (topic, key) VALUES ('t', repeat(chr(252), 1024)), ('t', repeat(chr(252), 1025))`)
-	check := func(_ context.Context, rows []relay.Row) relay.Settlement {
+	check := func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		if len(rows) != 2 || rows[0].Flaw != "" || rows[1].Flaw == "" {
 			t.Errorf("%+v", rows)
 		}
-		return relay.Settlement{}
+		return storeapi.Settlement{}
 	}
 	store := s.open(t)
 	f, err := fetchAll(t.Context(), store)
@@ -80,7 +80,7 @@ func TestSettle_ALockOnTheDeadLettersStopsNoMarkOrPromotion(t *testing.T) {
 	defer lock.Rollback()
 	_, err = lock.ExecContext(t.Context(), store.db.cfg.expand(`LOCK {{dead}} IN SHARE MODE`))
 	must(t, err)
-	if out, err := store.Settle(t.Context(), relay.Settlement{Marks: []relay.Mark{{Ref: f.Rows[0].Ref, Held: relay.HeldBlocked}}}); err != nil || out.Missed != 0 {
+	if out, err := store.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: f.Rows[0].Ref, Held: storeapi.HeldBlocked}}}); err != nil || out.Missed != 0 {
 		t.Errorf("mark: %+v, %v", out, err)
 	}
 	if n, err := store.Promote(t.Context(), 9); err != nil || n != 1 {
@@ -92,17 +92,17 @@ func TestFetch_AHugeKeyIsNotLoaded(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{})
 	s.Exec(t, dropCheck+`; INSERT INTO {{outbox}} (topic, key) VALUES ('t', repeat('k', 1000000))`)
-	check := func(_ context.Context, rows []relay.Row) relay.Settlement {
+	check := func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		if len(rows) != 1 {
 			t.Fatalf("%d rows", len(rows))
 		}
 		if r := rows[0]; len(r.Key.Key) > 4096 || r.Flaw == "" || !r.Unholdable {
 			t.Errorf("a key of %d bytes, flaw %q, unholdable %v", len(r.Key.Key), r.Flaw, r.Unholdable)
 		}
-		return relay.Settlement{}
+		return storeapi.Settlement{}
 	}
 	store := s.open(t)
-	f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 100, Bytes: 1 << 20})
+	f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 100, Bytes: 1 << 20})
 	must(t, err)
 	check(t.Context(), f.Rows)
 	if n, err := store.Compete(t.Context(), 9, nil, check); err != nil || n != 1 {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // # Truncating beside standbys
@@ -32,14 +32,14 @@ SELECT EXISTS (
 
 // truncateBesideStandbys truncates unless a standby has an old snapshot. It deletes the rows of a
 // part that has waited for half a slot, because the ring is about to reuse that part.
-func (pr *pruner) truncateBesideStandbys(ctx context.Context, retention time.Duration) (relay.Kept, error) {
+func (pr *pruner) truncateBesideStandbys(ctx context.Context, retention time.Duration) (storeapi.Kept, error) {
 	old := true // if the provider hides the standbys
 	err := pr.db.run(ctx, ringSettings, statement{sql: pr.db.cfg.expand(queryOldStandby), row: func(v [][]byte) error {
 		old = boolValue(v[0])
 		return nil
 	}})
 	if err != nil && !sqlcode.Postgres(err).In(sqlcode.Denied, sqlcode.LockTimeout) {
-		return relay.Kept{}, err
+		return storeapi.Kept{}, err
 	}
 	width := pr.db.cfg.slotWidth()
 	if !old {

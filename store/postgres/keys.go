@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
@@ -23,8 +23,8 @@ var readKeysSettings = []setting{
 	{"work_mem", "16MB"},
 }
 
-// ReadKeys implements relay.Store.
-func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
+// ReadKeys implements storeapi.Store.
+func (s *Store) ReadKeys(ctx context.Context, keys []storeapi.Key, limit int) ([]storeapi.KeyRead, error) {
 	if len(keys) == 0 {
 		return nil, nil
 	}
@@ -32,7 +32,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 	if open == nil {
 		return nil, errNotOpen
 	}
-	out := make([]relay.KeyRead, len(keys))
+	out := make([]storeapi.KeyRead, len(keys))
 	allowed := make([]int, len(keys)) // rows before the bytes ran out
 	d := open.decoder()
 	read := func(v [][]byte) error {
@@ -42,7 +42,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 		}
 		k := &out[place]
 		if int4Value(v[0]) == 1 {
-			k.Rows = append(k.Rows, relay.Row{})
+			k.Rows = append(k.Rows, storeapi.Row{})
 			return d.row(v[7:], &k.Rows[len(k.Rows)-1])
 		}
 		allowed[place] = int(int4Value(v[2]))
@@ -53,7 +53,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 	}
 	err := s.fetcher.readAbove(ctx, readKeysSettings, s.fetcher.inUse.Load().ForKeys(keys), func(floors *horizon.Floors) statement {
 		for i, k := range keys {
-			out[i] = relay.KeyRead{Key: k}
+			out[i] = storeapi.KeyRead{Key: k}
 		}
 		st := s.readKeysStatement(ctx, floors, keys, limit)
 		st.fields, st.row = eventFields(7), read
@@ -83,7 +83,7 @@ func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]re
 	return out, nil
 }
 
-func (s *Store) readKeysStatement(ctx context.Context, floors *horizon.Floors, keys []relay.Key, limit int) statement {
+func (s *Store) readKeysStatement(ctx context.Context, floors *horizon.Floors, keys []storeapi.Key, limit int) statement {
 	return statement{sql: s.db.sql.readKeys, params: append([]param{
 		textArray(len(keys), func(i int) string { return keys[i].Topic }),
 		textArray(len(keys), func(i int) string { return keys[i].Key }),
@@ -98,10 +98,10 @@ func (s *Store) readKeysStatement(ctx context.Context, floors *horizon.Floors, k
 // keysLooked is how many closed keys one HeldKeys looks at.
 const keysLooked = 20000
 
-// HeldKeys implements relay.Store.
-func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
+// HeldKeys implements storeapi.Store.
+func (s *Store) HeldKeys(ctx context.Context, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
 	if s.db.opened.Load() == nil {
-		return nil, relay.Key{}, errNotOpen
+		return nil, storeapi.Key{}, errNotOpen
 	}
 	st := statement{
 		sql: s.db.sql.heldKeys,
@@ -110,7 +110,7 @@ func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys 
 			int4Param(int32(min(max(limit, 1), 1<<20))), s.db.cfg.longestWait(ctx), int4Param(keysLooked),
 		},
 		row: func(v [][]byte) error {
-			k := relay.Key{Topic: string(v[0]), Key: string(v[1])}
+			k := storeapi.Key{Topic: string(v[0]), Key: string(v[1])}
 			if boolValue(v[2]) {
 				keys = append(keys, k)
 			}
@@ -121,7 +121,7 @@ func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys 
 		},
 	}
 	if err := s.db.run(ctx, fetchSettings, st); err != nil {
-		return nil, relay.Key{}, wrap("list closed keys", err)
+		return nil, storeapi.Key{}, wrap("list closed keys", err)
 	}
 	return keys, next, nil
 }

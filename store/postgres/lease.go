@@ -15,7 +15,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/seeds"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/stored/sourcereport"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
 )
 
@@ -32,20 +32,20 @@ type leaser struct {
 	attendance lease.Attendance
 }
 
-// Join implements relay.Leaser. A row of another claim mode keeps the caller out until it has
+// Join implements storeapi.Leaser. A row of another claim mode keeps the caller out until it has
 // not been renewed for a minute.
-func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
+func (s *Store) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	return s.leaser.join(ctx, m)
 }
 
-func (le *leaser) join(ctx context.Context, m relay.Member) (relay.Fence, error) {
+func (le *leaser) join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	return le.beats.Join(m, lease.RivalAge, lease.Table{
-		Insert: func() (int64, []relay.Member, error) { return le.insertLease(ctx, m) },
-		Remove: func(rival relay.Member) error { return wrap("join", le.end(ctx, rival)) },
+		Insert: func() (int64, []driver.Member, error) { return le.insertLease(ctx, m) },
+		Remove: func(rival driver.Member) error { return wrap("join", le.end(ctx, rival)) },
 	})
 }
 
-func (le *leaser) insertLease(ctx context.Context, m relay.Member) (epoch int64, rivals []relay.Member, err error) {
+func (le *leaser) insertLease(ctx context.Context, m driver.Member) (epoch int64, rivals []driver.Member, err error) {
 	read := func(v [][]byte) error { rivals = append(rivals, leaseRow(v)); return nil }
 	name, claim := textParam(m.Instance), textParam(m.Claim)
 	join := []statement{
@@ -63,19 +63,19 @@ func (le *leaser) insertLease(ctx context.Context, m relay.Member) (epoch int64,
 	return epoch, rivals, cmp.Or(wrap("join", err), refusal)
 }
 
-// Renew implements relay.Leaser.
-func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) ([]relay.Member, error) {
+// Renew implements storeapi.Leaser.
+func (s *Store) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
 	unreachable = sourcereport.Attach(ctx, unreachable)
 	return s.leaser.renew(ctx, f, unreachable)
 }
 
-func (le *leaser) renew(ctx context.Context, f relay.Fence, unreachable []string) ([]relay.Member, error) {
-	return le.attendance.Renew(f, func(attends int64) ([]relay.Member, error) { return le.heartbeat(ctx, f, unreachable, attends) })
+func (le *leaser) renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
+	return le.attendance.Renew(f, func(attends int64) ([]driver.Member, error) { return le.heartbeat(ctx, f, unreachable, attends) })
 }
 
-func (le *leaser) heartbeat(ctx context.Context, f relay.Fence, unreachable []string, attends int64) ([]relay.Member, error) {
+func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, unreachable []string, attends int64) ([]driver.Member, error) {
 	var renewed int
-	var members []relay.Member
+	var members []driver.Member
 	err := le.db.runLease(ctx,
 		statement{sql: le.db.sql.renew, params: append(fenceParams(f), textParam(lease.EncodeLines(unreachable)), int8Param(attends)), affected: &renewed},
 		le.listMembers(f.Instance, &members))
@@ -89,7 +89,7 @@ func (le *leaser) heartbeat(ctx context.Context, f relay.Fence, unreachable []st
 }
 
 // listMembers reads all relays with their lanes, the named one first.
-func (le *leaser) listMembers(first string, members *[]relay.Member) statement {
+func (le *leaser) listMembers(first string, members *[]driver.Member) statement {
 	return statement{sql: le.db.sql.members, params: []param{textParam(first)}, row: func(v [][]byte) error {
 		m := leaseRow(v)
 		m.Lanes = laneList(string(v[9]))
@@ -98,12 +98,12 @@ func (le *leaser) listMembers(first string, members *[]relay.Member) statement {
 	}}
 }
 
-// Evict implements relay.Leaser.
-func (s *Store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (bool, error) {
+// Evict implements storeapi.Leaser.
+func (s *Store) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
 	return s.leaser.evict(ctx, f, dead)
 }
 
-func (le *leaser) evict(ctx context.Context, f relay.Fence, dead relay.Member) (bool, error) {
+func (le *leaser) evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
 	var evicted, fenced int
 	err := le.db.runLease(ctx,
 		statement{sql: le.db.sql.pair, params: []param{textParam(f.Instance), textParam(dead.Instance)}},
@@ -122,14 +122,14 @@ func (le *leaser) evict(ctx context.Context, f relay.Fence, dead relay.Member) (
 	return evicted > 0, nil
 }
 
-// Claim implements relay.Leaser.
-func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (relay.Lanes, error) {
+// Claim implements storeapi.Leaser.
+func (s *Store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
 	return s.leaser.claim(ctx, f, lanes)
 }
 
-func (le *leaser) claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (relay.Lanes, error) {
+func (le *leaser) claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
 	var fenced int
-	var took relay.Lanes
+	var took driver.Lanes
 	err := le.db.runLease(ctx,
 		statement{sql: le.db.sql.fenced, params: fenceParams(f), affected: &fenced},
 		statement{sql: le.db.sql.claim, params: append(fenceParams(f), laneArray(lanes)), row: func(v [][]byte) error {
@@ -137,20 +137,20 @@ func (le *leaser) claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (
 			return nil
 		}})
 	if err != nil {
-		return relay.Lanes{}, wrap("claim", err)
+		return driver.Lanes{}, wrap("claim", err)
 	}
 	if fenced == 0 {
-		return relay.Lanes{}, lease.Lost(f)
+		return driver.Lanes{}, lease.Lost(f)
 	}
 	return took, nil
 }
 
-// Release implements relay.Leaser.
-func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) error {
+// Release implements storeapi.Leaser.
+func (s *Store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
 	return s.leaser.release(ctx, f, lanes)
 }
 
-func (le *leaser) release(ctx context.Context, f relay.Fence, lanes relay.Lanes) error {
+func (le *leaser) release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
 	var fenced int
 	err := le.db.runLease(ctx,
 		statement{sql: le.db.sql.fenced, params: fenceParams(f), affected: &fenced},
@@ -164,19 +164,19 @@ func (le *leaser) release(ctx context.Context, f relay.Fence, lanes relay.Lanes)
 	return nil
 }
 
-// Leave implements relay.Leaser. Leaving a lease that has ended is no error.
-func (s *Store) Leave(ctx context.Context, f relay.Fence) error {
+// Leave implements storeapi.Leaser. Leaving a lease that has ended is no error.
+func (s *Store) Leave(ctx context.Context, f driver.Fence) error {
 	return s.leaser.leave(ctx, f)
 }
 
-func (le *leaser) leave(ctx context.Context, f relay.Fence) error {
+func (le *leaser) leave(ctx context.Context, f driver.Fence) error {
 	le.attendance.End(f)
-	return wrap("leave", le.end(ctx, relay.Member{Fence: f, Beat: -1}))
+	return wrap("leave", le.end(ctx, driver.Member{Fence: f, Beat: -1}))
 }
 
 // end removes a lease row, if it is still as given (any beat if that is -1), and
 // frees its lanes.
-func (le *leaser) end(ctx context.Context, m relay.Member) error {
+func (le *leaser) end(ctx context.Context, m driver.Member) error {
 	remove := statement{sql: le.db.sql.forget, params: fenceParams(m.Fence)}
 	if m.Beat >= 0 {
 		remove = statement{sql: le.db.sql.forgetBeat, params: append(fenceParams(m.Fence), int8Param(m.Beat))}
@@ -186,23 +186,23 @@ func (le *leaser) end(ctx context.Context, m relay.Member) error {
 }
 
 // leaseRow reads the leaseColumns at the start of a row.
-func leaseRow(v [][]byte) relay.Member {
+func leaseRow(v [][]byte) driver.Member {
 	return lease.Row{
 		Instance: string(v[0]), Epoch: int8Value(v[1]), Beat: int8Value(v[2]), Started: int8Value(v[3]), Now: int8Value(v[4]),
 		Host: string(v[5]), Version: string(v[6]), Claim: string(v[7]), Lines: string(v[8]),
 	}.Member()
 }
 
-func fenceParams(f relay.Fence) []param {
+func fenceParams(f driver.Fence) []param {
 	return []param{textParam(f.Instance), int8Param(f.Epoch)}
 }
 
-func laneArray(l relay.Lanes) param {
+func laneArray(l driver.Lanes) param {
 	list := l.List()
 	return int4Array(len(list), func(i int) int32 { return int32(list[i]) })
 }
 
-func laneList(s string) (l relay.Lanes) {
+func laneList(s string) (l driver.Lanes) {
 	for n := range strings.SplitSeq(s, ",") {
 		if lane, err := strconv.ParseUint(n, 10, 8); err == nil {
 			l.Add(uint8(lane))
@@ -212,7 +212,7 @@ func laneList(s string) (l relay.Lanes) {
 }
 
 // missingLanes returns a finding if rows of the table of lanes were deleted.
-func (le *leaser) missingLanes(ctx context.Context) (findings []relay.Finding, err error) {
+func (le *leaser) missingLanes(ctx context.Context) (findings []driver.Finding, err error) {
 	err = le.db.run(ctx, nil, statement{sql: le.db.cfg.expand(queryLaneCount), row: func(v [][]byte) error {
 		findings = seeds.Lanes(le.db.cfg.expand("{{lane}}"), int8Value(v[0]), 256)
 		return nil
@@ -223,7 +223,7 @@ func (le *leaser) missingLanes(ctx context.Context) (findings []relay.Finding, e
 // removeGone removes lease rows that nobody has renewed for an hour,
 // and frees lanes whose relay has no lease row.
 func (le *leaser) removeGone(ctx context.Context) error {
-	var rows []relay.Member
+	var rows []driver.Member
 	var orphans int
 	err := le.db.run(ctx, nil,
 		statement{sql: le.db.cfg.expand(queryAnyOrphan), affected: &orphans},
@@ -251,7 +251,7 @@ const queryRestoreLanes = `
 INSERT INTO {{lane}} (lane) SELECT n FROM generate_series(0, 255) n WHERE EXISTS (SELECT FROM {{version}})
 ON CONFLICT (lane) DO NOTHING`
 
-// RestoreLanes implements relay.LaneRestorer.
+// RestoreLanes implements storeapi.LaneRestorer.
 func (s *Store) RestoreLanes(ctx context.Context) error {
 	if err := s.policies.checkPolicies(ctx); err != nil { // hidden lease rows would free the lanes of live relays
 		return wrap("restore lanes", err)
@@ -265,15 +265,15 @@ func (s *Store) RestoreLanes(ctx context.Context) error {
 
 const locksKey = "postrider.locks"
 
-// Attend implements relay.Attender. The relay holds a session-level advisory lock on the
+// Attend implements storeapi.Attender. The relay holds a session-level advisory lock on the
 // connection of the leases. Behind a pooler it only watches, because the lock would stay with
 // a server session that outlives the relay.
-func (s *Store) Attend(ctx context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
+func (s *Store) Attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
 	return s.leaser.attend(ctx, f, others)
 }
 
-func (le *leaser) attend(ctx context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
-	absent, err := le.attendance.Attend(f, others, func(watched []relay.Fence) (bool, []string, error) {
+func (le *leaser) attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
+	absent, err := le.attendance.Attend(f, others, func(watched []driver.Fence) (bool, []string, error) {
 		return le.checkLocks(ctx, f, watched)
 	})
 	if sqlcode.Postgres(err).In(sqlcode.Denied, sqlcode.NoFunction, sqlcode.Unsupported) {
@@ -282,7 +282,7 @@ func (le *leaser) attend(ctx context.Context, f relay.Fence, others []relay.Memb
 	return absent, wrap("attend", err)
 }
 
-func (le *leaser) checkLocks(ctx context.Context, f relay.Fence, watched []relay.Fence) (held bool, absent []string, err error) {
+func (le *leaser) checkLocks(ctx context.Context, f driver.Fence, watched []driver.Fence) (held bool, absent []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, le.db.cfg.StatementTimeout+5*time.Second)
 	defer cancel()
 	conn, err := le.db.acquireFor(ctx, connpool.Lease)
@@ -339,7 +339,7 @@ func (le *leaser) sendLocks(ctx context.Context, pg *pgconn.PgConn, direct bool,
 }
 
 // onLock is a statement about the lock of a lease, which answers with a boolean.
-func onLock(sql string, f relay.Fence, answer func(bool)) statement {
+func onLock(sql string, f driver.Fence, answer func(bool)) statement {
 	return statement{sql: sql, params: []param{int8Param(lease.Key(f))}, row: func(v [][]byte) error {
 		answer(boolValue(v[0]))
 		return nil

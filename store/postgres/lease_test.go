@@ -8,8 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // A DDL that waits for its lock, or a forgotten LOCK TABLE: whatever reads the
@@ -18,7 +20,7 @@ func TestLease_IsRenewedWhileTheOutboxIsLocked(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{})
 	store := s.open(t, func(c *Config) { c.ConnectTimeout = time.Minute }) // a wait for the pool ends before the reads do
-	fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
+	fence, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "a"}, Claim: spec.ClaimLanes})
 	must(t, err)
 	tx, err := s.DB.BeginTx(t.Context(), nil)
 	must(t, err)
@@ -30,8 +32,8 @@ func TestLease_IsRenewedWhileTheOutboxIsLocked(t *testing.T) {
 	var stuck sync.WaitGroup
 	for _, read := range []func() error{
 		func() error { _, err := fetchAll(ctx, store); return err },
-		func() error { _, _, err := store.HeldKeys(ctx, relay.Key{}, 10); return err },
-		func() error { _, err := store.ReadKeys(ctx, []relay.Key{{Topic: "t", Key: "k"}}, 1); return err },
+		func() error { _, _, err := store.HeldKeys(ctx, storeapi.Key{}, 10); return err },
+		func() error { _, err := store.ReadKeys(ctx, []storeapi.Key{{Topic: "t", Key: "k"}}, 1); return err },
 	} {
 		stuck.Go(func() {
 			if err := read(); err == nil {
@@ -68,7 +70,7 @@ func TestLease_IsRenewedWhileItsOldConnectionIsGivenUp(t *testing.T) {
 			return proxy.URL(t, s.relay), nil
 		}
 	})
-	fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
+	fence, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "a"}, Claim: spec.ClaimLanes})
 	must(t, err)
 	proxy.Pause()
 	moved.Store(true)

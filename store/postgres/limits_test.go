@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 const deepFlaw = "its headers are nested deeper than 1000 levels"
@@ -41,8 +41,8 @@ func tailKeepsToLimits(t *testing.T, s *setup) {
 
 type limitedTailer struct{ *Store }
 
-func (l limitedTailer) Tail(ctx context.Context, t relay.Tail) error {
-	return l.Store.Tail(relay.WithLimits(ctx, relay.Limits{RowBytes: 1 << 20}), t)
+func (l limitedTailer) Tail(ctx context.Context, t storeapi.Tail) error {
+	return l.Store.Tail(storeapi.WithLimits(ctx, storeapi.Limits{RowBytes: 1 << 20}), t)
 }
 
 func TestTimesAtTheEndsOfTheRangeFailNothing(t *testing.T) {
@@ -57,10 +57,10 @@ func TestTimesAtTheEndsOfTheRangeFailNothing(t *testing.T) {
 		store := s.open(t)
 		if f, err := fetchAll(t.Context(), store); err != nil || f.Next != map[string]time.Duration{"294276-12-31": 30 * 24 * time.Hour}[at] {
 			t.Errorf("%s: next %v, %v", at, f.Next, err)
-		} else if len(f.Due) != 2 || slices.Contains(f.Due, relay.Key{Topic: "t", Key: "b"}) { // a Drain would never end
+		} else if len(f.Due) != 2 || slices.Contains(f.Due, storeapi.Key{Topic: "t", Key: "b"}) { // a Drain would never end
 			t.Errorf("%s: due are %v, but only the two retries should be", at, f.Due)
 		}
-		reads, err := store.ReadKeys(t.Context(), []relay.Key{{Topic: "t"}, {Topic: "t", Key: "r"}, {Topic: "t", Key: "b"}}, 9)
+		reads, err := store.ReadKeys(t.Context(), []storeapi.Key{{Topic: "t"}, {Topic: "t", Key: "r"}, {Topic: "t", Key: "b"}}, 9)
 		must(t, err)
 		for _, k := range reads {
 			if k.Wait != 0 || (len(k.Rows) == 0) != (k.Key.Key == "b") {
@@ -74,8 +74,8 @@ func TestTimesAtTheEndsOfTheRangeFailNothing(t *testing.T) {
 	}
 }
 
-func deliverClaimed(_ context.Context, rows []relay.Row) relay.Settlement {
-	return relay.Settlement{Delivered: refsOf(rows)}
+func deliverClaimed(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+	return storeapi.Settlement{Delivered: refsOf(rows)}
 }
 
 // A scan marks the index entries of dead rows, so that the next one does not visit them.

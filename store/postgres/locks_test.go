@@ -9,9 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestLocks_OnlyOneOnTheHistoryCostsHistory(t *testing.T) {
@@ -32,7 +31,7 @@ func TestLocks_OnlyOneOnTheHistoryCostsHistory(t *testing.T) {
 		must(t, err)
 		_, err = tx.Exec(s.names.Expand(outbox.Postgres, lock))
 		must(t, err)
-		if got := store.settler.historyAtFault(t.Context(), relay.Settlement{Delivered: refsOf(f.Rows)}, &pgconn.PgError{Code: "55P03"}); got != want {
+		if got := store.settler.historyAtFault(t.Context(), storeapi.Settlement{Delivered: refsOf(f.Rows)}, &pgconn.PgError{Code: "55P03"}); got != want {
 			t.Errorf("%s: the history is given up: %t", lock, got)
 		}
 		must(t, tx.Rollback())
@@ -74,10 +73,10 @@ func TestLocks_ARowDoesNotTakeItsSchemaDown(t *testing.T) {
 	a.put(t, "a2")
 	rows := await(t, s, "a1", "a2")
 	defer a.LockRow(t, rows[0])()
-	if _, err := s.Settle(t.Context(), relay.Settlement{Delivered: refsOf(rows)}); !errors.Is(err, errLockedRow) {
+	if _, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refsOf(rows)}); !errors.Is(err, errLockedRow) {
 		t.Fatal(err)
 	}
-	if locks, err := ability.LockFinderOf(s).FindLocks(t.Context(), refsOf(rows)); err != nil || len(locks) != 1 || locks[rows[0].ID] == "" {
+	if locks, err := storeapi.LockFinderOf(s).FindLocks(t.Context(), refsOf(rows)); err != nil || len(locks) != 1 || locks[rows[0].ID] == "" {
 		t.Errorf("%v, %v", locks, err)
 	}
 	if deliver(t, s, rows[1:]); len(a.Look(t).Delivered) != 1 || troubleOf(s, a).Problem != "" {

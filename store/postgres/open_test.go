@@ -6,16 +6,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestNew_ReportsEveryBadField(t *testing.T) {
 	t.Parallel()
 	_, err := New(Config{Retention: 5, History: "some", Doorbell: "maybe", MaxConns: -1, DeadRetention: -1})
-	if !relay.IsMisconfigured(err) {
+	if !errclass.IsMisconfigured(err) {
 		t.Fatalf("error %v", err)
 	}
 	for _, field := range []string{"url", "retention", "history", "doorbell", "max_conns", "dead_retention"} {
@@ -51,11 +52,11 @@ func TestOpen_SaysWhatKeepsItFromServing(t *testing.T) {
 			store := s.store(t)
 			for range 2 { // again after an error
 				_, err := store.Open(t.Context())
-				if err == nil || relay.IsMisconfigured(err) != c.final {
-					t.Fatalf("final %v, want %v: %v", relay.IsMisconfigured(err), c.final, err)
+				if err == nil || errclass.IsMisconfigured(err) != c.final {
+					t.Fatalf("final %v, want %v: %v", errclass.IsMisconfigured(err), c.final, err)
 				}
-				if !strings.Contains(err.Error(), c.problem) || !strings.Contains(relay.HintOf(err), c.hint) {
-					t.Errorf("error %q, hint %q", err, relay.HintOf(err))
+				if !strings.Contains(err.Error(), c.problem) || !strings.Contains(errclass.HintOf(err), c.hint) {
+					t.Errorf("error %q, hint %q", err, errclass.HintOf(err))
 				}
 				if strings.Contains(err.Error(), testenv.Password) || strings.Contains(err.Error(), "other") {
 					t.Errorf("a password in %q", err)
@@ -75,7 +76,7 @@ func TestOpen_UnreachableIsToBeTriedAgain(t *testing.T) {
 		store, err := New(Config{URL: u})
 		must(t, err)
 		defer store.Close()
-		if _, err := store.Open(t.Context()); err == nil || relay.IsMisconfigured(err) || strings.Contains(err.Error(), "s3cret") {
+		if _, err := store.Open(t.Context()); err == nil || errclass.IsMisconfigured(err) || strings.Contains(err.Error(), "s3cret") {
 			t.Errorf("%v", err)
 		}
 	}
@@ -124,7 +125,7 @@ func TestOpen_S41_AStandbyIsNotServed(t *testing.T) {
 	store := s.store(t, func(c *Config) { c.URL = u.String() })
 	eventually(t, "the standby has the tables and is refused", func() bool {
 		_, err := store.Open(t.Context())
-		if err == nil || relay.IsMisconfigured(err) {
+		if err == nil || errclass.IsMisconfigured(err) {
 			t.Fatalf("open of a standby: %v", err)
 		}
 		return errors.Is(err, errNotPrimary)
@@ -138,7 +139,7 @@ func TestOpen_S41_AStandbyIsNotServed(t *testing.T) {
 		if server.Identity == first.Identity {
 			t.Fatalf("identity %q before and after the promotion", server.Identity)
 		}
-		f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 1})
+		f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1})
 		if err != nil || f.Server != server.Identity {
 			t.Errorf("fetch of %q: %v", f.Server, err)
 		}

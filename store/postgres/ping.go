@@ -3,12 +3,12 @@ package postgres
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
-var _ relay.Pinger = (*Store)(nil)
+var _ storeapi.Pinger = (*Store)(nil)
 
-// Ping implements relay.Pinger.
+// Ping implements storeapi.Pinger.
 func (s *Store) Ping(ctx context.Context) (fetchTrips int, err error) {
 	conn, err := s.db.acquire(ctx)
 	if err != nil {
@@ -19,7 +19,7 @@ func (s *Store) Ping(ctx context.Context) (fetchTrips int, err error) {
 	return 1, wrap("ping", err)
 }
 
-// Ping implements relay.Pinger. A fetch reads the notes, and then each schema that has some.
+// Ping implements storeapi.Pinger. A fetch reads the notes, and then each schema that has some.
 func (s *Schemas) Ping(ctx context.Context) (fetchTrips int, err error) {
 	_, err = s.hub.Ping(ctx)
 	return 1 + tenantsPerCall, err

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestFetch_ThePlainStatementServesTheCommonCases(t *testing.T) {
@@ -31,7 +31,7 @@ func TestFetch_ThePlainStatementServesTheCommonCases(t *testing.T) {
 			s := newSetup(t, option{})
 			store := s.open(t)
 			s.Exec(t, `INSERT INTO {{outbox}} (topic, key, payload) SELECT `+c.topic+`, 'k' || i, repeat('x', `+c.size+`)::bytea FROM generate_series(1, 300) i`)
-			f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 99, Bytes: 1 << 20})
+			f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 99, Bytes: 1 << 20})
 			if plain := store.fetcher.plainRest.Load() == 0; err != nil || len(f.Rows) != 99 || !f.More || plain != c.plain {
 				t.Errorf("%d rows of 99, more %t, plain %t, %v", len(f.Rows), f.More, plain, err)
 			}
@@ -48,14 +48,14 @@ func TestFetch_AllStatementsBringTheSameRows(t *testing.T) {
 			CASE WHEN i % 11 > 0 THEN repeat('x', i % 13)::bytea END, CASE WHEN i % 2 = 0 THEN jsonb_build_object('n', i::text) END,
 			CASE WHEN i IN (1, 2) THEN 'blocked' END, i % 3, nullif('no ' || i % 3, 'no 0')
 		FROM generate_series(1, 200) i`)
-	q := relay.FetchQuery{Rows: 1000, Bytes: 1 << 20, Skip: []relay.RowID{relay.IntID(9)}}
-	var results [][2][]relay.Row
+	q := storeapi.FetchQuery{Rows: 1000, Bytes: 1 << 20, Skip: []storeapi.RowID{storeapi.IntID(9)}}
+	var results [][2][]storeapi.Row
 	for _, form := range []fetchForm{generalForm, plainForm, peekForm, rangesForm, shortForm} {
 		f, err := store.fetcher.fetchBy(t.Context(), q, store.db.opened.Load(), form)
 		must(t, err)
-		rows := [2][]relay.Row{f.out.Rows, f.out.Closed}
+		rows := [2][]storeapi.Row{f.out.Rows, f.out.Closed}
 		for _, list := range rows {
-			slices.SortFunc(list, func(a, b relay.Row) int { return int(a.ID.Int() - b.ID.Int()) })
+			slices.SortFunc(list, func(a, b storeapi.Row) int { return int(a.ID.Int() - b.ID.Int()) })
 		}
 		if results = append(results, rows); len(rows[0])+len(rows[1]) != 197 || len(rows[1]) == 0 || !reflect.DeepEqual(rows, results[0]) {
 			t.Errorf("statement %d: %d rows and %d closed ones, or other than the general statement's", form, len(rows[0]), len(rows[1]))
@@ -75,10 +75,10 @@ func TestSettle_RemovesExactlyTheNamedRowsOfItsRuns(t *testing.T) {
 				SELECT $1::bigint + i, 't', CASE WHEN i % 9 = 0 THEN '00000000-0000-0000-0000-000000000000' ELSE gen_random_uuid() END,
 					CASE WHEN i % 18 = 0 THEN -1 ELSE i % 2 END
 				FROM generate_series(0, 400) i`, first)
-			f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 1000})
+			f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1000})
 			must(t, err)
-			var named []relay.Ref
-			var stay []relay.RowID
+			var named []storeapi.Ref
+			var stay []storeapi.RowID
 			for _, r := range f.Rows {
 				wrong := r.Ref
 				if wrong.Generation += 2; random.IntN(2) == 0 {
@@ -91,18 +91,18 @@ func TestSettle_RemovesExactlyTheNamedRowsOfItsRuns(t *testing.T) {
 					stay = append(stay, r.ID)
 					continue
 				}
-				named = append(named, slices.Repeat([]relay.Ref{r.Ref}, 1+random.IntN(10)/9)...)
+				named = append(named, slices.Repeat([]storeapi.Ref{r.Ref}, 1+random.IntN(10)/9)...)
 			}
 			random.Shuffle(len(named), func(i, j int) { named[i], named[j] = named[j], named[i] })
-			settled, err := store.Settle(t.Context(), relay.Settlement{Delivered: named})
+			settled, err := store.Settle(t.Context(), storeapi.Settlement{Delivered: named})
 			must(t, err)
 			gone := len(f.Rows) - len(stay)
 			if kept := s.Count(t, `SELECT count(*) FROM {{delivered}}`); kept != gone || settled.Missed != len(named)-gone {
 				t.Errorf("%d rows in the history, want %d; %d missed, want %d", kept, gone, settled.Missed, len(named)-gone)
 			}
-			f, err = store.Fetch(t.Context(), relay.FetchQuery{Rows: 1000})
+			f, err = store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1000})
 			must(t, err)
-			if !slices.EqualFunc(f.Rows, stay, func(r relay.Row, id relay.RowID) bool { return r.ID == id }) {
+			if !slices.EqualFunc(f.Rows, stay, func(r storeapi.Row, id storeapi.RowID) bool { return r.ID == id }) {
 				t.Errorf("%d rows stay, or other ones than the %d that were not named", len(f.Rows), len(stay))
 			}
 		})

@@ -9,9 +9,10 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -64,7 +65,7 @@ func (s *Store) explain(t testing.TB, settings []setting, st statement) plan {
 
 // explainFetch explains the general and the plain statements, under one node that has the
 // buffers of the most expensive.
-func (s *Store) explainFetch(t testing.TB, q relay.FetchQuery) plan {
+func (s *Store) explainFetch(t testing.TB, q storeapi.FetchQuery) plan {
 	t.Helper()
 	both := plan{}
 	for _, form := range []fetchForm{generalForm, plainFormOf(q), rangesForm} {
@@ -150,23 +151,23 @@ func TestS22_HotQueriesUseTheirIndexes(t *testing.T) {
 func (s *setup) forbidAll(t testing.TB, store *Store) {
 	t.Helper()
 	const batch = 500
-	f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: batch, Bytes: 1 << 20})
+	f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: batch, Bytes: 1 << 20})
 	must(t, err)
 	rows := slices.Concat(f.Rows, f.Closed)
-	floors := map[string]relay.RowID{"t1": relay.IntID(1), "t2": relay.IntID(5)}
-	lanes := relay.Lanes{1, 2, 3, 4}
-	skip := make([]relay.RowID, 0, len(f.Rows))
+	floors := map[string]storeapi.RowID{"t1": storeapi.IntID(1), "t2": storeapi.IntID(5)}
+	lanes := driver.Lanes{1, 2, 3, 4}
+	skip := make([]storeapi.RowID, 0, len(f.Rows))
 	for i := range 1000 {
-		skip = append(skip, relay.IntID(int64(i*7)))
+		skip = append(skip, storeapi.IntID(int64(i*7)))
 	}
 	for _, v := range []struct {
 		name string
-		q    relay.FetchQuery
+		q    storeapi.FetchQuery
 	}{
-		{"fetch", relay.FetchQuery{}},
-		{"peek", relay.FetchQuery{Peek: true}},
-		{"fetch with floors", relay.FetchQuery{Floors: floors, High: relay.IntID(10)}},
-		{"fetch without topics", relay.FetchQuery{Without: []string{"t1", "t3", "x"}}},
+		{"fetch", storeapi.FetchQuery{}},
+		{"peek", storeapi.FetchQuery{Peek: true}},
+		{"fetch with floors", storeapi.FetchQuery{Floors: floors, High: storeapi.IntID(10)}},
+		{"fetch without topics", storeapi.FetchQuery{Without: []string{"t1", "t3", "x"}}},
 	} {
 		v.q.Rows, v.q.Bytes, v.q.Skip = batch, 1<<20, skip
 		forbid(t, v.name, s, store.explainFetch(t, v.q), batch)
@@ -178,9 +179,9 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 			}
 		})
 	}
-	keys := []relay.Key{{Topic: "t1"}}
+	keys := []storeapi.Key{{Topic: "t1"}}
 	for i := range 999 {
-		keys = append(keys, relay.Key{Topic: fmt.Sprintf("t%d", i%5), Key: fmt.Sprintf("k%d", i)})
+		keys = append(keys, storeapi.Key{Topic: fmt.Sprintf("t%d", i%5), Key: fmt.Sprintf("k%d", i)})
 	}
 	p := store.explain(t, readKeysSettings, store.readKeysStatement(t.Context(), nil, keys, 10))
 	p.walk(func(n plan) {
@@ -192,15 +193,15 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 			t.Errorf("read keys: %.0f scans of %s for 5 topics", n.Loops, n.Index)
 		}
 	})
-	refs := make([]relay.Ref, 0, len(rows))
-	var marks []relay.Mark
-	var deaths []relay.Death
+	refs := make([]storeapi.Ref, 0, len(rows))
+	var marks []storeapi.Mark
+	var deaths []storeapi.Death
 	for _, r := range rows {
 		refs = append(refs, r.Ref)
-		marks = append(marks, relay.Mark{Ref: r.Ref, Held: relay.HeldBehind})
-		deaths = append(deaths, relay.Death{Ref: r.Ref})
+		marks = append(marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldBehind})
+		deaths = append(deaths, storeapi.Death{Ref: r.Ref})
 	}
-	for name, settlement := range map[string]relay.Settlement{
+	for name, settlement := range map[string]storeapi.Settlement{
 		"settle": {Delivered: refs}, "mark": {Marks: marks}, "bury": {Dead: deaths},
 	} {
 		for _, history := range []bool{true, false} {
@@ -212,14 +213,14 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 	}
 	limit := int4Param(batch)
 	forbid(t, "promote", s, store.explain(t, settleSettings, statement{sql: store.db.cfg.expand(queryPromote("")), params: []param{limit}}), batch)
-	forbid(t, "schedule floor", s, store.explain(t, fetchSettings, store.fetcher.raiseSchedule(&horizon.Floors{High: relay.IntID(10)}, nil)), batch)
-	known, high, err := store.Floors(t.Context(), relay.FloorQuery{}) // an empty table has none
+	forbid(t, "schedule floor", s, store.explain(t, fetchSettings, store.fetcher.raiseSchedule(&horizon.Floors{High: storeapi.IntID(10)}, nil)), batch)
+	known, high, err := store.Floors(t.Context(), storeapi.FloorQuery{}) // an empty table has none
 	must(t, err)
 	store.fetcher.inUse.Store(&horizon.Floors{Topics: known, High: high})
 	forbid(t, "promote with floors", s, store.explain(t, settleSettings, store.fetcher.promotion(batch, "")), batch)
 	forbid(t, "held floor", s, store.explain(t, fetchSettings, store.db.sql.findHeldFloor(horizon.Horizon{}, true, nil, nil)), floorKeys)
 	forbid(t, "compete", s, store.explain(t, settleSettings, store.claimStatement(t.Context(), batch, nil)), 2*batch)
-	forbid(t, "copy", s, store.explain(t, settleSettings, store.settler.copyStatement(relay.Settlement{Delivered: refs})), batch)
+	forbid(t, "copy", s, store.explain(t, settleSettings, store.settler.copyStatement(storeapi.Settlement{Delivered: refs})), batch)
 	forbid(t, "topics of copies", s, store.explain(t, settleSettings, store.splitter.topicsOfCopies([]string{"t"}, new([]string))), batch)
 	forbid(t, "ring", s, store.explain(t, nil, statement{sql: store.db.sql.ringState, params: []param{int8Param(1)}}), batch)
 	forbid(t, "report", s, store.explain(t, fetchSettings, store.fetcher.count(batch, nil, nil)), 5*batch)
@@ -246,8 +247,8 @@ func TestS21_DeadRowsUnderAHeldSnapshot(t *testing.T) {
 	first := s.Count(t, `INSERT INTO {{outbox}} (topic, key, payload) VALUES ('t', 'k1', '\x01') RETURNING id`)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, payload) SELECT 't', 'k' || i, '\x01' FROM generate_series(1, 9) i`)
 	s.Exec(t, `ANALYZE {{outbox}}`)
-	q := relay.FetchQuery{
-		Rows: 10, Bytes: 1 << 20, Floors: map[string]relay.RowID{"t": relay.IntID(int64(first))}, High: relay.IntID(int64(first + 9)),
+	q := storeapi.FetchQuery{
+		Rows: 10, Bytes: 1 << 20, Floors: map[string]storeapi.RowID{"t": storeapi.IntID(int64(first))}, High: storeapi.IntID(int64(first + 9)),
 	}
 	f, err := store.Fetch(t.Context(), q)
 	if err != nil || len(f.Rows) != 10 {
@@ -273,7 +274,7 @@ func TestS24_AnotherTopicsBacklogCostsNothing(t *testing.T) {
 		if fresh {
 			s.Exec(t, `VACUUM ANALYZE {{outbox}}`)
 		}
-		q := relay.FetchQuery{Without: []string{"a"}, Rows: 4000, Bytes: 1 << 20}
+		q := storeapi.FetchQuery{Without: []string{"a"}, Rows: 4000, Bytes: 1 << 20}
 		f, err := store.Fetch(t.Context(), q)
 		if err != nil || len(f.Rows) != 10 {
 			t.Fatalf("%d rows of 10, %v", len(f.Rows), err)
@@ -295,7 +296,7 @@ func TestS18_HeldRowsBesideHealthyOnes(t *testing.T) {
 		if fresh {
 			s.Exec(t, `VACUUM ANALYZE {{outbox}}`)
 		}
-		q := relay.FetchQuery{Rows: 4000, Bytes: 1 << 20}
+		q := storeapi.FetchQuery{Rows: 4000, Bytes: 1 << 20}
 		f, err := store.Fetch(t.Context(), q)
 		if err != nil || len(f.Rows) != 100 {
 			t.Fatalf("%d rows of 100, %v", len(f.Rows), err)
@@ -318,16 +319,16 @@ func TestPlan_S18_APageOfHeldKeysIsBounded(t *testing.T) {
 	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, payload, held)
 		SELECT 't', 'k' || lpad(i::text, 6, '0'), '\x01', CASE WHEN i = $1::int THEN 'behind' ELSE 'blocked' END
 		FROM generate_series(1, $1) i`, 2*keysLooked+1)
-	var found []relay.Key
+	var found []storeapi.Key
 	pages := 0
-	for after := (relay.Key{}); pages == 0 || after != (relay.Key{}); pages++ {
+	for after := (storeapi.Key{}); pages == 0 || after != (storeapi.Key{}); pages++ {
 		page, next, err := store.HeldKeys(t.Context(), after, 500)
 		if err != nil || pages > 3 {
 			t.Fatal(page, next, err)
 		}
 		found, after = append(found, page...), next
 	}
-	if want := (relay.Key{Topic: "t", Key: fmt.Sprintf("k%06d", 2*keysLooked+1)}); pages != 3 || !slices.Equal(found, []relay.Key{want}) {
+	if want := (storeapi.Key{Topic: "t", Key: fmt.Sprintf("k%06d", 2*keysLooked+1)}); pages != 3 || !slices.Equal(found, []storeapi.Key{want}) {
 		t.Errorf("%v in %d pages, want %v in 3", found, pages, want)
 	}
 }

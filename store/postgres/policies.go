@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/pgpolicy"
-	"github.com/postrider/postrider/relay"
 )
 
 // policyChecker detects row-level security that hides rows from the relay.
@@ -28,7 +28,7 @@ func (n need) restricts(restricted string) bool {
 }
 
 func errRestricted(table, role string) error {
-	return relay.Hint(fmt.Errorf("table %s: row-level security hides rows from role %q", table, role),
+	return errclass.Hint(fmt.Errorf("table %s: row-level security hides rows from role %q", table, role),
 		fmt.Sprintf("CREATE POLICY postrider ON %s TO %s USING (true), with no restrictive policy for that role; or ALTER ROLE … BYPASSRLS", table, identifier(role)))
 }
 
@@ -51,7 +51,7 @@ func (pc *policyChecker) guardPolicies() {
 		pc.db.always = append(pc.db.always, setting{"row_security", "off"})
 		return
 	}
-	pc.db.guards = []statement{pc.readPolicies(relay.Misconfigured)}
+	pc.db.guards = []statement{pc.readPolicies(errclass.Misconfigured)}
 }
 
 // checkPolicies repeats Open's check of row-level security. Until it has passed again,
@@ -59,7 +59,7 @@ func (pc *policyChecker) guardPolicies() {
 func (pc *policyChecker) checkPolicies(ctx context.Context) error {
 	return pc.db.run(ctx, nil, pc.readPolicies(func(err error) error {
 		pc.doubtPolicies.Store(true)
-		return relay.Trouble(err, pgpolicy.Trouble)
+		return errclass.Trouble(err, pgpolicy.Trouble)
 	}))
 }
 

@@ -4,8 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 )
 
 // asOwner runs statements in which /relay/ and /writer/ stand for the roles.
@@ -46,7 +47,7 @@ func TestOpen_AcceptsOnlyPoliciesThatShowEveryRow(t *testing.T) {
 		case c.accepted && err == nil:
 			s.insert(t, 2)
 			s.deliverAll(t, store, 2)
-		case c.accepted || !relay.IsMisconfigured(err) || !strings.Contains(relay.HintOf(err), "CREATE POLICY"):
+		case c.accepted || !errclass.IsMisconfigured(err) || !strings.Contains(errclass.HintOf(err), "CREATE POLICY"):
 			t.Errorf("%q: accepted should be %v: %v", c.policies, c.accepted, err)
 		}
 		for i := range c.policies {
@@ -62,7 +63,7 @@ func (s *setup) deliverAll(t *testing.T, store *Store, n int) {
 	if err != nil || len(f.Rows) != n {
 		t.Fatalf("%d of %d rows, %v", len(f.Rows), n, err)
 	}
-	if _, err := store.Settle(t.Context(), relay.Settlement{Delivered: refsOf(f.Rows)}); err != nil {
+	if _, err := store.Settle(t.Context(), storeapi.Settlement{Delivered: refsOf(f.Rows)}); err != nil {
 		t.Fatal(err)
 	}
 	if left := s.Count(t, `SELECT count(*) FROM {{outbox}}`); left != 0 {
@@ -98,8 +99,8 @@ func TestKeep_NoticesRowLevelSecurityThatComesAfterOpen(t *testing.T) {
 	store := s.open(t)
 	refused := func(what string, err error) {
 		t.Helper()
-		if err == nil || relay.IsMisconfigured(err) || relay.TroubleOf(err) != "database: row-level security" ||
-			!strings.Contains(relay.HintOf(err), "CREATE POLICY") {
+		if err == nil || errclass.IsMisconfigured(err) || errclass.TroubleOf(err) != "database: row-level security" ||
+			!strings.Contains(errclass.HintOf(err), "CREATE POLICY") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -123,7 +124,7 @@ func TestKeep_NoticesRowLevelSecurityThatComesAfterOpen(t *testing.T) {
 	s.Exec(t, `DROP POLICY p ON {{outbox}}; CREATE POLICY p ON {{outbox}} FOR SELECT USING (true)`)
 	f, err := fetchAll(t.Context(), store)
 	must(t, err)
-	if out, err := store.Settle(t.Context(), relay.Settlement{Delivered: refsOf(f.Rows)}); err != nil || out.Missed != 1 {
+	if out, err := store.Settle(t.Context(), storeapi.Settlement{Delivered: refsOf(f.Rows)}); err != nil || out.Missed != 1 {
 		t.Fatalf("%+v, %v", out, err)
 	}
 	_, err = fetchAll(t.Context(), store)

@@ -11,9 +11,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/attendtest"
 )
 
@@ -41,7 +42,7 @@ func TestPool_StuckCallsKeepToTheLimitAndLeaveTheLeaseAlone(t *testing.T) {
 			}
 		})
 		stuck.Go(func() {
-			if _, err := store.Resolve(t.Context(), `SELECT id, payload FROM outbox WHERE id = ANY($1)`, []relay.RowID{relay.IntID(1)}, nil); err != nil {
+			if _, err := store.Resolve(t.Context(), `SELECT id, payload FROM outbox WHERE id = ANY($1)`, []storeapi.RowID{storeapi.IntID(1)}, nil); err != nil {
 				t.Errorf("resolve: %v", err)
 			}
 		})
@@ -146,13 +147,13 @@ func TestPooler_SessionsAreLeftAsTheyWereFound(t *testing.T) {
 			store := s.open(t, func(c *Config) { c.DirectURL = "" })
 			ctx := limitedTo(t, time.Minute)
 			attendtest.Join(t, store, "a")
-			_, err := store.Fetch(ctx, relay.FetchQuery{Rows: 1})
+			_, err := store.Fetch(ctx, storeapi.FetchQuery{Rows: 1})
 			must(t, err)
 			for what, err := range map[string]error{
 				"listen": store.Listen(ctx, func() { t.Error("rang") }),
-				"tail":   store.Tail(ctx, relay.Tail{Timeout: time.Minute, Waiting: func(error) {}}),
+				"tail":   store.Tail(ctx, storeapi.Tail{Timeout: time.Minute, Waiting: func(error) {}}),
 			} {
-				if !strings.Contains(relay.HintOf(err), "direct_url") {
+				if !strings.Contains(errclass.HintOf(err), "direct_url") {
 					t.Errorf("%s: %v", what, err)
 				}
 			}

@@ -6,8 +6,10 @@ import (
 	"github.com/postrider/postrider/internal/conn/connpool"
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // A call that times out loses its connection and all that was prepared on it. If the first
@@ -17,13 +19,13 @@ func TestPrepared_AFirstCallTakesTwoRoundTrips(t *testing.T) {
 	s := newSetup(t, option{})
 	proxy := testenv.Proxy(t, s.pg.Addr())
 	store := s.open(t, func(c *Config) { c.URL = proxy.URL(t, s.relay) })
-	fence, err := store.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes})
+	fence, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "a"}, Claim: spec.ClaimLanes})
 	must(t, err)
 	for name, call := range map[string]func() error{
 		"renew": func() error { _, err := store.Renew(t.Context(), fence, nil); return err },
-		"claim": func() error { _, err := store.Claim(t.Context(), fence, relay.AllLanes); return err },
+		"claim": func() error { _, err := store.Claim(t.Context(), fence, storeapi.AllLanes); return err },
 		"evict": func() error {
-			_, err := store.Evict(t.Context(), fence, relay.Member{Fence: relay.Fence{Instance: "b"}})
+			_, err := store.Evict(t.Context(), fence, driver.Member{Fence: driver.Fence{Instance: "b"}})
 			return err
 		},
 	} {

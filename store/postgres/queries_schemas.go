@@ -1,6 +1,6 @@
 package postgres
 
-import "github.com/postrider/postrider/relay"
+import "github.com/postrider/postrider/internal/storeapi"
 
 // queryHub tells whether the relay may use the table of notes; no row if there is none.
 //
@@ -70,7 +70,7 @@ func queryTidy(notes string) string {
 	return `
 WITH truth AS MATERIALIZED (
 	SELECT CASE WHEN (SELECT max(id) FROM {{outbox}}) IS NOT NULL
-		OR EXISTS (SELECT FROM {{control}} WHERE by <> '` + relay.GuardAuthor + `') THEN true
+		OR EXISTS (SELECT FROM {{control}} WHERE by <> '` + storeapi.GuardAuthor + `') THEN true
 		WHEN (SELECT max(id) FROM {{dead}}) IS NOT NULL THEN false END AS pending
 ),
 seen AS MATERIALIZED (

@@ -7,13 +7,14 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
-func idsFrom(first int64, n int) (ids []relay.RowID) {
+func idsFrom(first int64, n int) (ids []storeapi.RowID) {
 	for i := range int64(n) {
-		ids = append(ids, relay.IntID(first+i))
+		ids = append(ids, storeapi.IntID(first+i))
 	}
 	return ids
 }
@@ -22,7 +23,7 @@ func TestRangesAround(t *testing.T) {
 	t.Parallel()
 	const end = math.MaxInt64
 	for name, c := range map[string]struct {
-		skip []relay.RowID
+		skip []storeapi.RowID
 		want idRanges
 	}{
 		"nothing in flight": {nil, idRanges{[]int64{0}, []int64{end}, nil}},
@@ -50,23 +51,23 @@ func TestFetch_RangesBringTheRowsOfThePlainStatement(t *testing.T) {
 		SELECT 't' || i % 3, 'k' || i % 97, CASE WHEN i = 2 THEN 'blocked' END FROM generate_series(1, 2000) i`)
 	for seed := range uint64(30) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		q := relay.FetchQuery{Rows: 3 + 3*random.IntN(300), Bytes: 1 << 30}
+		q := storeapi.FetchQuery{Rows: 3 + 3*random.IntN(300), Bytes: 1 << 30}
 		for next := int64(1); next < 1500; next = q.Skip[len(q.Skip)-1].Int() + 2 {
 			q.Skip = append(q.Skip, idsFrom(next+random.Int64N(5), 1+random.IntN(200))...)
 		}
 		if seed%2 == 1 {
-			q.Lanes = &relay.Lanes{random.Uint64(), random.Uint64(), random.Uint64(), random.Uint64()}
+			q.Lanes = &driver.Lanes{random.Uint64(), random.Uint64(), random.Uint64(), random.Uint64()}
 		}
 		if seed%3 == 1 {
-			q.Floors, q.High = map[string]relay.RowID{"t0": relay.IntID(random.Int64N(900)), "t1": {}}, relay.IntID(700)
-			provenFloors(t, store, relay.FetchQuery{}) // or the store would ignore these
+			q.Floors, q.High = map[string]storeapi.RowID{"t0": storeapi.IntID(random.Int64N(900)), "t1": {}}, storeapi.IntID(700)
+			provenFloors(t, store, storeapi.FetchQuery{}) // or the store would ignore these
 		}
-		var results [2][]relay.Row
+		var results [2][]storeapi.Row
 		for i, form := range []fetchForm{plainForm, rangesForm} {
 			f, err := store.fetcher.fetchBy(t.Context(), q, store.db.opened.Load(), form)
 			must(t, err)
 			results[i] = slices.Concat(f.out.Rows, f.out.Closed)
-			slices.SortFunc(results[i], func(a, b relay.Row) int { return int(a.ID.Int() - b.ID.Int()) })
+			slices.SortFunc(results[i], func(a, b storeapi.Row) int { return int(a.ID.Int() - b.ID.Int()) })
 		}
 		if ranges := len(store.fetcher.rangesOf(q).first); ranges < 2 || len(results[0]) == 0 || !reflect.DeepEqual(results[0], results[1]) {
 			t.Errorf("seed %d: %d rows from %d ranges, or other ones than the plain statement's %d", seed, len(results[1]), ranges, len(results[0]))
@@ -86,7 +87,7 @@ func TestFetch_DoesNotReadALongRunOfRowsInFlight(t *testing.T) {
 			s.Exec(t, `ALTER TABLE {{outbox}} SET (autovacuum_enabled = off)`)
 			s.Exec(t, `VACUUM ANALYZE {{outbox}}`)
 			store := s.open(t)
-			q := relay.FetchQuery{Rows: batch, Bytes: 1 << 20, Skip: idsFrom(11, inFlight)}
+			q := storeapi.FetchQuery{Rows: batch, Bytes: 1 << 20, Skip: idsFrom(11, inFlight)}
 			read := s.indexReads(store)
 			_, err := store.Fetch(t.Context(), q)
 			must(t, err)
@@ -106,7 +107,7 @@ func TestFetch_ManyTopicsNeedLongerRuns(t *testing.T) {
 		s := newSetup(t, option{})
 		store := s.open(t)
 		s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' || i % $1::int FROM generate_series(1, 1000) i`, topics)
-		q := relay.FetchQuery{Rows: 200, Bytes: 1 << 20, Skip: idsFrom(1, 200)}
+		q := storeapi.FetchQuery{Rows: 200, Bytes: 1 << 20, Skip: idsFrom(1, 200)}
 		_, err := store.Fetch(t.Context(), q)
 		if got := len(store.fetcher.rangesOf(q).first); err != nil || got != ranges {
 			t.Errorf("%d ranges for %d topics, want %d: %v", got, topics, ranges, err)

@@ -4,7 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -12,31 +13,31 @@ import (
 // reportRows is how many rows a count of one topic and state reads at most.
 const reportRows = 10000
 
-// Report implements relay.Reporter. A count that reached 10,000 is a lower bound
+// Report implements storeapi.Reporter. A count that reached 10,000 is a lower bound
 // and sets Estimated; the oldest event is exact unless 500 pending rows of its topic,
 // or 10,000 held ones, stand before it.
-func (s *Store) Report(ctx context.Context) (relay.Report, error) {
+func (s *Store) Report(ctx context.Context) (driver.Report, error) {
 	if s.db.opened.Load() == nil {
-		return relay.Report{}, errNotOpen
+		return driver.Report{}, errNotOpen
 	}
-	var out relay.Report
+	var out driver.Report
 	err := s.fetcher.readAbove(ctx, fetchSettings, s.fetcher.forReport(), func(floors *horizon.Floors) statement {
-		out = relay.Report{Topics: []relay.TopicReport{}}
+		out = driver.Report{Topics: []driver.TopicReport{}}
 		return s.fetcher.count(reportRows, floors, &out)
 	})
 	if err != nil {
-		return relay.Report{}, wrap("report", err)
+		return driver.Report{}, wrap("report", err)
 	}
 	return out, nil
 }
 
 // count adds up to limit rows of each topic and state to a report.
-func (fe *fetcher) count(limit int32, floors *horizon.Floors, out *relay.Report) statement {
+func (fe *fetcher) count(limit int32, floors *horizon.Floors, out *driver.Report) statement {
 	return statement{
 		sql:    fe.db.sql.report,
 		params: slices.Concat([]param{int4Param(limit)}, namesParams(floors), []param{fe.schedule.Load().under(floors)}),
 		row: func(v [][]byte) error {
-			t := relay.TopicReport{
+			t := driver.TopicReport{
 				Topic:         string(v[0]),
 				PendingEvents: int8Value(v[1]), HeldEvents: int8Value(v[3]), ScheduledEvents: int8Value(v[4]), DeadEvents: int8Value(v[5]),
 				OldestPendingSeconds: float64(int8Value(v[2])) / 1e6,
@@ -49,9 +50,9 @@ func (fe *fetcher) count(limit int32, floors *horizon.Floors, out *relay.Report)
 	}
 }
 
-var _ relay.Sizer = (*Store)(nil)
+var _ storeapi.Sizer = (*Store)(nil)
 
-// DiskBytes implements relay.Sizer, by the lengths of the tables' files: space that
+// DiskBytes implements storeapi.Sizer, by the lengths of the tables' files: space that
 // vacuum has freed within them counts.
 func (s *Store) DiskBytes(ctx context.Context) (n int64, err error) {
 	if s.db.opened.Load() == nil {

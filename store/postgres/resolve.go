@@ -13,24 +13,25 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/postrider/postrider/internal/conn/connpool"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/reconnect"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/sqlscan"
 	"github.com/postrider/postrider/store/internal/written"
 )
 
-// Resolve implements relay.Resolver.
+// Resolve implements storeapi.Resolver.
 //
 // The operator's query is not one of ours, so little is taken for granted: it runs
 // in a read-only transaction, over connections that nothing else waits for, and is
 // planned each time, since a prepared one would fail after a change of its tables.
 // Names without a schema are looked for in the outbox's schema and then by the
 // role's own search_path, as in psql.
-func (s *Store) Resolve(ctx context.Context, query string, ids []relay.RowID, row func(relay.RowID, []byte) error) (server string, err error) {
+func (s *Store) Resolve(ctx context.Context, query string, ids []storeapi.RowID, row func(storeapi.RowID, []byte) error) (server string, err error) {
 	list := idArray(ids)
 	return writtenOutbox(ctx, s.db, list).Resolve(query, row, func(query string, row written.Row) (string, error) {
 		return s.resolve(ctx, query, list, &resolved{row: row})
@@ -75,7 +76,7 @@ func writtenOutbox(ctx context.Context, db *client, ids param) written.Outbox {
 }
 
 // ResolveUUIDs is Resolve for a table beside ours whose ids are uuids.
-func (s *Store) ResolveUUIDs(ctx context.Context, query string, ids []relay.RowID, row func(relay.RowID, []byte) error) (server string, err error) {
+func (s *Store) ResolveUUIDs(ctx context.Context, query string, ids []storeapi.RowID, row func(storeapi.RowID, []byte) error) (server string, err error) {
 	list := uuidArray(len(ids), func(i int) (id [16]byte) {
 		binary.BigEndian.PutUint64(id[:8], ids[i].Hi)
 		binary.BigEndian.PutUint64(id[8:], ids[i].Lo)
@@ -129,7 +130,7 @@ const queryResolvePath = `SELECT set_config('search_path',
 // resolved reads the result of an operator's query: whatever type an id and a
 // payload have.
 type resolved struct {
-	row         func(relay.RowID, []byte) error
+	row         func(storeapi.RowID, []byte) error
 	uuids       bool
 	id, payload uint32 // types
 	begun       bool   // a row has been passed on
@@ -137,37 +138,37 @@ type resolved struct {
 
 func (r *resolved) look(fields []pgconn.FieldDescription) error {
 	if len(fields) != 2 {
-		return relay.Hint(fmt.Errorf("it returns %d columns", len(fields)), "select two: id and payload")
+		return errclass.Hint(fmt.Errorf("it returns %d columns", len(fields)), "select two: id and payload")
 	}
 	r.id, r.payload = fields[0].DataTypeOID, fields[1].DataTypeOID
 	isInt := r.id == pgtype.Int8OID || r.id == pgtype.Int4OID || r.id == pgtype.Int2OID
 	switch {
 	case r.uuids && r.id != pgtype.UUIDOID:
-		return relay.Hint(errors.New("its first column is no id"), "select the id first: a uuid")
+		return errclass.Hint(errors.New("its first column is no id"), "select the id first: a uuid")
 	case !r.uuids && !isInt:
-		return relay.Hint(errors.New("its first column is no id"), "select the id first: an integer")
+		return errclass.Hint(errors.New("its first column is no id"), "select the id first: an integer")
 	}
 	switch r.payload {
 	case pgtype.JSONBOID, pgtype.JSONOID, pgtype.TextOID, pgtype.VarcharOID, pgtype.BPCharOID, pgtype.XMLOID, pgtype.ByteaOID, pgtype.UnknownOID:
 	default:
-		return relay.Hint(errors.New("its second column is no payload"), "cast it to json, text or bytea")
+		return errclass.Hint(errors.New("its second column is no payload"), "cast it to json, text or bytea")
 	}
 	return nil
 }
 
 func (r *resolved) read(v [][]byte) error {
-	var id relay.RowID
+	var id storeapi.RowID
 	switch len(v[0]) {
 	case 16:
-		id = relay.RowID{Hi: binary.BigEndian.Uint64(v[0]), Lo: binary.BigEndian.Uint64(v[0][8:])}
+		id = storeapi.RowID{Hi: binary.BigEndian.Uint64(v[0]), Lo: binary.BigEndian.Uint64(v[0][8:])}
 	case 8:
-		id = relay.IntID(int64(binary.BigEndian.Uint64(v[0])))
+		id = storeapi.IntID(int64(binary.BigEndian.Uint64(v[0])))
 	case 4:
-		id = relay.IntID(int64(int32(binary.BigEndian.Uint32(v[0]))))
+		id = storeapi.IntID(int64(int32(binary.BigEndian.Uint32(v[0]))))
 	case 2:
-		id = relay.IntID(int64(int16(binary.BigEndian.Uint16(v[0]))))
+		id = storeapi.IntID(int64(int16(binary.BigEndian.Uint16(v[0]))))
 	default:
-		return relay.Hint(errors.New("it returned a row without an id"), "let an outer join begin with the outbox")
+		return errclass.Hint(errors.New("it returned a row without an id"), "let an outer join begin with the outbox")
 	}
 	payload := v[1]
 	if r.payload == pgtype.JSONBOID && payload != nil {
@@ -183,7 +184,7 @@ func (r *resolved) read(v [][]byte) error {
 func withoutData(err error) error {
 	const slow = "make the query faster, or raise relay.publish_timeout: it has half of that"
 	if isTimeout(err) {
-		return relay.Hint(err, slow)
+		return errclass.Hint(err, slow)
 	}
 	pg, ok := errors.AsType[*pgconn.PgError](err)
 	kind := sqlcode.Postgres(err)
@@ -192,17 +193,17 @@ func withoutData(err error) error {
 	}
 	switch {
 	case kind == sqlcode.ReadOnly:
-		return relay.Hint(errors.New(pg.Message), "the query may only read")
+		return errclass.Hint(errors.New(pg.Message), "the query may only read")
 	case kind.In(sqlcode.Timeout, sqlcode.TransactionTimeout):
-		return relay.Hint(errors.New(pg.Message), slow)
+		return errclass.Hint(errors.New(pg.Message), slow)
 	case meetsPolicy(err):
-		return relay.Hint(errors.New(pg.Message), "if this lasts, give BYPASSRLS to the role that reads the table")
+		return errclass.Hint(errors.New(pg.Message), "if this lasts, give BYPASSRLS to the role that reads the table")
 	case kind == sqlcode.Denied:
-		return relay.Misconfigured(relay.Hint(errors.New(pg.Message), "grant the relay's role SELECT on what the query reads"))
+		return errclass.Misconfigured(errclass.Hint(errors.New(pg.Message), "grant the relay's role SELECT on what the query reads"))
 	case strings.HasPrefix(pg.Code, "42"): // of syntax and names
-		return relay.Misconfigured(errors.New(pg.Message))
+		return errclass.Misconfigured(errors.New(pg.Message))
 	case strings.HasPrefix(pg.Code, "53"), strings.HasPrefix(pg.Code, "55"): // of resources
 		return errors.New(pg.Message)
 	}
-	return relay.Hint(fmt.Errorf("SQLSTATE %s", pg.Code), "run the query by hand: the server's message is left out here, since it may quote data")
+	return errclass.Hint(fmt.Errorf("SQLSTATE %s", pg.Code), "run the query by hand: the server's message is left out here, since it may quote data")
 }

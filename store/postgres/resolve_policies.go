@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/store/internal/sqlscan"
 )
 
@@ -127,7 +127,7 @@ func (r securedRead) check() statement {
 			return nil
 		}
 		hidden := fmt.Errorf("row-level security can hide rows of table %s from role %q, and they would be sent as deleted", r.Table, r.Role)
-		return relay.Hint(relay.Misconfigured(hidden),
+		return errclass.Hint(errclass.Misconfigured(hidden),
 			fmt.Sprintf("CREATE POLICY postrider ON %s FOR SELECT TO %s USING (true), with no restrictive policy for that role; or ALTER ROLE … BYPASSRLS",
 				r.Table, identifier(r.Role)))
 	}}

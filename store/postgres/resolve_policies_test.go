@@ -6,7 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 func TestResolve_AHiddenRowIsNotDeleted(t *testing.T) {
@@ -61,11 +62,11 @@ func TestResolve_AHiddenRowIsNotDeleted(t *testing.T) {
 		query := "SELECT o.id, r.name FROM outbox o LEFT JOIN app." + cmp.Or(c.from, "orders") + " r ON r.id = o.key WHERE o.id = ANY($1) ORDER BY 1"
 		for range 2 { // The store remembers that a query has met a policy.
 			var got []string
-			_, err := store.Resolve(t.Context(), query, refsIDs(rows), func(_ relay.RowID, payload []byte) error {
+			_, err := store.Resolve(t.Context(), query, refsIDs(rows), func(_ storeapi.RowID, payload []byte) error {
 				got = append(got, string(payload))
 				return nil
 			})
-			refused := relay.IsMisconfigured(err) && strings.Contains(fmt.Sprint(err), "row-level security can hide rows of table app.orders")
+			refused := errclass.IsMisconfigured(err) && strings.Contains(fmt.Sprint(err), "row-level security can hide rows of table app.orders")
 			if c.whole && (err != nil || fmt.Sprint(got) != "[whole ]") || !c.whole && !refused {
 				t.Errorf("%+v: %q, %v", c, got, err)
 			}

@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/conn/connpool"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // A payload that the database builds of other tables, in whatever type; names are
@@ -57,22 +58,22 @@ func TestResolve_ReportsAMissingPrivilegeWithoutAnEvent(t *testing.T) {
 		{"CREATE POLICY open ON public.orders USING (true)", false},
 	} {
 		s.Exec(t, step.statement)
-		_, err := store.Resolve(t.Context(), query, []relay.RowID{{}}, func(relay.RowID, []byte) error { return nil })
-		if step.refused && !relay.IsMisconfigured(err) || !step.refused && err != nil {
+		_, err := store.Resolve(t.Context(), query, []storeapi.RowID{{}}, func(storeapi.RowID, []byte) error { return nil })
+		if step.refused && !errclass.IsMisconfigured(err) || !step.refused && err != nil {
 			t.Errorf("after %s: %v", step.statement, err)
 		}
 	}
 }
 
-func answers(t *testing.T, store *Store, query string, rows []relay.Row) map[relay.RowID]string {
+func answers(t *testing.T, store *Store, query string, rows []storeapi.Row) map[storeapi.RowID]string {
 	t.Helper()
-	got := map[relay.RowID]string{}
-	_, err := store.Resolve(t.Context(), query, refsIDs(rows), func(id relay.RowID, p []byte) error { got[id] = string(p); return nil })
+	got := map[storeapi.RowID]string{}
+	_, err := store.Resolve(t.Context(), query, refsIDs(rows), func(id storeapi.RowID, p []byte) error { got[id] = string(p); return nil })
 	must(t, err)
 	return got
 }
 
-func refsIDs(rows []relay.Row) (ids []relay.RowID) {
+func refsIDs(rows []storeapi.Row) (ids []storeapi.RowID) {
 	for _, r := range rows {
 		ids = append(ids, r.ID)
 	}
@@ -80,11 +81,11 @@ func refsIDs(rows []relay.Row) (ids []relay.RowID) {
 }
 
 // write inserts an event of each key.
-func (s *setup) write(t *testing.T, keys ...string) []relay.Row {
+func (s *setup) write(t *testing.T, keys ...string) []storeapi.Row {
 	t.Helper()
-	var rows []relay.Row
+	var rows []storeapi.Row
 	for _, k := range keys {
-		rows = append(rows, relay.Row{Key: relay.Key{Topic: "t", Key: k}, Payload: []byte("secret-4711")})
+		rows = append(rows, storeapi.Row{Key: storeapi.Key{Topic: "t", Key: k}, Payload: []byte("secret-4711")})
 	}
 	tx := s.Begin(t)
 	rows = tx.Insert(t, rows...)
@@ -110,22 +111,22 @@ func TestResolve_TellsWhatIsWrong(t *testing.T) {
 		`DELETE FROM outbox WHERE id = ANY($1) RETURNING id, payload`:                        {"read-only", "only read"},
 		`SELECT id, convert_from(payload, 'UTF8')::int::text FROM outbox WHERE id = ANY($1)`: {"SQLSTATE 22P02", "by hand"},
 	} {
-		_, err := store.Resolve(t.Context(), query, refsIDs(rows), func(relay.RowID, []byte) error { return nil })
-		if err == nil || !strings.Contains(err.Error(), want[0]) || !strings.Contains(relay.HintOf(err), want[1]) {
-			t.Errorf("%s: %v (hint: %s)", query, err, relay.HintOf(err))
+		_, err := store.Resolve(t.Context(), query, refsIDs(rows), func(storeapi.RowID, []byte) error { return nil })
+		if err == nil || !strings.Contains(err.Error(), want[0]) || !strings.Contains(errclass.HintOf(err), want[1]) {
+			t.Errorf("%s: %v (hint: %s)", query, err, errclass.HintOf(err))
 		}
-		if strings.Contains(fmt.Sprint(err, relay.HintOf(err)), "4711") {
+		if strings.Contains(fmt.Sprint(err, errclass.HintOf(err)), "4711") {
 			t.Errorf("the error quotes a payload: %v", err)
 		}
 	}
 	eventually(t, "the hint for a slow query", func() bool { // on a slow machine the time may be over before it begins
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 		defer cancel()
-		_, err := store.Resolve(ctx, `SELECT id, pg_sleep(600)::text FROM outbox WHERE id = ANY($1)`, refsIDs(rows), func(relay.RowID, []byte) error { return nil })
+		_, err := store.Resolve(ctx, `SELECT id, pg_sleep(600)::text FROM outbox WHERE id = ANY($1)`, refsIDs(rows), func(storeapi.RowID, []byte) error { return nil })
 		if err == nil {
 			t.Fatal("a query outlived its context")
 		}
-		return strings.Contains(relay.HintOf(err), "publish_timeout")
+		return strings.Contains(errclass.HintOf(err), "publish_timeout")
 	})
 	if n := s.Count(t, `SELECT count(*) FROM {{outbox}}`); n != 2 || leasePID(t, store) != before {
 		t.Errorf("%d rows left, or the connection of the lease was replaced", n)
@@ -143,7 +144,7 @@ func TestResolve_HoldsUpNothingElse(t *testing.T) {
 	for range 2 * connpool.Queries {
 		group.Go(func() {
 			for ctx.Err() == nil { // the server ends each after a while
-				_, err := store.Resolve(ctx, `SELECT id, pg_sleep(600)::text FROM outbox WHERE id = ANY($1)`, refsIDs(rows), func(relay.RowID, []byte) error { return nil })
+				_, err := store.Resolve(ctx, `SELECT id, pg_sleep(600)::text FROM outbox WHERE id = ANY($1)`, refsIDs(rows), func(storeapi.RowID, []byte) error { return nil })
 				if err == nil {
 					t.Error("a query outlived its context")
 				}
@@ -153,7 +154,7 @@ func TestResolve_HoldsUpNothingElse(t *testing.T) {
 	for s.Count(t, `SELECT count(*) FROM pg_stat_activity WHERE query LIKE '%pg_sleep(600)%' AND state = 'active' AND datname = current_database() AND pid <> pg_backend_pid()`) < connpool.Queries {
 		time.Sleep(10 * time.Millisecond)
 	}
-	if f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 10}); err != nil || len(f.Rows) != 1 {
+	if f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10}); err != nil || len(f.Rows) != 1 {
 		t.Errorf("fetched %d rows, %v", len(f.Rows), err)
 	}
 	cancel()

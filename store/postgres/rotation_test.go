@@ -8,7 +8,9 @@ import (
 
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // TestS75_PasswordRotatedUnderLoad: the relay's password changes on the server,
@@ -33,10 +35,10 @@ func TestS75_PasswordRotatedUnderLoad(t *testing.T) {
 		c.URLFunc = func(context.Context) (string, error) { asked.Add(1); return *current.Load(), nil }
 	})
 	broker := memory.NewBroker(memory.ServerConfig{})
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: store}},
-		Brokers:   map[string]relay.Broker{"default": broker},
-		Routes:    []relay.Route{{MaxAttempts: 1, OnFailure: relay.OnFailureDeadLetter}},
+	r, err := relay.New(spec.Config{
+		Databases: []spec.Database{{Name: "db", Store: store}},
+		Brokers:   map[string]driver.Broker{"default": broker},
+		Routes:    []spec.Route{{MaxAttempts: 1, OnFailure: spec.OnFailureDeadLetter}},
 	})
 	must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())

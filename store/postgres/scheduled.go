@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgtype"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -22,7 +22,7 @@ import (
 // As with other floors, only a computation from scratch finds a manual UPDATE or an explicit low id.
 type scheduleFloor struct {
 	at   int64 // a binary timestamptz; infinity if nothing was scheduled
-	high relay.RowID
+	high storeapi.RowID
 }
 
 // under returns a time before which no scheduled row up to the horizon of f is due. The receiver

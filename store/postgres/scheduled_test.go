@@ -6,10 +6,11 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // scheduleDue writes a scheduled row with the type $1, which fell due in the year $2.
@@ -18,7 +19,7 @@ const scheduleDue = `INSERT INTO {{outbox}} (topic, key, type, queued_at, availa
 
 // promoteAll promotes one row at a time while a fetch with q asks for it. It returns the types of
 // the ready rows in their order, without those of the topic "filler".
-func promoteAll(t *testing.T, store *Store, q relay.FetchQuery) string {
+func promoteAll(t *testing.T, store *Store, q storeapi.FetchQuery) string {
 	t.Helper()
 	q.Rows, q.Without = 100, []string{"filler"}
 	for {
@@ -50,7 +51,7 @@ func TestFloors_KeepEveryReadOffThePromotedRows(t *testing.T) {
 		FROM generate_series(1, $1::int) i`, deleted)
 	s.Exec(t, `DELETE FROM {{outbox}}`)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic, available_at) VALUES ('t', now() + interval '2 hours')`)
-	q := provenFloors(t, store, relay.FetchQuery{Rows: 100})
+	q := provenFloors(t, store, storeapi.FetchQuery{Rows: 100})
 	_, err := store.Fetch(t.Context(), q)
 	must(t, err)
 
@@ -63,7 +64,7 @@ func TestFloors_KeepEveryReadOffThePromotedRows(t *testing.T) {
 	for name, form := range map[string]fetchForm{"general": generalForm, "plain": plainForm, "ranges": rangesForm} {
 		entries(name, fetchSettings, store.fetcher.fetchStatement(t.Context(), q, store.db.opened.Load(), form))
 	}
-	entries("report", fetchSettings, store.fetcher.count(reportRows, store.fetcher.forReport(), new(relay.Report)))
+	entries("report", fetchSettings, store.fetcher.count(reportRows, store.fetcher.forReport(), new(driver.Report)))
 	entries("floor", fetchSettings, store.fetcher.raiseSchedule(store.fetcher.inUse.Load(), new(scheduleFloor)))
 	s.Exec(t, scheduleDue, "due", 2002)
 	entries("promote", settleSettings, store.fetcher.promotion(10, ""))
@@ -76,12 +77,12 @@ func TestPromote_KeepsItsOrderWithFloors(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t, databaseOption{})
 	// Each case adds a row that is due before the floor, and returns the query to go on with.
-	for name, add := range map[string]func(*testing.T, *setup, *Store, relay.FetchQuery) relay.FetchQuery{
-		"a new row": func(t *testing.T, s *setup, _ *Store, q relay.FetchQuery) relay.FetchQuery {
+	for name, add := range map[string]func(*testing.T, *setup, *Store, storeapi.FetchQuery) storeapi.FetchQuery{
+		"a new row": func(t *testing.T, s *setup, _ *Store, q storeapi.FetchQuery) storeapi.FetchQuery {
 			s.Exec(t, scheduleDue, "first", 2001)
 			return q
 		},
-		"a late commit": func(t *testing.T, s *setup, store *Store, q relay.FetchQuery) relay.FetchQuery {
+		"a late commit": func(t *testing.T, s *setup, store *Store, q storeapi.FetchQuery) storeapi.FetchQuery {
 			late, err := s.DB.BeginTx(t.Context(), nil)
 			must(t, err)
 			defer late.Rollback()
@@ -94,18 +95,18 @@ func TestPromote_KeepsItsOrderWithFloors(t *testing.T) {
 			must(t, late.Commit())
 			return q
 		},
-		"a row that the next floors cover": func(t *testing.T, s *setup, store *Store, q relay.FetchQuery) relay.FetchQuery {
+		"a row that the next floors cover": func(t *testing.T, s *setup, store *Store, q storeapi.FetchQuery) storeapi.FetchQuery {
 			s.Exec(t, scheduleDue, "first", 2001)
-			return storetest.RaiseFloors(t, store, q, relay.IntID(q.High.Int()+1))
+			return storetest.RaiseFloors(t, store, q, storeapi.IntID(q.High.Int()+1))
 		},
-		"a row behind many new ones": func(t *testing.T, s *setup, _ *Store, q relay.FetchQuery) relay.FetchQuery {
+		"a row behind many new ones": func(t *testing.T, s *setup, _ *Store, q storeapi.FetchQuery) storeapi.FetchQuery {
 			s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 'filler' FROM generate_series(1, 10 * `+freshRows+`)`)
 			s.Exec(t, scheduleDue, "first", 2001)
 			return q
 		},
-		"a manual UPDATE, and floors from scratch": func(t *testing.T, s *setup, store *Store, q relay.FetchQuery) relay.FetchQuery {
+		"a manual UPDATE, and floors from scratch": func(t *testing.T, s *setup, store *Store, q storeapi.FetchQuery) storeapi.FetchQuery {
 			s.Exec(t, `UPDATE {{outbox}} SET type = 'first', available_at = '2001-01-01' WHERE type = 'far'`)
-			return storetest.RaiseFloors(t, store, relay.FetchQuery{}, q.High)
+			return storetest.RaiseFloors(t, store, storeapi.FetchQuery{}, q.High)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -117,7 +118,7 @@ func TestPromote_KeepsItsOrderWithFloors(t *testing.T) {
 			s.Exec(t, scheduleDue, "third", 2003)
 			s.Exec(t, scheduleDue, "second", 2002)
 			s.Exec(t, scheduleDue, "far", 9000)
-			q := add(t, s, store, provenFloors(t, store, relay.FetchQuery{}))
+			q := add(t, s, store, provenFloors(t, store, storeapi.FetchQuery{}))
 			_, err := store.Fetch(t.Context(), q)
 			must(t, err)
 			want := s.Count(t, `SELECT count(*) FROM {{outbox}}`)
@@ -149,7 +150,7 @@ func TestPromote_ChecksTheHorizon(t *testing.T) {
 			store := s.open(t)
 			s.Exec(t, scheduleDue, "old", 2005)
 			s.Exec(t, setval+`1000)`)
-			_, err := store.Fetch(t.Context(), storetest.RaiseFloors(t, store, relay.FetchQuery{}, relay.IntID(1000)))
+			_, err := store.Fetch(t.Context(), storetest.RaiseFloors(t, store, storeapi.FetchQuery{}, storeapi.IntID(1000)))
 			must(t, err)
 			s.Exec(t, c.before)
 			s.Exec(t, scheduleDue, "first", 2001)
@@ -175,7 +176,7 @@ func TestPromote_KeepsItsOrderAmongRelaysWithFloors(t *testing.T) {
 		for _, limit := range []int{3, 7, 20} {
 			t.Run("", func(t *testing.T) {
 				t.Parallel()
-				store, q := s.open(t), relay.FetchQuery{Rows: 1}
+				store, q := s.open(t), storeapi.FetchQuery{Rows: 1}
 				for due := true; due; {
 					q = storetest.RaiseFloors(t, store, q, q.High)
 					f, err := store.Fetch(t.Context(), q)
@@ -190,9 +191,9 @@ func TestPromote_KeepsItsOrderAmongRelaysWithFloors(t *testing.T) {
 			})
 		}
 	})
-	f, err := s.open(t).Fetch(t.Context(), relay.FetchQuery{Rows: 2 * rows})
+	f, err := s.open(t).Fetch(t.Context(), storeapi.FetchQuery{Rows: 2 * rows})
 	must(t, err)
-	if len(f.Rows) != rows || !slices.IsSortedFunc(f.Rows, func(a, b relay.Row) int { return a.Available.Compare(b.Available) }) {
+	if len(f.Rows) != rows || !slices.IsSortedFunc(f.Rows, func(a, b storeapi.Row) int { return a.Available.Compare(b.Available) }) {
 		t.Errorf("%d rows of %d, or in the wrong order", len(f.Rows), rows)
 	}
 }

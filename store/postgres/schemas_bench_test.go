@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // BenchmarkSchemas compares a schema pattern with a single outbox. POSTRIDER_SOAK=1 gives it 500 schemas.
@@ -33,13 +33,13 @@ func BenchmarkSchemas(b *testing.B) {
 	insert := func(s *setup) {
 		check(s.db.Exec(s.names.Expand(outbox.Postgres, `INSERT INTO {{outbox}} (topic) VALUES ('t')`)))
 	}
-	through := func(one *setup, s relay.Store) {
+	through := func(one *setup, s storeapi.Store) {
 		insert(one)
-		f, err := s.Fetch(b.Context(), relay.FetchQuery{Rows: 100})
+		f, err := s.Fetch(b.Context(), storeapi.FetchQuery{Rows: 100})
 		check(f, err)
-		check(s.Settle(b.Context(), relay.Settlement{Delivered: refsOf(f.Rows)}))
+		check(s.Settle(b.Context(), storeapi.Settlement{Delivered: refsOf(f.Rows)}))
 	}
-	idle := relay.FetchQuery{Rows: 100}
+	idle := storeapi.FetchQuery{Rows: 100}
 	e := newEstate(b, newDatabase(b, databaseOption{}))
 	plain := newSetup(b, option{in: e.hub.database})
 	store := plain.open(b)

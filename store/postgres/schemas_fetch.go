@@ -9,7 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // # Fetching from many schemas
@@ -28,7 +30,7 @@ type sight struct {
 	asked    time.Time
 	answered *question // to which it has nothing more to say; nil if there is none
 	dueAt    time.Time // of its next retry or scheduled row; zero if none waits
-	paused   []relay.Control
+	paused   []storeapi.Control
 
 	tidied      time.Time
 	tidiedNotes string
@@ -37,20 +39,20 @@ type sight struct {
 // question is all that a tenant's answer depends on, but for the time.
 type question struct {
 	notes   string
-	lanes   relay.Lanes
-	skip    []relay.RowID
+	lanes   driver.Lanes
+	skip    []storeapi.RowID
 	without []string
 }
 
 // round is one fetch.
 type round struct {
-	query   relay.FetchQuery // with what is left of its bounds
-	skip    map[uint64][]relay.RowID
-	probe   map[uint64][]relay.RowID // by tenant, without its number
+	query   storeapi.FetchQuery // with what is left of its bounds
+	skip    map[uint64][]storeapi.RowID
+	probe   map[uint64][]storeapi.RowID // by tenant, without its number
 	without map[string][]string
 	nowhere []string // topics that are left out in every schema
 	server  string   // that answered for the hub
-	out     relay.Fetched
+	out     storeapi.Fetched
 }
 
 const (
@@ -60,18 +62,18 @@ const (
 	atOnce = time.Microsecond
 )
 
-// Fetch implements relay.Store.
-func (s *Schemas) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+// Fetch implements storeapi.Store.
+func (s *Schemas) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	s.fetching.Lock()
 	defer s.fetching.Unlock()
 	if !q.Peek {
 		if err := s.tend(ctx); err != nil {
-			return relay.Fetched{}, wrap("fetch", err)
+			return storeapi.Fetched{}, wrap("fetch", err)
 		}
 	}
 	r := newRound(q)
 	if err := s.glance(ctx, r); err != nil {
-		return relay.Fetched{}, wrap("fetch", err)
+		return storeapi.Fetched{}, wrap("fetch", err)
 	}
 	line := s.line(r)
 	for i, t := range line {
@@ -83,14 +85,14 @@ func (s *Schemas) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched,
 			break
 		}
 		if err := s.visit(ctx, r, t, min(len(line), tenantsPerCall)-i); err != nil {
-			return relay.Fetched{}, err
+			return storeapi.Fetched{}, err
 		}
 	}
 	s.sumUp(r)
 	if r.out.Armed && !r.empty() {
 		r.out.Armed = false
 		if err := s.disarm(ctx, q.Lanes != nil); err != nil {
-			return relay.Fetched{}, wrap("fetch", err)
+			return storeapi.Fetched{}, wrap("fetch", err)
 		}
 	}
 	return r.out, nil
@@ -110,8 +112,8 @@ func (s *Schemas) disarm(ctx context.Context, shared bool) error {
 	return s.hub.db.run(ctx, fetchSettings, statements...)
 }
 
-func newRound(q relay.FetchQuery) *round {
-	r := &round{query: q, skip: map[uint64][]relay.RowID{}, probe: map[uint64][]relay.RowID{}, without: map[string][]string{}}
+func newRound(q storeapi.FetchQuery) *round {
+	r := &round{query: q, skip: map[uint64][]storeapi.RowID{}, probe: map[uint64][]storeapi.RowID{}, without: map[string][]string{}}
 	r.query.Rows = max(q.Rows, 1)
 	if q.Bytes <= 0 {
 		r.query.Bytes = math.MaxInt64 / 2
@@ -120,14 +122,14 @@ func newRound(q relay.FetchQuery) *round {
 		r.skip[id.Hi] = append(r.skip[id.Hi], id)
 	}
 	for _, id := range q.Probe {
-		r.probe[id.Hi] = append(r.probe[id.Hi], relay.IntID(id.Int()))
+		r.probe[id.Hi] = append(r.probe[id.Hi], storeapi.IntID(id.Int()))
 	}
 	for _, name := range slices.Sorted(slices.Values(q.Without)) {
-		if topic, ok := strings.CutPrefix(name, relay.EverySchema); ok {
+		if topic, ok := strings.CutPrefix(name, naming.EverySchema); ok {
 			r.nowhere = append(r.nowhere, topic)
 			continue
 		}
-		schema, topic := relay.SplitTopic(name)
+		schema, topic := naming.SplitTopic(name)
 		r.without[schema] = append(r.without[schema], topic)
 	}
 	return r
@@ -136,9 +138,9 @@ func newRound(q relay.FetchQuery) *round {
 func (r *round) empty() bool { return len(r.out.Rows)+len(r.out.Closed) == 0 }
 
 // addProbed adds the probed rows of a tenant to the result.
-func (r *round) addProbed(t *tenant, probed map[relay.RowID]relay.Ref) {
+func (r *round) addProbed(t *tenant, probed map[storeapi.RowID]storeapi.Ref) {
 	if r.out.Probed == nil {
-		r.out.Probed = map[relay.RowID]relay.Ref{}
+		r.out.Probed = map[storeapi.RowID]storeapi.Ref{}
 	}
 	for id, ref := range probed {
 		if ref.ID == id {
@@ -177,7 +179,7 @@ func (s *Schemas) glance(ctx context.Context, r *round) error {
 	}
 	r.server, _, _ = strings.Cut(reader.status.Server, "@")
 	r.out = reader.out
-	r.out.Paused = qualifyPauses(relay.EverySchema, slices.DeleteFunc(r.out.Paused, isBranchRecord))
+	r.out.Paused = qualifyPauses(naming.EverySchema, slices.DeleteFunc(r.out.Paused, isBranchRecord))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.tenants {
@@ -206,18 +208,18 @@ func (s *Schemas) line(r *round) []*tenant {
 }
 
 func (r *round) question(t *tenant) question {
-	q := question{notes: t.notes, lanes: relay.AllLanes, skip: r.skip[t.number], without: slices.Concat(r.without[t.schema], r.nowhere)}
+	q := question{notes: t.notes, lanes: storeapi.AllLanes, skip: r.skip[t.number], without: slices.Concat(r.without[t.schema], r.nowhere)}
 	if r.query.Lanes != nil {
 		q.lanes = *r.query.Lanes
 	}
 	return q
 }
 
-// keysOf returns a tenant's part of [relay.FetchQuery].WithoutKeys.
+// keysOf returns a tenant's part of [storeapi.FetchQuery].WithoutKeys.
 func (r *round) keysOf(t *tenant) map[string][]string {
 	own := map[string][]string{}
 	for name, keys := range r.query.WithoutKeys {
-		if schema, topic := relay.SplitTopic(name); schema == t.schema {
+		if schema, topic := naming.SplitTopic(name); schema == t.schema {
 			own[topic] = keys
 		}
 	}
@@ -255,7 +257,7 @@ func (s *Schemas) visit(ctx context.Context, r *round, t *tenant, sharers int) e
 func (s *Schemas) fetchFrom(ctx context.Context, r *round, t *tenant, store *Store, rows int) error {
 	q, keys, began := r.question(t), r.keysOf(t), time.Now()
 	t.answered = nil
-	f, err := store.Fetch(ctx, relay.FetchQuery{
+	f, err := store.Fetch(ctx, storeapi.FetchQuery{
 		Lanes: r.query.Lanes, Skip: q.skip, Probe: r.probe[t.number], Without: q.without, WithoutKeys: keys, Rows: rows, Bytes: r.query.Bytes,
 	})
 	if err != nil {
@@ -285,13 +287,13 @@ func (s *Schemas) fetchFrom(ctx context.Context, r *round, t *tenant, store *Sto
 	t.paused = t.ownControls(s.cfg.Hub, f.Paused)
 	s.locked(func() {
 		t.untold = false
-		t.records = slices.DeleteFunc(slices.Clone(t.paused), func(c relay.Control) bool { return !isBranchRecord(c) })
+		t.records = slices.DeleteFunc(slices.Clone(t.paused), func(c storeapi.Control) bool { return !isBranchRecord(c) })
 	})
 	if !f.More && !f.Scheduled && len(f.Due)+len(f.Closed)+len(keys) == 0 {
 		for i := range f.Rows {
 			q.skip = append(q.skip, f.Rows[i].ID)
 		}
-		slices.SortFunc(q.skip, func(a, b relay.RowID) int { return cmp.Compare(a.Lo, b.Lo) })
+		slices.SortFunc(q.skip, func(a, b storeapi.RowID) int { return cmp.Compare(a.Lo, b.Lo) })
 		t.answered = &q
 	}
 	return nil
@@ -319,24 +321,24 @@ func (s *Schemas) sumUp(r *round) {
 }
 
 // ownControls names the controls of a tenant's table as a fetch does. The glance has the hub's pauses.
-func (t *tenant) ownControls(hub string, all []relay.Control) []relay.Control {
+func (t *tenant) ownControls(hub string, all []storeapi.Control) []storeapi.Control {
 	if t.schema == hub {
-		all = slices.DeleteFunc(all, func(c relay.Control) bool { return !isBranchRecord(c) })
+		all = slices.DeleteFunc(all, func(c storeapi.Control) bool { return !isBranchRecord(c) })
 	}
 	return qualifyPauses(t.prefix, all)
 }
 
 // qualifyPauses leaves destinations as they are: they belong to no schema.
-func qualifyPauses(prefix string, paused []relay.Control) []relay.Control {
+func qualifyPauses(prefix string, paused []storeapi.Control) []storeapi.Control {
 	for i, c := range paused {
-		if c.Kind == "topic" || c.Kind == relay.ControlBranch || c.Kind == relay.ControlBranches {
+		if c.Kind == "topic" || c.Kind == storeapi.ControlBranch || c.Kind == storeapi.ControlBranches {
 			paused[i].Name = prefix + paused[i].Name
 		}
 	}
 	return paused
 }
 
-func sizeOf(rows []relay.Row) (n int64) {
+func sizeOf(rows []storeapi.Row) (n int64) {
 	for i := range rows {
 		n += int64(len(rows[i].Payload) + len(rows[i].Key.Key))
 		for name, value := range rows[i].Headers {

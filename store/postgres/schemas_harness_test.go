@@ -9,9 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -69,7 +72,7 @@ func impatient(c *SchemasConfig) { c.LockTimeout = 0 }
 
 // askEach makes the fetches that it takes to reach every schema at perFetch schemas each.
 // Their time grows with the number of schemas, so they must not count against a deadline.
-func askEach(t testing.TB, s *Schemas, q relay.FetchQuery, perFetch int) {
+func askEach(t testing.TB, s *Schemas, q storeapi.FetchQuery, perFetch int) {
 	t.Helper()
 	for range len(s.where(func(*tenant) bool { return true })) / perFetch {
 		ask(t, s, q)
@@ -79,13 +82,13 @@ func askEach(t testing.TB, s *Schemas, q relay.FetchQuery, perFetch int) {
 // rest fetches until all schemas were checked and no note is left.
 func (e *estate) rest(t testing.TB, s *Schemas) {
 	t.Helper()
-	askEach(t, s, relay.FetchQuery{}, checksPerFetch)
+	askEach(t, s, storeapi.FetchQuery{}, checksPerFetch)
 	eventually(t, "no notes", func() bool {
-		return !ask(t, s, relay.FetchQuery{}).More && e.hub.Count(t, `SELECT count(*) FROM {{outbox_note}} WHERE pending`) == 0
+		return !ask(t, s, storeapi.FetchQuery{}).More && e.hub.Count(t, `SELECT count(*) FROM {{outbox_note}} WHERE pending`) == 0
 	})
 }
 
-func ask(t testing.TB, s *Schemas, q relay.FetchQuery) relay.Fetched {
+func ask(t testing.TB, s *Schemas, q storeapi.FetchQuery) storeapi.Fetched {
 	t.Helper()
 	q.Rows = cmp.Or(q.Rows, 1000)
 	f, err := s.Fetch(t.Context(), q)
@@ -94,16 +97,16 @@ func ask(t testing.TB, s *Schemas, q relay.FetchQuery) relay.Fetched {
 }
 
 // await fetches until the rows have exactly these payloads, which are given sorted.
-func await(t testing.TB, s *Schemas, want ...string) (rows []relay.Row) {
+func await(t testing.TB, s *Schemas, want ...string) (rows []storeapi.Row) {
 	t.Helper()
 	eventually(t, fmt.Sprint("rows ", want), func() bool {
-		rows = ask(t, s, relay.FetchQuery{}).Rows
+		rows = ask(t, s, storeapi.FetchQuery{}).Rows
 		return slices.Equal(payloadsOf(rows), want)
 	})
 	return rows
 }
 
-func payloadsOf(rows []relay.Row) (out []string) {
+func payloadsOf(rows []storeapi.Row) (out []string) {
 	for _, r := range rows {
 		out = append(out, string(r.Payload))
 	}
@@ -111,9 +114,9 @@ func payloadsOf(rows []relay.Row) (out []string) {
 	return out
 }
 
-func deliver(t testing.TB, s *Schemas, rows []relay.Row) relay.Settled {
+func deliver(t testing.TB, s *Schemas, rows []storeapi.Row) storeapi.Settled {
 	t.Helper()
-	out, err := s.Settle(t.Context(), relay.Settlement{Delivered: refsOf(rows)})
+	out, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refsOf(rows)})
 	must(t, err)
 	return out
 }
@@ -136,20 +139,20 @@ func (s *setup) lockOutbox(t testing.TB) (unlock func()) {
 	return func() { _ = tx.Rollback() }
 }
 
-func troubleOf(s *Schemas, of *setup) relay.SchemaTrouble {
+func troubleOf(s *Schemas, of *setup) driver.SchemaTrouble {
 	for _, trouble := range s.Troubles() {
 		if trouble.Schema == of.names.Schema {
 			return trouble
 		}
 	}
-	return relay.SchemaTrouble{}
+	return driver.SchemaTrouble{}
 }
 
-func relayOver(t testing.TB, s relay.Store, b relay.Broker, formerly ...string) *relay.Relay {
+func relayOver(t testing.TB, s storeapi.Store, b driver.Broker, formerly ...string) *relay.Relay {
 	t.Helper()
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: s}}, Brokers: map[string]relay.Broker{"default": b},
-		Routes: []relay.Route{{Formerly: formerly}}, Active: relay.AllLanes.Len(),
+	r, err := relay.New(spec.Config{
+		Databases: []spec.Database{{Name: "db", Store: s}}, Brokers: map[string]driver.Broker{"default": b},
+		Routes: []spec.Route{{Formerly: formerly}}, Active: storeapi.AllLanes.Len(),
 	})
 	must(t, err)
 	return r

@@ -4,24 +4,25 @@ import (
 	"context"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
-// ReadKeys implements relay.Store. The keys of a schema that is down or gone wait.
-func (s *Schemas) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
-	out := make([]relay.KeyRead, len(keys))
-	places, written := map[string][]int{}, map[string][]relay.Key{}
+// ReadKeys implements storeapi.Store. The keys of a schema that is down or gone wait.
+func (s *Schemas) ReadKeys(ctx context.Context, keys []storeapi.Key, limit int) ([]storeapi.KeyRead, error) {
+	out := make([]storeapi.KeyRead, len(keys))
+	places, written := map[string][]int{}, map[string][]storeapi.Key{}
 	for i, k := range keys {
-		schema, topic := relay.SplitTopic(k.Topic)
+		schema, topic := naming.SplitTopic(k.Topic)
 		places[schema] = append(places[schema], i)
-		written[schema] = append(written[schema], relay.Key{Topic: topic, Key: k.Key})
-		out[i] = relay.KeyRead{Key: k, Wait: firstRest}
+		written[schema] = append(written[schema], storeapi.Key{Topic: topic, Key: k.Key})
+		out[i] = storeapi.KeyRead{Key: k, Wait: firstRest}
 	}
 	var bytes int64
 	for schema, places := range places {
 		t, first := s.tenant(schema), bytes == 0
-		var reads []relay.KeyRead
+		var reads []storeapi.KeyRead
 		if bytes <= rules.ReadKeysBytes {
 			_, err := s.use(ctx, t, func(store *Store) (err error) {
 				reads, err = s.readKeysOf(ctx, t, store, written[schema], limit)
@@ -38,7 +39,7 @@ func (s *Schemas) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]
 		}
 		if bytes > rules.ReadKeysBytes && !first {
 			for _, i := range places {
-				out[i] = relay.KeyRead{Key: keys[i], More: true}
+				out[i] = storeapi.KeyRead{Key: keys[i], More: true}
 			}
 		}
 	}
@@ -47,15 +48,15 @@ func (s *Schemas) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]
 
 // readKeysOf keeps a tenant's rows back while it has a pause or a record that no fetch has told.
 // A fetch visits only some tenants, so the relay could otherwise send what is paused.
-func (s *Schemas) readKeysOf(ctx context.Context, t *tenant, store *Store, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
-	var told, controls []relay.Control
+func (s *Schemas) readKeysOf(ctx context.Context, t *tenant, store *Store, keys []storeapi.Key, limit int) ([]storeapi.KeyRead, error) {
+	var told, controls []storeapi.Control
 	s.locked(func() { told = t.told })
 	reads, err := store.ReadKeys(ctx, keys, limit)
-	if err != nil || !slices.ContainsFunc(reads, func(r relay.KeyRead) bool { return len(r.Rows) > 0 }) {
+	if err != nil || !slices.ContainsFunc(reads, func(r storeapi.KeyRead) bool { return len(r.Rows) > 0 }) {
 		return reads, err
 	}
 	err = store.db.run(ctx, fetchSettings, statement{sql: store.db.cfg.expand(queryControlNames), row: func(v [][]byte) error {
-		controls = append(controls, relay.Control{Kind: string(v[0]), Name: string(v[1])})
+		controls = append(controls, storeapi.Control{Kind: string(v[0]), Name: string(v[1])})
 		return nil
 	}})
 	if err != nil {
@@ -66,7 +67,7 @@ func (s *Schemas) readKeysOf(ctx context.Context, t *tenant, store *Store, keys 
 	}
 	s.locked(func() { t.untold = true })
 	for i, k := range keys {
-		reads[i] = relay.KeyRead{Key: k, More: true}
+		reads[i] = storeapi.KeyRead{Key: k, More: true}
 	}
 	return reads, nil
 }
@@ -77,29 +78,29 @@ func (s *Schemas) readKeysOf(ctx context.Context, t *tenant, store *Store, keys 
 const queryControlNames = `SELECT c.kind, c.name FROM ` + toldControls
 
 // includes reports whether all has a control of the same kind and name for each of some.
-func includes(all, some []relay.Control) bool {
+func includes(all, some []storeapi.Control) bool {
 	has := make(map[[2]string]bool, len(all))
 	for _, c := range all {
 		has[[2]string{c.Kind, c.Name}] = true
 	}
-	return !slices.ContainsFunc(some, func(c relay.Control) bool { return !has[[2]string{c.Kind, c.Name}] })
+	return !slices.ContainsFunc(some, func(c storeapi.Control) bool { return !has[[2]string{c.Kind, c.Name}] })
 }
 
-// HeldKeys implements relay.Store, schema by schema. A topic that is a schema's prefix
+// HeldKeys implements storeapi.Store, schema by schema. A topic that is a schema's prefix
 // alone stands for the beginning of that schema.
-func (s *Schemas) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
+func (s *Schemas) HeldKeys(ctx context.Context, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
 	noted := notes{}
 	if err := s.hub.db.run(ctx, fetchSettings, s.readNotes(noted, true)); err != nil {
-		return nil, relay.Key{}, wrap("list closed keys", err)
+		return nil, storeapi.Key{}, wrap("list closed keys", err)
 	}
-	from, topic := relay.SplitTopic(after.Topic)
+	from, topic := naming.SplitTopic(after.Topic)
 	for i, t := range s.where(func(t *tenant) bool { return noted[t.schema] != "" && t.schema >= from }) {
 		if i == tenantsPerCall || len(keys) >= max(limit, 1) {
-			return keys, relay.Key{Topic: t.prefix}, nil
+			return keys, storeapi.Key{Topic: t.prefix}, nil
 		}
-		var start relay.Key
+		var start storeapi.Key
 		if t.schema == from {
-			start = relay.Key{Topic: topic, Key: after.Key}
+			start = storeapi.Key{Topic: topic, Key: after.Key}
 		}
 		_, err := s.use(ctx, t, func(store *Store) error {
 			some, last, err := store.HeldKeys(ctx, start, limit-len(keys))
@@ -107,11 +108,11 @@ func (s *Schemas) HeldKeys(ctx context.Context, after relay.Key, limit int) (key
 			return err
 		})
 		if err != nil {
-			return nil, relay.Key{}, err
+			return nil, storeapi.Key{}, err
 		}
-		if next != (relay.Key{}) {
-			return keys, relay.Key{Topic: t.prefix + next.Topic, Key: next.Key}, nil
+		if next != (storeapi.Key{}) {
+			return keys, storeapi.Key{Topic: t.prefix + next.Topic, Key: next.Key}, nil
 		}
 	}
-	return keys, relay.Key{}, nil
+	return keys, storeapi.Key{}, nil
 }

@@ -3,7 +3,7 @@ package postgres
 import (
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // A fetch visits only some of the busy tenants, so a relay can read held keys of the others first.
@@ -14,19 +14,19 @@ func TestSchemas_HeldRowsWaitUntilAFetchHasToldTheirTenantsControls(t *testing.T
 	a.Exec(t, `INSERT INTO {{outbox}} (topic, key, held) VALUES ('t', 'k', 'behind')`)
 	read := func(when string, rows int) {
 		t.Helper()
-		reads, err := s.ReadKeys(t.Context(), []relay.Key{{Topic: s.tenant(a.names.Schema).prefix + "t", Key: "k"}}, 10)
+		reads, err := s.ReadKeys(t.Context(), []storeapi.Key{{Topic: s.tenant(a.names.Schema).prefix + "t", Key: "k"}}, 10)
 		must(t, err)
 		if r := reads[0]; len(r.Rows) != rows || r.Open || r.More != (rows == 0) {
 			t.Errorf("%s: %+v, want %d rows", when, r, rows)
 		}
 	}
 	read("without controls", 1)
-	for _, c := range []relay.Control{{Kind: "topic", Name: "t"}, {Kind: "destination", Name: "d"}, relay.BranchRecord("t", []string{"b"})} {
+	for _, c := range []storeapi.Control{{Kind: "topic", Name: "t"}, {Kind: "destination", Name: "d"}, storeapi.BranchRecord("t", []string{"b"})} {
 		a.Pause(t, c)
 		read("before a fetch with the "+c.Kind, 0)
-		ask(t, s, relay.FetchQuery{})
+		ask(t, s, storeapi.FetchQuery{})
 		read("after a fetch with the "+c.Kind, 1)
 	}
-	a.Pause(t, relay.BranchGuards("u", nil)[0])
+	a.Pause(t, storeapi.BranchGuards("u", nil)[0])
 	read("beside a guard, which no fetch tells", 1)
 }

@@ -6,7 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // # Notes
@@ -94,7 +95,7 @@ func (s *Schemas) census(ctx context.Context) error {
 		t := s.tenants[schema]
 		if t == nil || t.table != e.table {
 			s.numbers++
-			t = &tenant{schema: schema, prefix: relay.SchemaPrefix(schema), table: e.table, number: s.numbers, unchecked: true}
+			t = &tenant{schema: schema, prefix: naming.SchemaPrefix(schema), table: e.table, number: s.numbers, unchecked: true}
 			// Due at once, and in another order at each start: a Drain may have time for a few only.
 			t.kept = s.counted.Add(-s.keepRound() - rand.N(time.Hour))
 		}
@@ -145,7 +146,7 @@ func (s *Schemas) tend(ctx context.Context) error {
 			continue
 		}
 		right := t.notes
-		var records []relay.Control
+		var records []storeapi.Control
 		done, err := s.use(ctx, t, func(store *Store) error {
 			st := s.tidying(store, check)
 			st.row = func([][]byte) error { right = ""; return nil } // one that another relay held may be left

@@ -9,17 +9,19 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
 func TestSchemas_S51_EqualKeysDoNotHoldEachOther(t *testing.T) {
 	e, a, b := twoTenants(t)
 	var mended atomic.Bool
-	broker := memory.NewBroker(memory.ServerConfig{Verdict: func(e relay.Event) error {
+	broker := memory.NewBroker(memory.ServerConfig{Verdict: func(e driver.Event) error {
 		if string(e.Payload) == "a1" && !mended.Load() {
-			return relay.Permanent(errors.New("too large"))
+			return errclass.Permanent(errors.New("too large"))
 		}
 		return nil
 	}})
@@ -36,8 +38,8 @@ func TestSchemas_S51_EqualKeysDoNotHoldEachOther(t *testing.T) {
 
 func TestSchemas_PausesHoldOneSchemaOrAll(t *testing.T) {
 	e, a, b := twoTenants(t)
-	a.Pause(t, relay.Control{Kind: "topic", Name: "t"})
-	e.hub.Pause(t, relay.Control{Kind: "topic", Name: "u"})
+	a.Pause(t, storeapi.Control{Kind: "topic", Name: "t"})
+	e.hub.Pause(t, storeapi.Control{Kind: "topic", Name: "u"})
 	a.put(t, "a")
 	b.Exec(t, `INSERT INTO {{outbox}} (topic, payload) VALUES ('u', 'u'), ('t', 'b')`)
 	broker := memory.NewBroker(memory.ServerConfig{})
@@ -59,9 +61,9 @@ func TestSchemas_S37_TwoRelaysKeepTheOrderOfEachSchema(t *testing.T) {
 	e := newEstate(t, newDatabase(t, databaseOption{pooler: &testenv.PgBouncerConfig{PoolMode: "transaction", PoolSize: 4}}))
 	tenants := []*setup{e.tenant(t, "a"), e.tenant(t, "b"), e.tenant(t, "c")}
 	var sent atomic.Int64
-	broker := memory.NewBroker(memory.ServerConfig{Verdict: func(relay.Event) error {
+	broker := memory.NewBroker(memory.ServerConfig{Verdict: func(driver.Event) error {
 		if sent.Add(1)%50 == 0 {
-			return relay.Rejected(errors.New("not now"))
+			return errclass.Rejected(errors.New("not now"))
 		}
 		return nil
 	}})

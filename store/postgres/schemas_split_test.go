@@ -5,8 +5,12 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // Otherwise an idle schema would keep its fence, and an earlier release would refuse it after a rollback.
@@ -14,7 +18,7 @@ func TestSchemas_APlainRouteRemovesTheRecordOfAnIdleSchema(t *testing.T) {
 	t.Parallel()
 	e := newEstate(t, newDatabase(t, databaseOption{}))
 	a, s := e.tenant(t, "a"), e.open(t)
-	topic := relay.SchemaPrefix(a.names.Schema) + "t"
+	topic := naming.SchemaPrefix(a.names.Schema) + "t"
 	record := func(names ...string) {
 		t.Helper()
 		_, err := s.SetBranches(t.Context(), topic, names)
@@ -24,7 +28,7 @@ func TestSchemas_APlainRouteRemovesTheRecordOfAnIdleSchema(t *testing.T) {
 		t.Helper()
 		e.rest(t, s)
 		var got []string
-		for _, c := range ask(t, s, relay.FetchQuery{}).Paused {
+		for _, c := range ask(t, s, storeapi.FetchQuery{}).Paused {
 			if isBranchRecord(c) {
 				got = append(got, c.Name, c.Reason)
 			}
@@ -60,15 +64,15 @@ func TestSchemas_ARetirementReachesIdleSchemas(t *testing.T) {
 	}
 	s := e.open(t)
 	for _, tenant := range tenants {
-		_, err := s.SetBranches(t.Context(), relay.SchemaPrefix(tenant.names.Schema)+"t", []string{"a", "b"})
+		_, err := s.SetBranches(t.Context(), naming.SchemaPrefix(tenant.names.Schema)+"t", []string{"a", "b"})
 		must(t, err)
 	}
 	e.rest(t, s)
 
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: e.open(t)}},
-		Brokers:   map[string]relay.Broker{"default": memory.NewBroker(memory.ServerConfig{})},
-		Routes:    []relay.Route{{Branches: []relay.Branch{{Name: "a"}, {Name: "b", Retired: true}}}},
+	r, err := relay.New(spec.Config{
+		Databases: []spec.Database{{Name: "db", Store: e.open(t)}},
+		Brokers:   map[string]driver.Broker{"default": memory.NewBroker(memory.ServerConfig{})},
+		Routes:    []spec.Route{{Branches: []spec.Branch{{Name: "a"}, {Name: "b", Retired: true}}}},
 	})
 	must(t, err)
 	keepRunning(t, r)

@@ -7,10 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestSchemas_Suite_S51(t *testing.T) {
@@ -23,11 +24,11 @@ func TestSchemas_Suite_S51(t *testing.T) {
 		}
 		e := newEstate(t, d)
 		a := e.tenant(t, "a")
-		keeping := func(delivered, dead time.Duration) func(testing.TB) relay.Store {
-			return func(t testing.TB) relay.Store {
+		keeping := func(delivered, dead time.Duration) func(testing.TB) storeapi.Store {
+			return func(t testing.TB) storeapi.Store {
 				s := e.open(t, func(c *SchemasConfig) { c.Retention, c.DeadRetention = delivered, dead })
 				one := oneOf{Schemas: s, schema: a.names.Schema}
-				one.branchConditions = ability.BranchConditionsIn(one)
+				one.branchConditions = storeapi.BranchConditionsIn(one)
 				return one
 			}
 		}
@@ -63,15 +64,15 @@ func changed[T any](list []T, change func(*T)) []T {
 	return list
 }
 
-func (o oneOf) idIn(id *relay.RowID) { id.Hi = o.tenant(o.schema).number }
-func (o oneOf) topicIn(t *string)    { *t = relay.SchemaPrefix(o.schema) + *t }
-func (o oneOf) topicOut(t *string)   { _, *t = relay.SplitTopic(*t) }
-func (o oneOf) keyIn(k *relay.Key)   { o.topicIn(&k.Topic) }
-func (o oneOf) keyOut(k *relay.Key)  { o.topicOut(&k.Topic) }
+func (o oneOf) idIn(id *storeapi.RowID) { id.Hi = o.tenant(o.schema).number }
+func (o oneOf) topicIn(t *string)       { *t = naming.SchemaPrefix(o.schema) + *t }
+func (o oneOf) topicOut(t *string)      { _, *t = naming.SplitTopic(*t) }
+func (o oneOf) keyIn(k *storeapi.Key)   { o.topicIn(&k.Topic) }
+func (o oneOf) keyOut(k *storeapi.Key)  { o.topicOut(&k.Topic) }
 
-func (o oneOf) Conditions(ctx context.Context, topics []string) (map[string]ability.Conditions, error) {
-	found, err := ability.ConditionStoreOf(o.Schemas).Conditions(ctx, changed(topics, o.topicIn))
-	own := map[string]ability.Conditions{}
+func (o oneOf) Conditions(ctx context.Context, topics []string) (map[string]storeapi.Conditions, error) {
+	found, err := storeapi.ConditionStoreOf(o.Schemas).Conditions(ctx, changed(topics, o.topicIn))
+	own := map[string]storeapi.Conditions{}
 	for topic, c := range found {
 		o.topicOut(&topic)
 		own[topic] = c
@@ -79,35 +80,35 @@ func (o oneOf) Conditions(ctx context.Context, topics []string) (map[string]abil
 	return own, err
 }
 
-func (o oneOf) SetConditions(ctx context.Context, topics []string, c ability.Conditions) error {
-	return ability.ConditionStoreOf(o.Schemas).SetConditions(ctx, changed(topics, o.topicIn), c)
+func (o oneOf) SetConditions(ctx context.Context, topics []string, c storeapi.Conditions) error {
+	return storeapi.ConditionStoreOf(o.Schemas).SetConditions(ctx, changed(topics, o.topicIn), c)
 }
 
-func (o oneOf) Archive() relay.Archive { return archiveOfOne{o.Schemas.Archive(), o} }
+func (o oneOf) Archive() storeapi.Archive { return archiveOfOne{o.Schemas.Archive(), o} }
 
 type archiveOfOne struct {
-	relay.Archive
+	storeapi.Archive
 	of oneOf
 }
 
-func (a archiveOfOne) Recall(ctx context.Context, q relay.RecallQuery, each func(relay.Row) error) (string, error) {
+func (a archiveOfOne) Recall(ctx context.Context, q storeapi.RecallQuery, each func(storeapi.Row) error) (string, error) {
 	wanted := q.Topic
 	q.Topic = func(name string) bool {
-		schema, topic := relay.SplitTopic(name)
+		schema, topic := naming.SplitTopic(name)
 		return schema == a.of.schema && wanted(topic)
 	}
-	return a.Archive.Recall(ctx, q, func(r relay.Row) error {
+	return a.Archive.Recall(ctx, q, func(r storeapi.Row) error {
 		a.of.keyOut(&r.Key)
 		return each(r)
 	})
 }
 
-func (o oneOf) rowOut(r *relay.Row) {
+func (o oneOf) rowOut(r *storeapi.Row) {
 	r.ID.Hi -= o.tenant(o.schema).number
 	o.keyOut(&r.Key)
 }
 
-func (o oneOf) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (o oneOf) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	q.Skip, q.Without = changed(q.Skip, o.idIn), changed(q.Without, o.topicIn)
 	q.Probe = changed(q.Probe, o.idIn)
 	keys := map[string][]string{}
@@ -120,42 +121,42 @@ func (o oneOf) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, er
 	for _, id := range q.Probe {
 		if ref, ok := f.Probed[id]; ok {
 			ref.ID.Hi = 0
-			f.Probed[relay.IntID(id.Int())] = ref
+			f.Probed[storeapi.IntID(id.Int())] = ref
 		}
 	}
 	f.Rows, f.Closed, f.Due = changed(f.Rows, o.rowOut), changed(f.Closed, o.rowOut), changed(f.Due, o.keyOut)
-	f.Paused = changed(f.Paused, func(c *relay.Control) {
-		c.Name = strings.TrimPrefix(strings.TrimPrefix(c.Name, relay.EverySchema), relay.SchemaPrefix(o.schema))
+	f.Paused = changed(f.Paused, func(c *storeapi.Control) {
+		c.Name = strings.TrimPrefix(strings.TrimPrefix(c.Name, naming.EverySchema), naming.SchemaPrefix(o.schema))
 	})
 	return f, err
 }
 
-func (o oneOf) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
+func (o oneOf) ReadKeys(ctx context.Context, keys []storeapi.Key, limit int) ([]storeapi.KeyRead, error) {
 	reads, err := o.Schemas.ReadKeys(ctx, changed(keys, o.keyIn), limit)
-	return changed(reads, func(r *relay.KeyRead) {
+	return changed(reads, func(r *storeapi.KeyRead) {
 		o.keyOut(&r.Key)
 		r.Rows = changed(r.Rows, o.rowOut)
 	}), err
 }
 
-func (o oneOf) HeldKeys(ctx context.Context, after relay.Key, limit int) ([]relay.Key, relay.Key, error) {
+func (o oneOf) HeldKeys(ctx context.Context, after storeapi.Key, limit int) ([]storeapi.Key, storeapi.Key, error) {
 	o.keyIn(&after)
 	keys, next, err := o.Schemas.HeldKeys(ctx, after, limit)
 	o.keyOut(&next)
 	return changed(keys, o.keyOut), next, err
 }
 
-func (o oneOf) Settle(ctx context.Context, s relay.Settlement) (relay.Settled, error) {
-	s.Delivered = changed(s.Delivered, func(r *relay.Ref) { o.idIn(&r.ID) })
-	s.Dropped = changed(s.Dropped, func(r *relay.Ref) { o.idIn(&r.ID) })
-	s.Marks = changed(s.Marks, func(m *relay.Mark) { o.idIn(&m.ID) })
-	s.Dead = changed(s.Dead, func(d *relay.Death) { o.idIn(&d.ID) })
+func (o oneOf) Settle(ctx context.Context, s storeapi.Settlement) (storeapi.Settled, error) {
+	s.Delivered = changed(s.Delivered, func(r *storeapi.Ref) { o.idIn(&r.ID) })
+	s.Dropped = changed(s.Dropped, func(r *storeapi.Ref) { o.idIn(&r.ID) })
+	s.Marks = changed(s.Marks, func(m *storeapi.Mark) { o.idIn(&m.ID) })
+	s.Dead = changed(s.Dead, func(d *storeapi.Death) { o.idIn(&d.ID) })
 	return o.Schemas.Settle(ctx, s)
 }
 
-func (o oneOf) Split(ctx context.Context, s relay.Split) ([]error, error) {
+func (o oneOf) Split(ctx context.Context, s storeapi.Split) ([]error, error) {
 	o.topicIn(&s.Topic)
-	s.Rows = changed(s.Rows, func(r *relay.SplitRow) { o.idIn(&r.ID) })
+	s.Rows = changed(s.Rows, func(r *storeapi.SplitRow) { o.idIn(&r.ID) })
 	return o.Schemas.Split(ctx, s)
 }
 
@@ -171,20 +172,20 @@ func (o oneOf) WaitingBranches(ctx context.Context, topic string) ([]string, err
 
 // Promote comes after a fetch, as it does in a relay.
 func (o oneOf) Promote(ctx context.Context, limit int) (int, error) {
-	if _, err := o.Fetch(ctx, relay.FetchQuery{}); err != nil {
+	if _, err := o.Fetch(ctx, storeapi.FetchQuery{}); err != nil {
 		return 0, err
 	}
 	return o.Schemas.Promote(ctx, limit)
 }
 
-func (o oneOf) Renew(ctx context.Context, f relay.Fence, unreachable []string) ([]relay.Member, error) {
+func (o oneOf) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
 	members, err := o.Schemas.Renew(ctx, f, unreachable)
-	return changed(members, func(m *relay.Member) { m.Claim, _, _ = strings.Cut(m.Claim, " of ") }), err
+	return changed(members, func(m *driver.Member) { m.Claim, _, _ = strings.Cut(m.Claim, " of ") }), err
 }
 
-func (o oneOf) Report(ctx context.Context) (relay.Report, error) {
+func (o oneOf) Report(ctx context.Context) (driver.Report, error) {
 	r, err := o.Schemas.Report(ctx)
-	r.Topics = changed(r.Topics, func(t *relay.TopicReport) { o.topicOut(&t.Topic) })
+	r.Topics = changed(r.Topics, func(t *driver.TopicReport) { o.topicOut(&t.Topic) })
 	return r, err
 }
 
@@ -194,8 +195,8 @@ func TestSchemas_RecallFailsWhileTheSchemasAreUnknown(t *testing.T) {
 	t.Parallel()
 	s := newEstate(t, newDatabase(t, databaseOption{})).open(t)
 	s.locked(func() { s.tenants = nil })
-	q := relay.RecallQuery{Since: time.Now(), Until: time.Now(), Topic: func(string) bool { return true }}
-	if missing, err := s.Archive().Recall(t.Context(), q, func(relay.Row) error { return nil }); err == nil {
+	q := storeapi.RecallQuery{Since: time.Now(), Until: time.Now(), Topic: func(string) bool { return true }}
+	if missing, err := s.Archive().Recall(t.Context(), q, func(storeapi.Row) error { return nil }); err == nil {
 		t.Errorf("no error, and missing %q", missing)
 	}
 }

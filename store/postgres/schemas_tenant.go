@@ -10,8 +10,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // # A schema that fails
@@ -46,18 +48,18 @@ type tenant struct {
 	unchecked bool   // its notes may not tell all
 	scheduled bool   // it has rows to promote
 	kept      time.Time
-	findings  []relay.Finding
-	sequence  []relay.Finding // housekeeping renews these
+	findings  []driver.Finding
+	sequence  []driver.Finding // housekeeping renews these
 	keepErr   error
-	records   []relay.Control // of branches, as last seen
-	told      []relay.Control // its pauses and records in the result of the last fetch
-	untold    bool            // it has others, so the next fetch must visit it
+	records   []storeapi.Control // of branches, as last seen
+	told      []storeapi.Control // its pauses and records in the result of the last fetch
+	untold    bool               // it has others, so the next fetch must visit it
 
 	err   error // why it last went down
 	down  bool
 	rest  time.Duration
 	until time.Time
-	owed  []relay.Settlement
+	owed  []storeapi.Settlement
 }
 
 const (
@@ -106,7 +108,7 @@ func blamesTenant(err error) bool {
 	if _, connecting := errors.AsType[*pgconn.ConnectError](err); connecting || isStale(err) {
 		return false
 	}
-	return sqlcode.Postgres(err) != sqlcode.None || relay.IsMisconfigured(err) || errors.Is(err, errResult)
+	return sqlcode.Postgres(err) != sqlcode.None || errclass.IsMisconfigured(err) || errors.Is(err, errResult)
 }
 
 // storeOf opens a tenant's store, with all the checks of a single outbox.
@@ -147,7 +149,7 @@ func (s *Schemas) storeOf(ctx context.Context, t *tenant) (*Store, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t.store, t.sequence = store, open.sequence
-	t.findings = slices.DeleteFunc(server.Findings, func(f relay.Finding) bool {
+	t.findings = slices.DeleteFunc(server.Findings, func(f driver.Finding) bool {
 		return slices.Contains(s.findings, f) || slices.Contains(t.sequence, f)
 	})
 	return store, nil
@@ -181,7 +183,7 @@ func (s *Schemas) locked(do func()) {
 }
 
 // qualify makes a tenant's rows unique among those of all.
-func (t *tenant) qualify(rows []relay.Row) []relay.Row {
+func (t *tenant) qualify(rows []storeapi.Row) []storeapi.Row {
 	written, topic := "", t.prefix
 	for i := range rows {
 		if rows[i].Topic != written {
@@ -192,52 +194,52 @@ func (t *tenant) qualify(rows []relay.Row) []relay.Row {
 	return rows
 }
 
-func (t *tenant) qualifyKeys(keys []relay.Key) []relay.Key {
+func (t *tenant) qualifyKeys(keys []storeapi.Key) []storeapi.Key {
 	for i := range keys {
 		keys[i].Topic = t.prefix + keys[i].Topic
 	}
 	return keys
 }
 
-// Troubles implements relay.MultiSchema.
-func (s *Schemas) Troubles() (out []relay.SchemaTrouble) {
+// Troubles implements storeapi.MultiSchema.
+func (s *Schemas) Troubles() (out []driver.SchemaTrouble) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.tenants {
 		if f := t.trouble(); f.Problem != "" {
-			out = append(out, relay.SchemaTrouble{Schema: t.schema, Problem: relay.CleanText(f.Problem, 1000), Hint: f.Hint, Served: !t.down})
+			out = append(out, driver.SchemaTrouble{Schema: t.schema, Problem: errclass.CleanText(f.Problem, 1000), Hint: f.Hint, Served: !t.down})
 		}
 	}
-	slices.SortFunc(out, func(a, b relay.SchemaTrouble) int { return cmp.Compare(a.Schema, b.Schema) })
+	slices.SortFunc(out, func(a, b driver.SchemaTrouble) int { return cmp.Compare(a.Schema, b.Schema) })
 	return out
 }
 
 // trouble is the worst that is wrong with a tenant.
-func (t *tenant) trouble() relay.Finding {
+func (t *tenant) trouble() driver.Finding {
 	switch {
 	case t.down:
-		return relay.Finding{Problem: t.err.Error(), Hint: relay.HintOf(t.err)}
+		return driver.Finding{Problem: t.err.Error(), Hint: errclass.HintOf(t.err)}
 	case len(t.sequence) > 0:
 		return t.sequence[0]
 	case len(t.findings) > 0:
 		return t.findings[0]
 	case !t.attached.Load():
-		return relay.Finding{
+		return driver.Finding{
 			Problem: "not attached to the hub: its events are looked for only every " + censusEvery.String(),
 			Hint:    `run "postrider migrate up" with the pattern`,
 		}
 	case t.keepErr != nil:
-		return relay.Finding{Problem: t.keepErr.Error(), Hint: relay.HintOf(t.keepErr)}
+		return driver.Finding{Problem: t.keepErr.Error(), Hint: errclass.HintOf(t.keepErr)}
 	}
-	return relay.Finding{}
+	return driver.Finding{}
 }
 
-// Settle implements relay.Store, with one transaction for each schema. Rows of a schema
+// Settle implements storeapi.Store, with one transaction for each schema. Rows of a schema
 // that is gone count as missed.
-func (s *Schemas) Settle(ctx context.Context, batch relay.Settlement) (relay.Settled, error) {
+func (s *Schemas) Settle(ctx context.Context, batch storeapi.Settlement) (storeapi.Settled, error) {
 	s.hub.db.pool.Settling(outcomes(&batch))
 	parts := splitSettlement(batch)
-	out := relay.Settled{Missed: outcomes(&batch)}
+	out := storeapi.Settled{Missed: outcomes(&batch)}
 	var owing []*tenant
 	for _, t := range s.where(func(t *tenant) bool { return parts[t.number] != nil }) {
 		out.Missed -= outcomes(parts[t.number])
@@ -255,7 +257,7 @@ func (s *Schemas) Settle(ctx context.Context, batch relay.Settlement) (relay.Set
 			return store.settler.blameLockedRow(ctx, parts[t.number], err)
 		})
 		if err := cmp.Or(err, refused); err != nil {
-			return relay.Settled{}, err
+			return storeapi.Settled{}, err
 		}
 		if !done {
 			owing = append(owing, t)
@@ -269,14 +271,14 @@ func (s *Schemas) Settle(ctx context.Context, batch relay.Settlement) (relay.Set
 	return out, nil
 }
 
-func outcomes(b *relay.Settlement) int { return len(b.Delivered) + len(b.Marks) + len(b.Dead) }
+func outcomes(b *storeapi.Settlement) int { return len(b.Delivered) + len(b.Marks) + len(b.Dead) }
 
 // splitSettlement parts outcomes by the numbers of their tenants.
-func splitSettlement(batch relay.Settlement) map[uint64]*relay.Settlement {
-	parts := map[uint64]*relay.Settlement{}
-	of := func(id relay.RowID) *relay.Settlement {
+func splitSettlement(batch storeapi.Settlement) map[uint64]*storeapi.Settlement {
+	parts := map[uint64]*storeapi.Settlement{}
+	of := func(id storeapi.RowID) *storeapi.Settlement {
 		if parts[id.Hi] == nil {
-			parts[id.Hi] = &relay.Settlement{Fence: batch.Fence}
+			parts[id.Hi] = &storeapi.Settlement{Fence: batch.Fence}
 		}
 		return parts[id.Hi]
 	}
@@ -301,7 +303,7 @@ func splitSettlement(batch relay.Settlement) map[uint64]*relay.Settlement {
 
 // settleTenant is Settle, but does not give up the history for a lock: it has waited only
 // a moment.
-func (s *Store) settleTenant(ctx context.Context, batch relay.Settlement) (relay.Settled, error) {
+func (s *Store) settleTenant(ctx context.Context, batch storeapi.Settlement) (storeapi.Settled, error) {
 	batch = s.settler.postponeLockedDead(ctx, batch)
 	out, err := s.settler.attempt(ctx, batch, s.db.cfg.Retention != NoRetention)
 	if blamesHistory(err) && sqlcode.Postgres(err) != sqlcode.LockTimeout {
@@ -313,7 +315,7 @@ func (s *Store) settleTenant(ctx context.Context, batch relay.Settlement) (relay
 // pay writes what is owed to a tenant. What Settle adds meanwhile is about rows that the
 // calling fetch skips.
 func (s *Schemas) pay(ctx context.Context, t *tenant, store *Store) error {
-	var owed []relay.Settlement
+	var owed []storeapi.Settlement
 	s.locked(func() { owed = t.owed })
 	for _, batch := range owed {
 		if _, err := store.settleTenant(ctx, batch); err != nil {

@@ -8,9 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func twoTenants(t *testing.T) (e *estate, a, b *setup) {
@@ -20,7 +23,7 @@ func twoTenants(t *testing.T) (e *estate, a, b *setup) {
 }
 
 // transactions counts those of one fetch, with no census due.
-func transactions(t testing.TB, s *Schemas, q relay.FetchQuery) int64 {
+func transactions(t testing.TB, s *Schemas, q storeapi.FetchQuery) int64 {
 	t.Helper()
 	s.counted = time.Now().Add(time.Hour)
 	pool := s.hub.db.pool
@@ -42,15 +45,15 @@ func TestSchemas_S48_IdleSchemasCostWhatOneCosts(t *testing.T) {
 	s := e.open(t)
 	e.rest(t, s)
 	unlock := a.lockOutbox(t) // it is not even touched
-	if got := transactions(t, s, relay.FetchQuery{Arm: time.Second}); got != 1 || len(s.Troubles()) > 0 {
+	if got := transactions(t, s, storeapi.FetchQuery{Arm: time.Second}); got != 1 || len(s.Troubles()) > 0 {
 		t.Errorf("%d transactions for an idle fetch, troubles %v", got, s.Troubles())
 	}
 	unlock()
 
-	var down relay.FetchQuery
+	var down storeapi.FetchQuery
 	for _, one := range all {
 		one.Exec(t, `INSERT INTO {{outbox}} (topic, key, held) VALUES ('down', 'k', NULL), ('down', 'l', 'behind')`)
-		down.Without = append(down.Without, relay.SchemaPrefix(one.names.Schema)+"down")
+		down.Without = append(down.Without, naming.SchemaPrefix(one.names.Schema)+"down")
 	}
 	askEach(t, s, down, tenantsPerCall)
 	eventually(t, "schemas whose events all wait are left alone", func() bool { return transactions(t, s, down) == 1 })
@@ -59,8 +62,8 @@ func TestSchemas_S48_IdleSchemasCostWhatOneCosts(t *testing.T) {
 		t.Errorf("beside those that wait: %v", got)
 	}
 
-	var held []relay.Key
-	for after, more := (relay.Key{}), true; more; more = after != (relay.Key{}) {
+	var held []storeapi.Key
+	for after, more := (storeapi.Key{}), true; more; more = after != (storeapi.Key{}) {
 		keys, next, err := s.HeldKeys(t.Context(), after, 1000)
 		must(t, err)
 		held, after = append(held, keys...), next
@@ -97,12 +100,12 @@ func TestSchemas_S01_ALateCommitIsFoundAfterItsSchemaWasTidied(t *testing.T) {
 	e, a, _ := twoTenants(t)
 	s := e.open(t)
 	late := a.Begin(t)
-	late.Insert(t, relay.Row{Key: relay.Key{Topic: "t", Key: "l"}, Payload: []byte("late")})
+	late.Insert(t, storeapi.Row{Key: storeapi.Key{Topic: "t", Key: "l"}, Payload: []byte("late")})
 	a.put(t, "early")
 	deliver(t, s, await(t, s, "early"))
 	e.rest(t, s)
 	late.Commit(t)
-	if got := payloadsOf(ask(t, s, relay.FetchQuery{}).Rows); !slices.Equal(got, []string{"late"}) {
+	if got := payloadsOf(ask(t, s, storeapi.FetchQuery{}).Rows); !slices.Equal(got, []string{"late"}) {
 		t.Errorf("fetched %v", got)
 	}
 }
@@ -114,9 +117,9 @@ func TestSchemas_AFetchThatDisarmsWakesTheOtherRelays(t *testing.T) {
 	e.rest(t, s)
 	rings := listen(t, e.open(t).hub)
 	a.put(t, "a")
-	before, lanes := rings.Load(), relay.Lanes{}
-	lanes.Add(relay.LaneOf("k", outbox.ID{}))
-	if f := ask(t, s, relay.FetchQuery{Arm: time.Second, Lanes: &lanes}); f.Armed || len(f.Rows) != 1 {
+	before, lanes := rings.Load(), driver.Lanes{}
+	lanes.Add(storeapi.LaneOf("k", outbox.ID{}))
+	if f := ask(t, s, storeapi.FetchQuery{Arm: time.Second, Lanes: &lanes}); f.Armed || len(f.Rows) != 1 {
 		t.Fatalf("armed: %t, with %d rows", f.Armed, len(f.Rows))
 	}
 	eventually(t, "the other relay is notified", func() bool { return rings.Load() > before })
@@ -127,10 +130,10 @@ func TestSchemas_S97_AFloodLeavesRoomForOthers(t *testing.T) {
 	a.put(t, slices.Repeat([]string{"a"}, 100)...)
 	b.put(t, "b")
 	s := e.open(t)
-	if f := ask(t, s, relay.FetchQuery{Rows: 10}); len(f.Rows) > 10 || !f.More || !slices.Contains(payloadsOf(f.Rows), "b") {
+	if f := ask(t, s, storeapi.FetchQuery{Rows: 10}); len(f.Rows) > 10 || !f.More || !slices.Contains(payloadsOf(f.Rows), "b") {
 		t.Errorf("%v, more %v", payloadsOf(f.Rows), f.More)
 	}
-	for _, q := range []relay.FetchQuery{{Rows: 1}, {Bytes: 3}} {
+	for _, q := range []storeapi.FetchQuery{{Rows: 1}, {Bytes: 3}} {
 		if got := payloadsOf(append(ask(t, s, q).Rows, ask(t, s, q).Rows...)); !slices.Equal(got, []string{"a", "b"}) {
 			t.Errorf("with room for one they take turns: %v", got)
 		}
@@ -155,7 +158,7 @@ func TestSchemas_ALockedOneHoldsNobodyAndRepeatsNothing(t *testing.T) {
 		t.Errorf("%+v, %v", report, err)
 	}
 	unlock()
-	eventually(t, "served again", func() bool { rows = ask(t, s, relay.FetchQuery{}).Rows; return len(rows) > 0 })
+	eventually(t, "served again", func() bool { rows = ask(t, s, storeapi.FetchQuery{}).Rows; return len(rows) > 0 })
 	if got := payloadsOf(rows); !slices.Equal(got, []string{"a2"}) || len(a.Look(t).Delivered) != 1 || troubleOf(s, a).Problem != "" {
 		t.Errorf("fetched %v, troubles %v", got, s.Troubles())
 	}
@@ -169,7 +172,7 @@ func TestSchemas_LockedDeadLettersStopNoOtherOutcome(t *testing.T) {
 	a.put(t, "a2")
 	rows := await(t, s, "a1", "a2")
 	defer a.LockDead(t)()
-	_, err := s.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}, Dead: []relay.Death{{Ref: rows[1].Ref, Class: "permanent"}}})
+	_, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}, Dead: []storeapi.Death{{Ref: rows[1].Ref, Class: "permanent"}}})
 	must(t, err)
 	left, held := a.Count(t, `SELECT count(*) FROM {{outbox}}`), a.Count(t, `SELECT count(held) FROM {{outbox}}`)
 	if left != 1 || held != 1 || troubleOf(s, a).Problem != "" {
@@ -218,16 +221,16 @@ func TestSchemas_ComeAndGo(t *testing.T) {
 	e.attach(t, newSetup(t, option{in: a.database})).put(t, "of a schema that does not match")
 	a.put(t, "a")
 	b.put(t, "b")
-	flying := ask(t, s, relay.FetchQuery{}).Rows
+	flying := ask(t, s, storeapi.FetchQuery{}).Rows
 	if got := payloadsOf(flying); !slices.Equal(got, []string{"a", "b", "c"}) {
 		t.Fatalf("fetched %v", got)
 	}
 	a.Exec(t, `DROP SCHEMA {{schema}} CASCADE`)
 	b.Exec(t, `DROP SCHEMA {{schema}} CASCADE`)
 	e.tenant(t, "a").put(t, "new 1", "new 2") // the first has the id of a row in flight
-	var rows []relay.Row
+	var rows []storeapi.Row
 	eventually(t, "rows of the new one", func() bool {
-		rows = ask(t, s, relay.FetchQuery{Skip: refsIDs(flying)}).Rows
+		rows = ask(t, s, storeapi.FetchQuery{Skip: refsIDs(flying)}).Rows
 		return len(rows) > 0
 	})
 	if got := payloadsOf(rows); !slices.Equal(got, []string{"new 1", "new 2"}) {
@@ -259,7 +262,7 @@ func TestSchemas_LosingNotesLosesNoEvent(t *testing.T) {
 	e.hub.Exec(t, `DELETE FROM {{outbox_note}}`)
 	eventually(t, "found by housekeeping", func() bool {
 		_, err := s.Keep(t.Context())
-		return err == nil && len(ask(t, s, relay.FetchQuery{}).Rows) == 1
+		return err == nil && len(ask(t, s, storeapi.FetchQuery{}).Rows) == 1
 	})
 }
 
@@ -268,7 +271,7 @@ func TestSchemas_DeadLettersOfAnIdleOneAreCounted(t *testing.T) {
 	e, a, _ := twoTenants(t)
 	s := e.open(t)
 	a.put(t, "a")
-	if _, err := s.Settle(t.Context(), relay.Settlement{Dead: []relay.Death{{Ref: await(t, s, "a")[0].Ref}}}); err != nil {
+	if _, err := s.Settle(t.Context(), storeapi.Settlement{Dead: []storeapi.Death{{Ref: await(t, s, "a")[0].Ref}}}); err != nil {
 		t.Fatal(err)
 	}
 	e.rest(t, s)
@@ -280,11 +283,11 @@ func TestSchemas_DeadLettersOfAnIdleOneAreCounted(t *testing.T) {
 func TestSchemas_AnotherPatternStandsBy(t *testing.T) {
 	tier.Full(t)
 	e, _, _ := twoTenants(t)
-	if _, err := e.open(t).Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "all"}}); err != nil {
+	if _, err := e.open(t).Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "all"}}); err != nil {
 		t.Fatal(err)
 	}
 	some := e.open(t, func(c *SchemasConfig) { c.Names.Schema = e.stem + "a*" })
-	if _, err := some.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "some"}}); !errors.Is(err, relay.ErrClaimMode) {
+	if _, err := some.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "some"}}); !errors.Is(err, errclass.ErrClaimMode) {
 		t.Errorf("joined: %v", err)
 	}
 }
@@ -298,7 +301,7 @@ func TestSchemas_WritersOutliveTheHub(t *testing.T) {
 	} {
 		e.hub.Exec(t, harm)
 		a.put(t, "a")
-		if _, err := s.Open(t.Context()); !relay.IsMisconfigured(err) || relay.HintOf(err) == "" {
+		if _, err := s.Open(t.Context()); !errclass.IsMisconfigured(err) || errclass.HintOf(err) == "" {
 			t.Errorf("%s: %v", harm, err)
 		}
 	}
@@ -337,7 +340,7 @@ func TestSchemas_ARightThatComesLaterStallsNobody(t *testing.T) {
 	s := e.open(t)
 	a.Exec(t, `GRANT EXECUTE ON FUNCTION pg_control_system() TO PUBLIC`)
 	a.put(t, "a")
-	if got := payloadsOf(ask(t, s, relay.FetchQuery{}).Rows); !slices.Equal(got, []string{"a"}) {
+	if got := payloadsOf(ask(t, s, storeapi.FetchQuery{}).Rows); !slices.Equal(got, []string{"a"}) {
 		t.Errorf("fetched %v, troubles %v", got, s.Troubles())
 	}
 }
@@ -348,7 +351,7 @@ func TestSchemas_ATopicThatIsPausedForAllIsNotFetched(t *testing.T) {
 	a.put(t, "a")
 	b.Exec(t, `INSERT INTO {{outbox}} (topic, payload) VALUES ('t', 'b'), ('u', 'u')`)
 	s := e.open(t)
-	if got := payloadsOf(ask(t, s, relay.FetchQuery{Without: []string{relay.EverySchema + "t"}}).Rows); !slices.Equal(got, []string{"u"}) {
+	if got := payloadsOf(ask(t, s, storeapi.FetchQuery{Without: []string{naming.EverySchema + "t"}}).Rows); !slices.Equal(got, []string{"u"}) {
 		t.Errorf("fetched %v", got)
 	}
 	await(t, s, "a", "b", "u")
@@ -367,9 +370,9 @@ func TestSchemas_ANoteThatAnotherRelayHeldIsTidiedLater(t *testing.T) {
 	must(t, err)
 	tidy := func() {
 		s.tenant(a.names.Schema).tidied = time.Time{} // as after tidyEvery
-		ask(t, s, relay.FetchQuery{})
+		ask(t, s, storeapi.FetchQuery{})
 	}
-	ask(t, s, relay.FetchQuery{})
+	ask(t, s, storeapi.FetchQuery{})
 	tidy()
 	must(t, other.Rollback())
 	tidy()

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
-	"github.com/postrider/postrider/relay"
 )
 
 const querySettings = `SELECT json_object_agg(name, setting)::text FROM pg_settings`
@@ -77,12 +77,12 @@ func TestSession_EveryCallHasTheSettingsOfItsOwnTransaction(t *testing.T) {
 func TestSession_OnlyTheFirstPollSendsTheSettings(t *testing.T) {
 	t.Parallel()
 	store := newSetup(t, option{}).open(t, oneConnection)
-	_, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 1})
+	_, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1})
 	must(t, err)
 	must(t, store.db.run(t.Context(), nil, statement{sql: "SET work_mem = '9MB'"}))
 	var got map[string]string
 	store.db.guards = []statement{readSettings(&got)}
-	for _, q := range []relay.FetchQuery{{Arm: time.Second}, {Peek: true, Disarm: true}} {
+	for _, q := range []storeapi.FetchQuery{{Arm: time.Second}, {Peek: true, Disarm: true}} {
 		_, err = store.Fetch(t.Context(), q)
 		must(t, err)
 		wantSettings(t, got, map[string]string{"work_mem": "9216", "enable_seqscan": "off", "synchronous_commit": "off"})
@@ -118,9 +118,9 @@ func TestSession_AClaimOutlastsTheLimitOfAPoll(t *testing.T) {
 	eventually(t, "a poll succeeds", func() bool {
 		return store.db.poll(limitedTo(t, limit), plannerSettings, statement{sql: "SELECT 1"}) == nil
 	})
-	n, err := store.Compete(limitedTo(t, time.Minute), 1, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+	n, err := store.Compete(limitedTo(t, time.Minute), 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		s.Exec(t, `SELECT pg_sleep($1)`, 1.3*limit.Seconds())
-		return relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}}
+		return storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}}
 	})
 	if n != 1 || err != nil {
 		t.Errorf("%d rows of 1: %v", n, err)

@@ -9,11 +9,12 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/reconnect"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/rowlock"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -58,18 +59,18 @@ type settler struct {
 	promotions rowlock.Promotions
 }
 
-// Settle implements relay.Store.
+// Settle implements storeapi.Store.
 //
 // If the history cannot be written (no rights, no space, locked by somebody),
 // the same settlement is made once more without it: an event that was delivered
 // and stays in the outbox is sent again for ever, which is worse than an event
 // that is missing in the history. The same transaction records the gap.
-func (s *Store) Settle(ctx context.Context, batch relay.Settlement) (relay.Settled, error) {
+func (s *Store) Settle(ctx context.Context, batch storeapi.Settlement) (storeapi.Settled, error) {
 	s.db.pool.Settling(outcomes(&batch))
 	return s.settler.settle(ctx, batch)
 }
 
-func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Settled, error) {
+func (se *settler) settle(ctx context.Context, batch storeapi.Settlement) (storeapi.Settled, error) {
 	se.recordLateGap(ctx)
 	batch = se.postponeLockedDead(ctx, batch)
 	history := se.db.cfg.Retention != NoRetention
@@ -87,9 +88,9 @@ func (se *settler) settle(ctx context.Context, batch relay.Settlement) (relay.Se
 		without, again = se.attempt(ctx, batch, false)
 	}
 	if again != nil {
-		return relay.Settled{}, wrap("settle", again)
+		return storeapi.Settled{}, wrap("settle", again)
 	}
-	without.History = fmt.Errorf("%w: %w", relay.ErrNoHistory, redact(err))
+	without.History = fmt.Errorf("%w: %w", errclass.ErrNoHistory, redact(err))
 	return without, nil
 }
 
@@ -105,7 +106,7 @@ func (se *settler) recordLateGap(ctx context.Context) {
 
 // postponeLockedDead keeps a settlement from waiting for a lock on the table of dead letters.
 // The settlement itself reports any other error.
-func (se *settler) postponeLockedDead(ctx context.Context, batch relay.Settlement) relay.Settlement {
+func (se *settler) postponeLockedDead(ctx context.Context, batch storeapi.Settlement) storeapi.Settlement {
 	if len(batch.Dead) == 0 {
 		return batch
 	}
@@ -125,14 +126,14 @@ func blamesHistory(err error) bool {
 	return !isStale(err) && !kind.In(sqlcode.None, sqlcode.Deadlock, sqlcode.Serialization, sqlcode.Conflict, sqlcode.Timeout, sqlcode.Interrupted)
 }
 
-func (se *settler) attempt(ctx context.Context, batch relay.Settlement, history bool, last ...statement) (relay.Settled, error) {
+func (se *settler) attempt(ctx context.Context, batch storeapi.Settlement, history bool, last ...statement) (storeapi.Settled, error) {
 	open := se.db.opened.Load()
 	if open == nil {
-		return relay.Settled{}, errNotOpen
+		return storeapi.Settled{}, errNotOpen
 	}
 	statements, done := se.statements(batch, history, open.utf8)
 	if len(statements) == 0 {
-		return relay.Settled{}, nil
+		return storeapi.Settled{}, nil
 	}
 	settings := settleSettings
 	if len(batch.Marks) == 0 && len(batch.Dead) == 0 && !se.db.cfg.DurableSettle {
@@ -141,7 +142,7 @@ func (se *settler) attempt(ctx context.Context, batch relay.Settlement, history 
 		}
 	}
 	if err := se.db.run(ctx, settings, append(statements, last...)...); err != nil {
-		return relay.Settled{}, err
+		return storeapi.Settled{}, err
 	}
 	missed := len(batch.Delivered) + len(batch.Marks) + len(batch.Dead)
 	for _, n := range done {
@@ -150,12 +151,12 @@ func (se *settler) attempt(ctx context.Context, batch relay.Settlement, history 
 	if missed > 0 { // a policy may have kept the rows from being changed
 		se.policies.suspect()
 	}
-	return relay.Settled{Missed: missed}, nil
+	return storeapi.Settled{Missed: missed}, nil
 }
 
 // statements makes the statements of a settlement; done are the numbers
 // of rows that they will have changed.
-func (se *settler) statements(batch relay.Settlement, history, utf8 bool) (list []statement, done []*int) {
+func (se *settler) statements(batch storeapi.Settlement, history, utf8 bool) (list []statement, done []*int) {
 	add := func(sql string, params ...param) {
 		n := new(int)
 		list, done = append(list, statement{sql: sql, params: params, affected: n}), append(done, n)
@@ -167,18 +168,18 @@ func (se *settler) statements(batch relay.Settlement, history, utf8 bool) (list 
 			add(se.db.sql.drop, runsOf(batch.Delivered).params()...)
 		}
 	}
-	if rows := rules.LockOrder(batch.Marks, func(m *relay.Mark) *relay.Ref { return &m.Ref }); len(rows) > 0 {
+	if rows := rules.LockOrder(batch.Marks, func(m *storeapi.Mark) *storeapi.Ref { return &m.Ref }); len(rows) > 0 {
 		n := len(rows)
-		add(se.db.sql.mark, append(refParams(n, func(i int) *relay.Ref { return &rows[i].Ref }),
+		add(se.db.sql.mark, append(refParams(n, func(i int) *storeapi.Ref { return &rows[i].Ref }),
 			textArray(n, func(i int) string { return string(rows[i].Held) }),
 			int8Array(n, func(i int) int64 { return max(rows[i].After.Microseconds(), 0) }),
 			int4Array(n, func(i int) int32 { return rules.Saturate(rows[i].Attempts) }),
 			boolArray(n, func(i int) bool { return rows[i].Keep }),
 			textArray(n, func(i int) string { return sanitise(rows[i].Error, 1000, utf8) }))...)
 	}
-	if rows := rules.LockOrder(batch.Dead, func(d *relay.Death) *relay.Ref { return &d.Ref }); len(rows) > 0 {
+	if rows := rules.LockOrder(batch.Dead, func(d *storeapi.Death) *storeapi.Ref { return &d.Ref }); len(rows) > 0 {
 		n := len(rows)
-		add(se.db.sql.bury, append(refParams(n, func(i int) *relay.Ref { return &rows[i].Ref }),
+		add(se.db.sql.bury, append(refParams(n, func(i int) *storeapi.Ref { return &rows[i].Ref }),
 			int4Array(n, func(i int) int32 { return rules.Saturate(rows[i].Attempts) }),
 			textArray(n, func(i int) string { return sanitise(rows[i].Class, 100, utf8) }),
 			textArray(n, func(i int) string { return sanitise(rows[i].Cause, 1000, utf8) }),
@@ -187,7 +188,7 @@ func (se *settler) statements(batch relay.Settlement, history, utf8 bool) (list 
 	return list, done
 }
 
-func refParams(n int, at func(int) *relay.Ref) []param {
+func refParams(n int, at func(int) *storeapi.Ref) []param {
 	return []param{
 		int8Array(n, func(i int) int64 { return at(i).ID.Int() }),
 		uuidArray(n, func(i int) [16]byte { return at(i).EventID }),
@@ -198,7 +199,7 @@ func refParams(n int, at func(int) *relay.Ref) []param {
 // sanitise makes a text that no database refuses. One that is not in UTF-8 gets
 // ASCII, because what its encoding lacks is an error.
 func sanitise(s string, limit int, unicode bool) string {
-	s = relay.CleanText(s, limit)
+	s = errclass.CleanText(s, limit)
 	if unicode {
 		return s
 	}
@@ -216,7 +217,7 @@ func sanitise(s string, limit int, unicode bool) string {
 // Only the copy into the history is inside a savepoint. A row that the transaction locks and
 // a subtransaction deletes gets a multixact as its xmax. Scans cannot mark the index entries
 // of such a row as dead, so each claim would visit all of them until the next vacuum.
-func (se *settler) settleClaimed(ctx context.Context, pg *pgconn.PgConn, settled relay.Settlement, utf8 bool) error {
+func (se *settler) settleClaimed(ctx context.Context, pg *pgconn.PgConn, settled storeapi.Settlement, utf8 bool) error {
 	if len(settled.Dead) > 0 {
 		lock := se.db.cfg.expand(sqldialect.Postgres.TryLock.Of("{{dead}}"))
 		err := pipeline(ctx, pg, []statement{{sql: "SAVEPOINT dead"}, {sql: lock}, {sql: "RELEASE dead"}})
@@ -257,13 +258,13 @@ func (se *settler) settleClaimed(ctx context.Context, pg *pgconn.PgConn, settled
 }
 
 // copyStatement copies rows into the history, each once however often it is named.
-func (se *settler) copyStatement(batch relay.Settlement) statement {
+func (se *settler) copyStatement(batch storeapi.Settlement) statement {
 	return statement{sql: se.db.sql.copy, params: se.historyParams(batch)}
 }
 
 // historyParams makes the parameters of queryKeep.
-func (se *settler) historyParams(batch relay.Settlement) []param {
-	dropped := make([]relay.RowID, len(batch.Dropped))
+func (se *settler) historyParams(batch storeapi.Settlement) []param {
+	dropped := make([]storeapi.RowID, len(batch.Dropped))
 	for i, ref := range batch.Dropped {
 		dropped[i] = ref.ID
 	}
@@ -280,17 +281,17 @@ const longestGap = 4
 type runs struct {
 	first, last []int64
 	at          []int32
-	guards      []*relay.Ref // nil for a gap
+	guards      []*storeapi.Ref // nil for a gap
 }
 
 // runsOf arranges rows in ascending order of id, so that two settles never lock the same rows
 // in different orders. A row that is named twice appears once.
-func runsOf(refs []relay.Ref) *runs {
-	rows := make([]*relay.Ref, len(refs))
+func runsOf(refs []storeapi.Ref) *runs {
+	rows := make([]*storeapi.Ref, len(refs))
 	for i := range refs {
 		rows[i] = &refs[i]
 	}
-	compare := func(a, b *relay.Ref) int {
+	compare := func(a, b *storeapi.Ref) int {
 		if a.ID.Lo != b.ID.Lo {
 			return cmp.Compare(a.ID.Int(), b.ID.Int())
 		}
@@ -298,14 +299,14 @@ func runsOf(refs []relay.Ref) *runs {
 			cmp.Compare(a.Digest, b.Digest))
 	}
 	slices.SortFunc(rows, compare)
-	r := &runs{guards: make([]*relay.Ref, 0, len(rows))}
-	for _, row := range slices.CompactFunc(rows, func(a, b *relay.Ref) bool { return compare(a, b) == 0 }) {
+	r := &runs{guards: make([]*storeapi.Ref, 0, len(rows))}
+	for _, row := range slices.CompactFunc(rows, func(a, b *storeapi.Ref) bool { return compare(a, b) == 0 }) {
 		r.add(row)
 	}
 	return r
 }
 
-func (r *runs) add(row *relay.Ref) {
+func (r *runs) add(row *storeapi.Ref) {
 	id, step := row.ID.Int(), uint64(0)
 	if len(r.last) > 0 {
 		step = uint64(id - r.last[len(r.last)-1])
@@ -314,7 +315,7 @@ func (r *runs) add(row *relay.Ref) {
 		r.first, r.last, r.at = append(r.first, id), append(r.last, id), append(r.at, int32(len(r.guards)+1))
 	} else {
 		r.last[len(r.last)-1] = id
-		r.guards = append(r.guards, make([]*relay.Ref, step-1)...)
+		r.guards = append(r.guards, make([]*storeapi.Ref, step-1)...)
 	}
 	r.guards = append(r.guards, row)
 }
@@ -322,7 +323,7 @@ func (r *runs) add(row *relay.Ref) {
 // params makes the parameters of inRuns.
 func (r *runs) params() []param {
 	var digests int
-	if slices.ContainsFunc(r.guards, func(ref *relay.Ref) bool { return ref != nil && ref.Digest != 0 }) {
+	if slices.ContainsFunc(r.guards, func(ref *storeapi.Ref) bool { return ref != nil && ref.Digest != 0 }) {
 		digests = len(r.guards)
 	}
 	return []param{

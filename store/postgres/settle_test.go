@@ -6,7 +6,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
@@ -50,17 +50,17 @@ func TestS27_CountersSaturate(t *testing.T) {
 	if err != nil || len(f.Rows) != 100 {
 		t.Fatalf("%d rows of 100, %v", len(f.Rows), err)
 	}
-	var marks []relay.Mark
+	var marks []storeapi.Mark
 	for _, r := range f.Rows {
-		marks = append(marks, relay.Mark{Ref: r.Ref, Held: relay.HeldRetry, Attempts: r.Attempts + 1})
+		marks = append(marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldRetry, Attempts: r.Attempts + 1})
 	}
-	if out, err := store.Settle(t.Context(), relay.Settlement{Marks: marks}); err != nil || out.Missed != 0 {
+	if out, err := store.Settle(t.Context(), storeapi.Settlement{Marks: marks}); err != nil || out.Missed != 0 {
 		t.Errorf("mark: %+v, %v", out, err)
 	}
 	if _, err := store.Report(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if out, err := store.Settle(t.Context(), relay.Settlement{Dead: []relay.Death{{Ref: f.Rows[0].Ref, Attempts: math.MaxInt}}, Delivered: refsOf(f.Rows[1:])}); err != nil || out.Missed != 0 || out.History != nil {
+	if out, err := store.Settle(t.Context(), storeapi.Settlement{Dead: []storeapi.Death{{Ref: f.Rows[0].Ref, Attempts: math.MaxInt}}, Delivered: refsOf(f.Rows[1:])}); err != nil || out.Missed != 0 || out.History != nil {
 		t.Errorf("settle: %+v, %v", out, err)
 	}
 }

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
-func idsOfRows(rows []relay.Row) (ids []int64) {
+func idsOfRows(rows []storeapi.Row) (ids []int64) {
 	for _, row := range rows {
 		ids = append(ids, row.ID.Int())
 	}
@@ -22,17 +22,17 @@ func TestFetch_LeavesOutExactlyTheRowsInFlight(t *testing.T) {
 	ids := []int64{0, 1, 2, 4, math.MaxInt64 - 1, math.MaxInt64}
 	s.Exec(t, `INSERT INTO {{outbox}} (id, topic) OVERRIDING SYSTEM VALUE SELECT unnest($1::bigint[]), 't'`, ids)
 	for subset := range 1 << len(ids) {
-		var skip []relay.RowID
+		var skip []storeapi.RowID
 		var want []int64
 		for i, id := range ids {
 			if subset>>i&1 == 1 {
-				skip = append(skip, relay.IntID(id))
+				skip = append(skip, storeapi.IntID(id))
 			} else {
 				want = append(want, id)
 			}
 		}
-		for _, further := range [][]relay.RowID{nil, skip, {relay.IntID(math.MinInt64), relay.IntID(-1)}} {
-			q := relay.FetchQuery{Rows: 100, Skip: slices.Concat(skip, further)}
+		for _, further := range [][]storeapi.RowID{nil, skip, {storeapi.IntID(math.MinInt64), storeapi.IntID(-1)}} {
+			q := storeapi.FetchQuery{Rows: 100, Skip: slices.Concat(skip, further)}
 			for _, form := range []fetchForm{generalForm, plainForm, peekForm, rangesForm} {
 				f, err := store.fetcher.fetchBy(t.Context(), q, store.db.opened.Load(), form)
 				if got := idsOfRows(f.out.Rows); err != nil || !slices.Equal(got, want) {
@@ -49,7 +49,7 @@ func TestFetch_AnImportFarBelowTheDeliveredRowsIsNotOvertaken(t *testing.T) {
 	s := newSetup(t, option{})
 	store := s.open(t)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' FROM generate_series(1, 500)`)
-	q := relay.FetchQuery{Peek: true, Rows: 1000}
+	q := storeapi.FetchQuery{Peek: true, Rows: 1000}
 	_, err := store.Fetch(t.Context(), q)
 	must(t, err)
 	s.Exec(t, `DELETE FROM {{outbox}} WHERE id <= 490`)

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
@@ -22,7 +22,7 @@ func TestSplit_PassesNeitherDeletedRowsNorTheBacklog(t *testing.T) {
 	s.Exec(t, `DELETE FROM {{outbox}}`)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held) VALUES ('t', 'blocked', 'blocked')`)
 	s.Exec(t, `INSERT INTO {{outbox}} (topic, key) SELECT 't', 'k' FROM generate_series(1, $1::int)`, many)
-	q := provenFloors(t, store, relay.FetchQuery{Rows: 10})
+	q := provenFloors(t, store, storeapi.FetchQuery{Rows: 10})
 	f, err := store.Fetch(t.Context(), q)
 	must(t, err)
 	with := s.entriesRead(t, store, splitSettings, store.splitter.moveStatement(branches.PartOf(splitOf(f.Rows[:5])), "", horizon.FloorsOf(q)))
@@ -40,11 +40,11 @@ func TestSplit_TrustsNoFloorAfterARestore(t *testing.T) {
 	f, err := fetchAll(t.Context(), store)
 	must(t, err)
 	splitAll(t, store, f.Rows[:1])
-	q := provenFloors(t, store, relay.FetchQuery{Rows: 10})
+	q := provenFloors(t, store, storeapi.FetchQuery{Rows: 10})
 	_, err = store.Fetch(t.Context(), q)
 	must(t, err)
 	s.administer(t, `TRUNCATE {{outbox}}; INSERT INTO {{outbox}} OVERRIDING SYSTEM VALUE TABLE {{outbox_backup}}`)
-	if results := splitAll(t, store, f.Rows[1:]); q.Floors["t"] != f.Rows[1].ID || !errors.Is(errors.Join(results...), relay.ErrBehindEarlier) {
+	if results := splitAll(t, store, f.Rows[1:]); q.Floors["t"] != f.Rows[1].ID || !errors.Is(errors.Join(results...), storeapi.ErrBehindEarlier) {
 		t.Errorf("results %v with the floors %v", results, q.Floors)
 	}
 }

@@ -8,13 +8,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
 )
 
 // splitAll records the branches a and b for the topic of some rows, and gives both a copy of each.
-func splitAll(t *testing.T, store relay.Splitter, rows []relay.Row) (refused []error) {
+func splitAll(t *testing.T, store storeapi.Splitter, rows []storeapi.Row) (refused []error) {
 	t.Helper()
 	split := splitOf(rows)
 	_, err := store.SetBranches(t.Context(), split.Topic, split.Branches)
@@ -24,15 +26,15 @@ func splitAll(t *testing.T, store relay.Splitter, rows []relay.Row) (refused []e
 	return refused
 }
 
-func splitOf(rows []relay.Row) relay.Split {
-	split := relay.Split{Topic: rows[0].Topic, Branches: []string{"a", "b"}}
+func splitOf(rows []storeapi.Row) storeapi.Split {
+	split := storeapi.Split{Topic: rows[0].Topic, Branches: []string{"a", "b"}}
 	for _, r := range rows {
-		split.Rows = append(split.Rows, relay.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
+		split.Rows = append(split.Rows, storeapi.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
 	}
 	return split
 }
 
-func describeControls(controls []relay.Control) (out []string) {
+func describeControls(controls []storeapi.Control) (out []string) {
 	for _, c := range controls {
 		out = append(out, c.Kind+" "+c.Name)
 	}
@@ -84,7 +86,7 @@ func TestSplit_BlocksNoWriterButAChangeOfTheBranches(t *testing.T) {
 	s.put(t, "meanwhile")
 	other := s.open(t)
 	other.db.always = []setting{{"lock_timeout", "1"}}
-	if waiting, err := other.SetBranches(t.Context(), rows[0].Topic, nil); relay.TroubleOf(err) != "database: locked" {
+	if waiting, err := other.SetBranches(t.Context(), rows[0].Topic, nil); errclass.TroubleOf(err) != "database: locked" {
 		t.Errorf("the record was changed during a split: waiting %v, %v", waiting, err)
 	}
 	must(t, gate.Rollback())
@@ -101,7 +103,7 @@ func tailBringsCopies(t *testing.T, s *setup) {
 	x.rung(t, 1)
 	f, err = fetchAll(t.Context(), store)
 	must(t, err)
-	slices.SortStableFunc(f.Rows, func(a, b relay.Row) int { return strings.Compare(a.Topic, b.Topic) })
+	slices.SortStableFunc(f.Rows, func(a, b storeapi.Row) int { return strings.Compare(a.Topic, b.Topic) })
 	if got := x.next(t); len(got.Rows) != 4 || !reflect.DeepEqual(got.Rows, f.Rows) || fmt.Sprint(describeControls(got.Paused)) != "[branches t]" {
 		t.Errorf("the stream has %d rows and the controls %v, and a fetch %d rows", len(got.Rows), got.Paused, len(f.Rows))
 	}
@@ -115,24 +117,24 @@ func TestSchemas_BranchesBelongToOneSchemaAndLeaveItIdle(t *testing.T) {
 	e.hub.put(t, "hub")
 	for _, row := range await(t, s, "a", "b", "hub") {
 		if string(row.Payload) != "b" {
-			splitAll(t, s, []relay.Row{row})
+			splitAll(t, s, []storeapi.Row{row})
 		}
 	}
-	a.Pause(t, relay.Control{Kind: relay.ControlBranch, Name: relay.CopyTopic("t", "a")})
-	e.hub.Pause(t, relay.Control{Kind: relay.ControlBranch, Name: relay.CopyTopic("t", "b")})
+	a.Pause(t, storeapi.Control{Kind: storeapi.ControlBranch, Name: naming.CopyTopic("t", "a")})
+	e.hub.Pause(t, storeapi.Control{Kind: storeapi.ControlBranch, Name: naming.CopyTopic("t", "b")})
 	rows := await(t, s, "a", "a", "b", "hub", "hub")
-	inA := relay.SchemaPrefix(a.names.Schema) + "t"
-	want := describeControls([]relay.Control{
-		relay.BranchRecord(inA, nil), relay.BranchRecord(relay.SchemaPrefix(e.hub.names.Schema)+"t", nil),
-		{Kind: relay.ControlBranch, Name: relay.CopyTopic(inA, "a")},
-		{Kind: relay.ControlBranch, Name: relay.CopyTopic(relay.EverySchema+"t", "b")},
+	inA := naming.SchemaPrefix(a.names.Schema) + "t"
+	want := describeControls([]storeapi.Control{
+		storeapi.BranchRecord(inA, nil), storeapi.BranchRecord(naming.SchemaPrefix(e.hub.names.Schema)+"t", nil),
+		{Kind: storeapi.ControlBranch, Name: naming.CopyTopic(inA, "a")},
+		{Kind: storeapi.ControlBranch, Name: naming.CopyTopic(naming.EverySchema+"t", "b")},
 	})
-	if got := describeControls(ask(t, s, relay.FetchQuery{}).Paused); !slices.Equal(got, want) {
+	if got := describeControls(ask(t, s, storeapi.FetchQuery{}).Paused); !slices.Equal(got, want) {
 		t.Errorf("controls %q, want %q", got, want)
 	}
 	deliver(t, s, rows)
-	a.RemovePause(t, relay.ControlBranch, relay.CopyTopic("t", "a"))
-	e.hub.RemovePause(t, relay.ControlBranch, relay.CopyTopic("t", "b"))
+	a.RemovePause(t, storeapi.ControlBranch, naming.CopyTopic("t", "a"))
+	e.hub.RemovePause(t, storeapi.ControlBranch, naming.CopyTopic("t", "b"))
 	e.rest(t, s)
 	_, err := s.SetBranches(t.Context(), inA, []string{"a", "b"})
 	must(t, err)
@@ -157,7 +159,7 @@ func TestSchemas_ASplitFailsOnlyItself(t *testing.T) {
 	await(t, s, "b")
 	unlock()
 	eventually(t, "the split", func() bool {
-		ask(t, s, relay.FetchQuery{})
+		ask(t, s, storeapi.FetchQuery{})
 		_, err := s.Split(t.Context(), split)
 		return err == nil
 	})
@@ -176,7 +178,7 @@ func TestSchemas_ASchemaThatIsGoneNeedsNoRecord(t *testing.T) {
 	split := splitOf(await(t, s, "a"))
 	a.Exec(t, `DROP SCHEMA {{schema}} CASCADE`)
 	eventually(t, "the end of the schema", func() bool {
-		ask(t, s, relay.FetchQuery{})
+		ask(t, s, storeapi.FetchQuery{})
 		return s.tenant(a.names.Schema) == nil
 	})
 	for _, names := range [][]string{split.Branches, nil} {
@@ -186,7 +188,7 @@ func TestSchemas_ASchemaThatIsGoneNeedsNoRecord(t *testing.T) {
 	}
 
 	e.tenant(t, "a").put(t, "new")
-	if _, err := s.Split(t.Context(), splitOf(await(t, s, "new"))); !errors.Is(err, relay.ErrOtherBranches) {
+	if _, err := s.Split(t.Context(), splitOf(await(t, s, "new"))); !errors.Is(err, storeapi.ErrOtherBranches) {
 		t.Errorf("a split in a new schema of that name, without a record: %v", err)
 	}
 }

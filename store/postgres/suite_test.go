@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // suite runs the conformance suite with an outbox for each case. With special names or a pooler,

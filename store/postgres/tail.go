@@ -13,9 +13,10 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // # Tailing
@@ -31,23 +32,23 @@ import (
 const (
 	// slotPatience is how long making a slot may take before the relay is told why.
 	slotPatience = time.Second
-	// checksPerTimeout is how often the check runs within relay.Tail.Timeout.
+	// checksPerTimeout is how often the check runs within storeapi.Tail.Timeout.
 	checksPerTimeout = 10
 )
 
-// Tail implements relay.Tailer. It needs wal_level = logical, a role that may replicate, and
+// Tail implements storeapi.Tailer. It needs wal_level = logical, a role that may replicate, and
 // the publication of [outbox.Names.Publication].
-func (s *Store) Tail(ctx context.Context, t relay.Tail) error {
+func (s *Store) Tail(ctx context.Context, t storeapi.Tail) error {
 	return s.tail(ctx, t, s.db.cfg.Names.Publication(""), newStream(s.db, t.Bytes))
 }
 
 // TailTable is Tail for a publication of another table, such as an adopted one: it rings
 // for inserts and has no stream.
-func (s *Store) TailTable(ctx context.Context, t relay.Tail, p outbox.Publication) error {
+func (s *Store) TailTable(ctx context.Context, t storeapi.Tail, p outbox.Publication) error {
 	return s.tail(ctx, t, p, nil)
 }
 
-func (s *Store) tail(ctx context.Context, t relay.Tail, p outbox.Publication, into *stream) error {
+func (s *Store) tail(ctx context.Context, t storeapi.Tail, p outbox.Publication, into *stream) error {
 	cc, err := s.db.directConfig(ctx)
 	if err != nil {
 		return err
@@ -101,7 +102,7 @@ func hangUp(pg *pgconn.PgConn) {
 	}
 }
 
-func makeSlot(ctx context.Context, pg *pgconn.PgConn, t relay.Tail, slot string) error {
+func makeSlot(ctx context.Context, pg *pgconn.PgConn, t storeapi.Tail, slot string) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute+t.Timeout) // a slot waits in two rounds
 	defer cancel()
 	// Only a walsender knows this command. A pooler's other clients would inherit the settings below.
@@ -124,7 +125,7 @@ func makeSlot(ctx context.Context, pg *pgconn.PgConn, t relay.Tail, slot string)
 }
 
 // startSlot starts the stream of a slot. Values come in binary only where they are read.
-func startSlot(ctx context.Context, pg *pgconn.PgConn, t relay.Tail, slot, publication string, binary bool) error {
+func startSlot(ctx context.Context, pg *pgconn.PgConn, t storeapi.Tail, slot, publication string, binary bool) error {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
 	return pglogrepl.StartReplication(ctx, pg, slot, 0, pglogrepl.StartReplicationOptions{
@@ -136,7 +137,7 @@ func startSlot(ctx context.Context, pg *pgconn.PgConn, t relay.Tail, slot, publi
 // obstacle is a kind of thing that is in the way of tailing.
 type obstacle struct{ kind, hint string }
 
-func (o obstacle) of(err error) error { return relay.Trouble(relay.Hint(err, o.hint), o.kind) }
+func (o obstacle) of(err error) error { return errclass.Trouble(errclass.Hint(err, o.hint), o.kind) }
 
 var (
 	noLogicalLog    = obstacle{"wal_level", "set wal_level = logical and restart the server"}
@@ -165,7 +166,7 @@ func wrapTail(what string, err error) error {
 	if o, known := obstacles[sqlcode.Postgres(err)]; known {
 		return o.of(fmt.Errorf("%s: %w", what, redact(err)))
 	}
-	return relay.Trouble(wrap(what, err), "connection")
+	return errclass.Trouble(wrap(what, err), "connection")
 }
 
 // tailCheck looks for what is in the way of tailing, and finds how far the log may be confirmed.

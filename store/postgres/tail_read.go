@@ -16,8 +16,8 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
@@ -26,7 +26,7 @@ import (
 // So the server can recycle its log, and shut down, while a broker is away.
 type logReader struct {
 	pg   *pgconn.PgConn
-	tail relay.Tail
+	tail storeapi.Tail
 	of   outbox.Publication
 	into *stream // nil: it only rings
 
@@ -37,7 +37,7 @@ type logReader struct {
 	relation uint32 // the outbox
 	columns  []int  // where each of rowColumns stands in its tuples
 	decoder  decoder
-	rowBytes int64 // of relay.Limits
+	rowBytes int64 // of storeapi.Limits
 
 	// Of the transaction that is being received:
 	xid      uint32
@@ -50,7 +50,7 @@ type logReader struct {
 const largestMessage = 16 << 20
 
 func (r *logReader) run(ctx context.Context) error {
-	r.rowBytes = relay.LimitsOf(ctx).RowBytes
+	r.rowBytes = storeapi.LimitsOf(ctx).RowBytes
 	socket := r.pg.Conn()
 	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 	r.pg.Frontend().SetMaxBodyLen(largestMessage)

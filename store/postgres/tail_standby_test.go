@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // While a synchronous standby is away, a writer's commit is in the log and no session sees it.

@@ -11,9 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/busykeys"
 	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/limits"
@@ -49,7 +48,7 @@ type stream struct {
 
 // logged is a row as the log has it.
 type logged struct {
-	relay.Row
+	storeapi.Row
 	xid    uint32
 	size   int64
 	digest [sha256.Size]byte
@@ -126,12 +125,12 @@ func (st *stream) remove(n int, s snapshot) (more, waiting bool) {
 	return stay < n && stay < len(st.rows), stay > 0
 }
 
-// Next implements relay.Stream.
-func (st *stream) Next(ctx context.Context, rows int, bytes int64) (out relay.Tailed, err error) {
+// Next implements storeapi.Stream.
+func (st *stream) Next(ctx context.Context, rows int, bytes int64) (out storeapi.Tailed, err error) {
 	first := st.first(rows, bytes)
 	if st.gap {
 		err := st.awaitWriters(ctx)
-		return relay.Tailed{Gap: true, Waiting: st.gap}, wrap("tail", err)
+		return storeapi.Tailed{Gap: true, Waiting: st.gap}, wrap("tail", err)
 	}
 	if len(first) == 0 {
 		return out, nil
@@ -151,7 +150,7 @@ func (st *stream) Next(ctx context.Context, rows int, bytes int64) (out relay.Ta
 				out.Next = wait
 			}
 		case state.closed:
-			out.Closed = append(out.Closed, relay.Row{Ref: e.Ref, Key: e.Key})
+			out.Closed = append(out.Closed, storeapi.Row{Ref: e.Ref, Key: e.Key})
 		default:
 			e.Attempts, e.LastError = state.attempts, state.lastError
 			out.Rows = append(out.Rows, e.Row)
@@ -178,19 +177,19 @@ func (st *stream) awaitWriters(ctx context.Context) error {
 	return nil
 }
 
-func (c Config) lookUpStatement(ctx context.Context, ids []relay.RowID) statement {
+func (c Config) lookUpStatement(ctx context.Context, ids []storeapi.RowID) statement {
 	params, sampleParam := []param{idArray(ids)}, ""
 	if sample := busykeys.Sample(ids); sample != nil {
 		params, sampleParam = append(params, idArray(sample)), "$2"
 	}
-	return statement{sql: c.expand(queryLookUp(controlsOf(!ability.ListsRecords(ctx)), sampleParam)), params: params}
+	return statement{sql: c.expand(queryLookUp(controlsOf(!storeapi.ListsRecords(ctx)), sampleParam)), params: params}
 }
 
 // lookedUp is the answer of queryLookUp.
 type lookedUp struct {
-	rows     map[relay.RowID]rowState
+	rows     map[storeapi.RowID]rowState
 	snapshot snapshot
-	paused   []relay.Control
+	paused   []storeapi.Control
 	now      time.Time
 }
 
@@ -207,12 +206,12 @@ type rowState struct {
 var lookUpSettings = []setting{{"enable_seqscan", "off"}, {"enable_bitmapscan", "off"}, {"jit", "off"}}
 
 func lookUp(ctx context.Context, db *client, rows []logged) (lookedUp, error) {
-	out := lookedUp{rows: make(map[relay.RowID]rowState, len(rows))}
+	out := lookedUp{rows: make(map[storeapi.RowID]rowState, len(rows))}
 	var status struct {
 		fetchStatusRow
 		Snapshot string
 	}
-	ids := make([]relay.RowID, len(rows))
+	ids := make([]storeapi.RowID, len(rows))
 	for i := range rows {
 		ids[i] = rows[i].ID
 	}
@@ -225,7 +224,7 @@ func lookUp(ctx context.Context, db *client, rows []logged) (lookedUp, error) {
 		state := rowState{held: boolValue(v[2]), closed: boolValue(v[3]), attempts: int(int4Value(v[4])), lastError: string(v[5])}
 		copy(state.event[:], v[1])
 		copy(state.digest[:], v[7])
-		out.rows[relay.IntID(int8Value(v[0]))] = state
+		out.rows[storeapi.IntID(int8Value(v[0]))] = state
 		return nil
 	}
 	err := db.poll(ctx, lookUpSettings, st)

@@ -11,11 +11,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
-	"github.com/postrider/postrider/store/storetest"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // tailed makes an outbox that can be tailed. It has no doorbell, which would wake a relay in
@@ -28,20 +32,20 @@ func (d *database) tailed(t *testing.T) *setup {
 
 // tailing is a Tail that runs.
 type tailing struct {
-	relay.Stream
+	storeapi.Stream
 	rings atomic.Int64
 	ended chan struct{}
 	err   error // once it has ended
 }
 
 // startTail returns when a Tail has started or ended.
-func startTail(t *testing.T, store relay.Tailer, timeout time.Duration) *tailing {
+func startTail(t *testing.T, store storeapi.Tailer, timeout time.Duration) *tailing {
 	x, started := &tailing{ended: make(chan struct{})}, make(chan struct{})
 	go func() {
 		defer close(x.ended)
-		x.err = store.Tail(t.Context(), relay.Tail{
+		x.err = store.Tail(t.Context(), storeapi.Tail{
 			Bytes: 1 << 20, Timeout: timeout, Waiting: func(error) {}, Ring: func() { x.rings.Add(1) },
-			Started: func(s relay.Stream) { x.Stream = s; close(started) },
+			Started: func(s storeapi.Stream) { x.Stream = s; close(started) },
 		})
 	}()
 	t.Cleanup(func() { <-x.ended })
@@ -53,7 +57,7 @@ func startTail(t *testing.T, store relay.Tailer, timeout time.Duration) *tailing
 }
 
 // whole starts a stream and closes its first gap.
-func whole(t *testing.T, store relay.Tailer) *tailing {
+func whole(t *testing.T, store storeapi.Tailer) *tailing {
 	t.Helper()
 	x := startTail(t, store, storetest.Patience)
 	if x.Stream == nil {
@@ -65,7 +69,7 @@ func whole(t *testing.T, store relay.Tailer) *tailing {
 	return x
 }
 
-func (x *tailing) next(t *testing.T) relay.Tailed {
+func (x *tailing) next(t *testing.T) storeapi.Tailed {
 	t.Helper()
 	r, err := x.Next(t.Context(), 1000, 1<<20)
 	must(t, err)
@@ -85,7 +89,7 @@ func (x *tailing) failed(t *testing.T, kind string) {
 	case <-time.After(storetest.Patience):
 		t.Fatalf("still tailing, want %s", kind)
 	}
-	if got := relay.TroubleOf(x.err); got != kind {
+	if got := errclass.TroubleOf(x.err); got != kind {
 		t.Fatalf("%s: %v, want %s", got, x.err, kind)
 	}
 }
@@ -131,7 +135,7 @@ func tailMakesTheSameEvents(t *testing.T, s *setup) {
 	s.Exec(t, `INSERT INTO {{outbox}} (topic, key, type, schema_version, subject_version, content_type, headers, available_at, payload)
 		SELECT 't', 'schlüssel', 'ty', 3, 4, 'a/b', '{"a": "ü", "n": "1"}', '2001-01-01', string_agg(sha256(int4send(i)), '') FROM generate_series(1, 5000) i`)
 	x.rung(t, 2)
-	fetched, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 10})
+	fetched, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10})
 	if got := x.next(t).Rows; err != nil || len(got) != 4 || !reflect.DeepEqual(got, fetched.Rows) {
 		t.Errorf("%d rows from the stream differ from the %d of a fetch: %v", len(got), len(fetched.Rows), err)
 	}
@@ -140,8 +144,8 @@ func tailMakesTheSameEvents(t *testing.T, s *setup) {
 func tailKeepsCommitOrder(t *testing.T, s *setup) {
 	x := whole(t, s.open(t))
 	late, undone := s.Begin(t), s.Begin(t)
-	late.Insert(t, relay.Row{Key: relay.Key{Topic: "t"}, Payload: []byte("late")})
-	undone.Insert(t, relay.Row{Key: relay.Key{Topic: "t"}, Payload: []byte("undone")})
+	late.Insert(t, storeapi.Row{Key: storeapi.Key{Topic: "t"}, Payload: []byte("late")})
+	undone.Insert(t, storeapi.Row{Key: storeapi.Key{Topic: "t"}, Payload: []byte("undone")})
 	s.put(t, "a", "b", "c")
 	undone.Rollback(t)
 	late.Commit(t)
@@ -169,7 +173,7 @@ func tailAsksTheTable(t *testing.T, s *setup) {
 	s.Exec(t, `UPDATE {{outbox}} SET held = 'blocked' WHERE payload = 'held'`)
 	s.Exec(t, `UPDATE {{outbox}} SET attempts = 2 WHERE payload = 'tried'`)
 	s.Exec(t, `UPDATE {{outbox}} SET event_id = gen_random_uuid() WHERE payload = 'another'`)
-	s.Pause(t, relay.Control{Kind: "topic", Name: "u"})
+	s.Pause(t, storeapi.Control{Kind: "topic", Name: "u"})
 	x.rung(t, 1)
 	r := x.next(t)
 	if len(r.Rows) != 1 || r.Rows[0].Attempts != 2 || len(r.Closed) != 1 || r.Closed[0].ID.Int() != 3 || len(r.Paused) != 1 || r.Waiting {
@@ -265,7 +269,7 @@ func tailNamesObstacles(t *testing.T, s *setup) {
 	refused := func(kind, direct string) {
 		t.Helper()
 		x := startTail(t, s.open(t, func(c *Config) { c.DirectURL = direct }), storetest.Patience)
-		if x.failed(t, kind); relay.HintOf(x.err) == "" {
+		if x.failed(t, kind); errclass.HintOf(x.err) == "" {
 			t.Errorf("no hint: %v", x.err)
 		}
 	}
@@ -280,7 +284,7 @@ func tailNamesObstacles(t *testing.T, s *setup) {
 	s.Exec(t, "ALTER PUBLICATION "+p.Name+" DROP TABLE {{outbox}}")
 	ctx, cancel := context.WithTimeout(t.Context(), storetest.Patience)
 	defer cancel()
-	if err := (tailCheck{db: s.open(t).db, publication: p, progress: new(logProgress)}).repeat(ctx, time.Millisecond); relay.TroubleOf(err) != "publication" {
+	if err := (tailCheck{db: s.open(t).db, publication: p, progress: new(logProgress)}).repeat(ctx, time.Millisecond); errclass.TroubleOf(err) != "publication" {
 		t.Errorf("the repeated check: %v", err)
 	}
 	s.Exec(t, p.DropSQL())
@@ -305,11 +309,11 @@ type served struct {
 	broker *memory.Broker
 }
 
-func serveTail(t *testing.T, store relay.Store) served {
+func serveTail(t *testing.T, store storeapi.Store) served {
 	broker := memory.NewBroker(memory.ServerConfig{})
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: store, Read: relay.ReadTail, SweepInterval: time.Hour}},
-		Brokers:   map[string]relay.Broker{"default": broker}, Routes: []relay.Route{{}},
+	r, err := relay.New(spec.Config{
+		Databases: []spec.Database{{Name: "db", Store: store, Read: spec.ReadTail, SweepInterval: time.Hour}},
+		Brokers:   map[string]driver.Broker{"default": broker}, Routes: []spec.Route{{}},
 		Lease: time.Hour, PublishTimeout: storetest.Patience, Memory: 1 << 20,
 	})
 	must(t, err)
@@ -317,7 +321,7 @@ func serveTail(t *testing.T, store relay.Store) served {
 	return served{r, broker}
 }
 
-func (r served) status(t *testing.T) relay.DatabaseStatus { return r.Status(t.Context()).Databases[0] }
+func (r served) status(t *testing.T) spec.DatabaseStatus { return r.Status(t.Context()).Databases[0] }
 
 // streams returns when an event has come by the stream.
 func (r served) streams(t *testing.T, s *setup) {

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // upgrade runs the migration to schema version 4 again.
@@ -31,7 +31,7 @@ func TestUpgrade_ARelayHasFloorsWithoutNewGrants(t *testing.T) {
 	s.upgrade(t)
 	store := s.open(t)
 	eventually(t, "floors", func() bool {
-		floors, _, err := store.Floors(t.Context(), relay.FloorQuery{})
+		floors, _, err := store.Floors(t.Context(), storeapi.FloorQuery{})
 		must(t, err)
 		return len(floors) == 1
 	})

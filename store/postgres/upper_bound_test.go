@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 )
 
 // Servers before version 18 do not end an index scan at a row comparison, so one of them is
@@ -25,8 +25,8 @@ func TestScansUpToAnID_ReadNoBacklog(t *testing.T) {
 			s.Exec(t, `INSERT INTO {{outbox}} (topic, key, held, retry_at) SELECT 't', 'k', 'retry', now() FROM generate_series(1, $1::int)`, bound-backlog)
 			s.Exec(t, `INSERT INTO {{outbox}} (topic) SELECT 't' FROM generate_series(1, $1::int)`, backlog)
 			store := s.open(t)
-			floors := statement{sql: store.db.sql.floors, params: floorParams(relay.FloorQuery{}, bound)}
-			keys := store.readKeysStatement(t.Context(), nil, []relay.Key{{Topic: "t", Key: "k"}}, bound-backlog)
+			floors := statement{sql: store.db.sql.floors, params: floorParams(storeapi.FloorQuery{}, bound)}
+			keys := store.readKeysStatement(t.Context(), nil, []storeapi.Key{{Topic: "t", Key: "k"}}, bound-backlog)
 			for _, statistics := range []string{"of the empty table", "of the full table"} {
 				for name, p := range map[string]plan{
 					"floors":    store.explain(t, fetchSettings, floors),

@@ -7,7 +7,7 @@ import (
 	"github.com/postrider/postrider/store/internal/branches"
 )
 
-// WaitingBranches implements relay.Splitter.
+// WaitingBranches implements storeapi.Splitter.
 func (s *Store) WaitingBranches(ctx context.Context, topic string) ([]string, error) {
 	var stored []string
 	look := s.splitter.topicsOfCopies([]string{topic}, &stored)
@@ -15,7 +15,7 @@ func (s *Store) WaitingBranches(ctx context.Context, topic string) ([]string, er
 	return branches.Others(topic, nil, stored), wrap("look for copies", err)
 }
 
-// WaitingBranches implements relay.Splitter. A schema that is gone has no copies.
+// WaitingBranches implements storeapi.Splitter. A schema that is gone has no copies.
 func (s *Schemas) WaitingBranches(ctx context.Context, topic string) (names []string, err error) {
 	err = s.inSchemaOf(ctx, topic, func(_ *tenant, store *Store, topic string) (err error) {
 		names, err = store.WaitingBranches(ctx, topic)

@@ -12,8 +12,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/silence"
-	"github.com/postrider/postrider/relay"
 )
 
 // The doorbell.
@@ -67,7 +67,7 @@ type notifier struct {
 	db *client
 }
 
-// Arm implements relay.Waker.
+// Arm implements storeapi.Waker.
 func (s *Store) Arm(ctx context.Context) error {
 	return s.notifier.arm(ctx)
 }
@@ -101,7 +101,7 @@ func (no *notifier) haveBell() error {
 	return nil
 }
 
-// Listen implements relay.Waker. It rings once when it listens, for what came
+// Listen implements storeapi.Waker. It rings once when it listens, for what came
 // while it did not.
 //
 // It first makes sure that its session is its own, because a pooler in transaction mode would
@@ -203,7 +203,7 @@ func (no *notifier) refresh() statement {
 // transaction mode can return the same one a few times by chance.
 const sessionRounds = 8
 
-var errNoEcho = relay.Hint(errors.New("a NOTIFY does not arrive here: a pooler in transaction mode, or another database"),
+var errNoEcho = errclass.Hint(errors.New("a NOTIFY does not arrive here: a pooler in transaction mode, or another database"),
 	"give direct_url, or set doorbell: off")
 
 // proveOwnSession returns errNoEcho if the connection does not keep one server session to itself.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
 )
 
@@ -34,7 +34,7 @@ type directoryLocks struct {
 
 // attend takes the lock of f, releases those of ended leases, and returns the instances of the
 // watched relays whose locks are free.
-func (d *directoryLocks) attend(database string, leases *lease.Attendance, f relay.Fence, watched []relay.Fence) (absent []string, err error) {
+func (d *directoryLocks) attend(database string, leases *lease.Attendance, f driver.Fence, watched []driver.Fence) (absent []string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
@@ -95,7 +95,7 @@ func (d *directoryLocks) open(database string) error {
 
 // control runs a command on the byte of a lease. After getLock, the result is the kind of
 // another descriptor's lock on it.
-func (d *directoryLocks) control(command int, kind int16, f relay.Fence) (int16, error) {
+func (d *directoryLocks) control(command int, kind int16, f driver.Fence) (int16, error) {
 	lock := syscall.Flock_t{Type: kind, Start: lease.Key(f), Len: 1}
 	if err := syscall.FcntlFlock(d.dir.Fd(), command, &lock); err != nil {
 		// Read locks never conflict, so the kernel or the file system has no such locks.

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
 	"github.com/postrider/postrider/store/internal/lockfile"
 )
@@ -25,7 +25,7 @@ type directoryLocks struct {
 
 // attend takes the lock of f, releases those of ended leases, and returns the instances of the
 // watched relays whose locks are free.
-func (d *directoryLocks) attend(database string, leases *lease.Attendance, f relay.Fence, watched []relay.Fence) (absent []string, err error) {
+func (d *directoryLocks) attend(database string, leases *lease.Attendance, f driver.Fence, watched []driver.Fence) (absent []string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
@@ -40,7 +40,7 @@ func (d *directoryLocks) attend(database string, leases *lease.Attendance, f rel
 		d.files, d.held = lockfile.Set{}, lease.Locks{}
 		lockfile.Sweep(prefix) // nobody watches a relay whose lease ended long ago
 	}
-	fileOf := func(f relay.Fence) string { return fmt.Sprintf("%s%016x", prefix, lease.Key(f)) }
+	fileOf := func(f driver.Fence) string { return fmt.Sprintf("%s%016x", prefix, lease.Key(f)) }
 
 	for _, ended := range leases.Ended(d.held) {
 		d.files.Release(fileOf(ended))

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // BenchmarkDrain fetches and settles 50,000 rows of 300 bytes in batches of
@@ -33,8 +33,8 @@ func BenchmarkDrain(b *testing.B) {
 				start := time.Now()
 				n := 0
 				for n < 50_000 {
-					f := fetch(b, s, relay.FetchQuery{Rows: 2000, Bytes: 16 << 20})
-					settle(b, s, relay.Settlement{Delivered: refs(f.Rows)})
+					f := fetch(b, s, storeapi.FetchQuery{Rows: 2000, Bytes: 16 << 20})
+					settle(b, s, storeapi.Settlement{Delivered: refs(f.Rows)})
 					n += len(f.Rows)
 				}
 				b.ReportMetric(float64(n)/time.Since(start).Seconds(), "rows/s")
@@ -50,9 +50,9 @@ func BenchmarkFetch(b *testing.B) {
 		INSERT INTO outbox (topic, key, payload) SELECT 'orders', 'k' || (i % 10000), randomblob(300) FROM c`)
 	for _, skip := range []int{0, 10_000} {
 		b.Run(fmt.Sprint("skip", skip), func(b *testing.B) {
-			q := relay.FetchQuery{Rows: 2000}
+			q := storeapi.FetchQuery{Rows: 2000}
 			for i := range skip {
-				q.Skip = append(q.Skip, relay.IntID(int64(i+1)))
+				q.Skip = append(q.Skip, storeapi.IntID(int64(i+1)))
 			}
 			for range b.N {
 				fetch(b, s, q)
@@ -79,6 +79,6 @@ func BenchmarkBell(b *testing.B) {
 func BenchmarkIdle(b *testing.B) {
 	s, _ := newStore(b)
 	for range b.N {
-		fetch(b, s, relay.FetchQuery{})
+		fetch(b, s, storeapi.FetchQuery{})
 	}
 }

@@ -3,7 +3,7 @@ package sqlite
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
+	sqldriver "database/sql/driver"
 	"errors"
 	"fmt"
 	"reflect"
@@ -13,8 +13,9 @@ import (
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqlitefile"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // With Config.DB the store borrows the application's connections, whatever their driver.
@@ -91,7 +92,7 @@ func giveBack(ctx context.Context, conn *sql.Conn, pending bool, restore []strin
 		}
 	}
 	if !clean {
-		_ = conn.Raw(func(any) error { return driver.ErrBadConn })
+		_ = conn.Raw(func(any) error { return sqldriver.ErrBadConn })
 	}
 	_ = conn.Close()
 }
@@ -151,15 +152,15 @@ func foreignCode(err error) int {
 	return 0
 }
 
-// CheckPool returns a [relay.Misconfigured] error if db uses another SQLite library than the
+// CheckPool returns a [errclass.Misconfigured] error if db uses another SQLite library than the
 // store does. It does not open the file. The store of an adopted table calls it for its pool.
 func (s *Store) CheckPool(ctx context.Context, db *sql.DB) error {
-	var ours driver.Driver = &sqlite.Driver{}
+	var ours sqldriver.Driver = &sqlite.Driver{}
 	if s.db.cfg.DB != nil {
 		ours = s.db.cfg.DB.Driver()
 	}
 	if err := sqlitefile.CheckDrivers(ctx, ours, db.Driver()); err != nil {
-		return relay.Misconfigured(relay.Hint(err,
+		return errclass.Misconfigured(errclass.Hint(err,
 			"open the file with one driver only: set sqlite.Config.DB and adopted.Config.DB to pools of the application's driver"))
 	}
 	return nil
@@ -171,15 +172,15 @@ const probeWait = 2 * time.Second
 const failsWhileRelaying = `: its transactions can fail with "locked" while the relay runs`
 
 var (
-	sharedCache = relay.Finding{
+	sharedCache = driver.Finding{
 		Problem: "the application's connections share a cache, whose table locks ignore the busy timeout" + failsWhileRelaying,
 		Hint:    "remove cache=shared from the data source name",
 	}
-	otherJournalMode = relay.Finding{
+	otherJournalMode = driver.Finding{
 		Problem: "the application cannot open another connection, as happens if it asks for a journal mode other than WAL" + failsWhileRelaying,
 		Hint:    "set the journal mode in the data source name to WAL, for example with _journal_mode=WAL",
 	}
-	noBusyTimeout = relay.Finding{
+	noBusyTimeout = driver.Finding{
 		Problem: "the application's connections have no busy timeout" + failsWhileRelaying,
 		Hint:    "set one in the data source name: _busy_timeout=5000 or _pragma=busy_timeout(5000), depending on the driver",
 	}
@@ -188,7 +189,7 @@ var (
 // poolFindings looks for settings of the application's pool under which the relay makes the
 // application's transactions fail. A pool does not reveal its data source name, so this tries
 // its connections. A probe that cannot be made finds nothing.
-func poolFindings(ctx context.Context, db *sql.DB) (findings []relay.Finding) {
+func poolFindings(ctx context.Context, db *sql.DB) (findings []driver.Finding) {
 	if db == nil || db.Stats().MaxOpenConnections == 1 {
 		return nil // With one connection, the relay and the application take turns.
 	}
@@ -210,7 +211,7 @@ func poolFindings(ctx context.Context, db *sql.DB) (findings []relay.Finding) {
 	for range max(want, 2) {
 		conn, err := db.Conn(ctx)
 		if isBusy(err) {
-			return []relay.Finding{otherJournalMode}
+			return []driver.Finding{otherJournalMode}
 		} else if err != nil {
 			break
 		}

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // The test binary is also the producer of TestS60: a process of its own.
@@ -95,11 +95,11 @@ func TestS60_ManyProcessesWriteOneFile(t *testing.T) {
 			done = true
 		default:
 		}
-		f := fetch(t, s, relay.FetchQuery{Rows: 200})
+		f := fetch(t, s, storeapi.FetchQuery{Rows: 200})
 		for _, r := range f.Rows {
 			received[string(r.Payload)]++
 		}
-		if out := settle(t, s, relay.Settlement{Delivered: refs(f.Rows)}); out.Missed > 0 || out.History != nil {
+		if out := settle(t, s, storeapi.Settlement{Delivered: refs(f.Rows)}); out.Missed > 0 || out.History != nil {
 			t.Fatalf("settled: %+v", out)
 		}
 		if len(f.Rows) == 0 {
@@ -189,19 +189,19 @@ func TestWrite_WaitsForALockThatOutlastsItsTimeout(t *testing.T) {
 	name, db := newFile(t)
 	insert(t, db, "orders", "k", "1")
 	s := openStore(t, name, func(c *Config) { c.BusyTimeout = 20 * time.Millisecond })
-	f := fetch(t, s, relay.FetchQuery{})
+	f := fetch(t, s, storeapi.FetchQuery{})
 	for began := time.Now(); ; {
 		tx, err := db.BeginTx(t.Context(), nil) // IMMEDIATE
 		must(t, err)
 		before, settled := s.Retries(), make(chan error, 1)
 		go func() {
-			_, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(f.Rows)})
+			_, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(f.Rows)})
 			settled <- err
 		}()
 		for s.Retries() == before && len(settled) == 0 {
 			time.Sleep(time.Millisecond) // until the first try has run out
 		}
-		if got := fetch(t, s, relay.FetchQuery{}); len(got.Rows) != 1 {
+		if got := fetch(t, s, storeapi.FetchQuery{}); len(got.Rows) != 1 {
 			t.Errorf("a reader saw %d rows beside the writer", len(got.Rows))
 		}
 		must(t, tx.Rollback())

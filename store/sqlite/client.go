@@ -17,10 +17,10 @@ import (
 	"modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqlitefile"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // client owns or borrows the connections to the file, and runs transactions on them.
@@ -132,7 +132,7 @@ func (db *client) checkLibraries() error {
 			check, hint = sqlitefile.CheckBoth, "open the file with one driver only: pass the *sql.DB that the application itself writes with"
 		}
 		if err := check(db.file()); err != nil {
-			db.unsafe = relay.Misconfigured(relay.Hint(err, hint))
+			db.unsafe = errclass.Misconfigured(errclass.Hint(err, hint))
 		}
 		db.checked = time.Now()
 	}
@@ -285,18 +285,18 @@ func (db *client) explain(what string, err error) error {
 	}
 	err = fmt.Errorf("%s %q in %s: %w", what, db.cfg.Names.Table, db.file(), err)
 	if errors.Is(err, fs.ErrNotExist) {
-		return relay.Trouble(relay.Hint(err, "the database file is gone; restore it, or stop the relay"), "database: missing file")
+		return errclass.Trouble(errclass.Hint(err, "the database file is gone; restore it, or stop the relay"), "database: missing file")
 	}
 	if isFull(err) {
-		return relay.Trouble(relay.Hint(err, sqlcode.NoSpaceHint), "database: no space left")
+		return errclass.Trouble(errclass.Hint(err, sqlcode.NoSpaceHint), "database: no space left")
 	}
 	switch errorCode(err) & 0xff {
 	case sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED:
-		return relay.Trouble(relay.Hint(err, "look for a program that keeps a transaction open on the file"), "database: locked")
+		return errclass.Trouble(errclass.Hint(err, "look for a program that keeps a transaction open on the file"), "database: locked")
 	case sqlite3.SQLITE_READONLY, sqlite3.SQLITE_PERM, sqlite3.SQLITE_CANTOPEN:
-		return relay.Trouble(relay.Hint(err, "the relay must be able to write the file and its folder"), "database: missing right")
+		return errclass.Trouble(errclass.Hint(err, "the relay must be able to write the file and its folder"), "database: missing right")
 	case sqlite3.SQLITE_ERROR: // what SQL cannot do: nearly always a table that is not there
-		return relay.Trouble(relay.Hint(err, `run "postrider migrate up"`), "database: statement refused")
+		return errclass.Trouble(errclass.Hint(err, `run "postrider migrate up"`), "database: statement refused")
 	}
 	return err
 }

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
@@ -33,18 +33,18 @@ type claimer struct {
 	settler *settler
 }
 
-// Compete implements [relay.Claimer]. The context that publish is given ends
+// Compete implements [storeapi.Claimer]. The context that publish is given ends
 // after Config.PublishTimeout.
-func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (int, error) {
+func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (int, error) {
 	return s.claimer.compete(ctx, limit, without, publish)
 }
 
-func (cl *claimer) compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (int, error) {
+func (cl *claimer) compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (int, error) {
 	c, err := cl.claim(ctx, limit, without)
 	if err != nil || len(c.rows) == 0 {
 		return 0, cl.db.explain("claim events of outbox", err)
 	}
-	rows := make([]relay.Row, len(c.rows))
+	rows := make([]storeapi.Row, len(c.rows))
 	for i, h := range c.rows {
 		rows[i] = h.Row
 	}
@@ -54,7 +54,7 @@ func (cl *claimer) compete(ctx context.Context, limit int, without []string, pub
 	settleCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cl.db.cfg.PublishTimeout)
 	defer cancel()
 	var kept int
-	_, err = cl.settler.settle(settleCtx, st, func(ctx context.Context, tx transaction) (relay.Settlement, error) {
+	_, err = cl.settler.settle(settleCtx, st, func(ctx context.Context, tx transaction) (storeapi.Settlement, error) {
 		own, err := cl.restore(ctx, tx, c)
 		kept = len(own)
 		return limitTo(st, own), err
@@ -134,7 +134,7 @@ func (cl *claimer) claim(ctx context.Context, limit int, without []string) (clai
 }
 
 // readClaim reads the candidates that are still claimable, in order, up to the row with
-// which their payloads reach [relay.ClaimBytes].
+// which their payloads reach [storeapi.ClaimBytes].
 func (cl *claimer) readClaim(ctx context.Context, tx transaction, candidates []int64, ms int64, far sql.NullInt64) ([]heldRow, error) {
 	rows, err := tx.QueryContext(ctx, cl.large.bounded(ctx, nil, selectClaim), intList(candidates), ms, far)
 	if err != nil {
@@ -142,7 +142,7 @@ func (cl *claimer) readClaim(ctx context.Context, tx transaction, candidates []i
 	}
 	defer rows.Close() //nolint:errcheck // rows.Err reports the error
 	var claimed []heldRow
-	room := relay.ClaimBytes(ctx)
+	room := storeapi.ClaimBytes(ctx)
 	for rows.Next() {
 		h, err := scanHeld(ctx, rows)
 		if err != nil {
@@ -159,7 +159,7 @@ func (cl *claimer) readClaim(ctx context.Context, tx transaction, candidates []i
 // clock returns now and far, which is NULL for a claim without retries.
 func (cl *claimer) clock(ctx context.Context, tx transaction) (ms int64, far sql.NullInt64, err error) {
 	err = tx.QueryRowContext(ctx, selectNow).Scan(&ms)
-	return ms, sql.NullInt64{Int64: cl.db.cfg.far(ctx, ms), Valid: relay.ClaimsRetries(ctx)}, err
+	return ms, sql.NullInt64{Int64: cl.db.cfg.far(ctx, ms), Valid: storeapi.ClaimsRetries(ctx)}, err
 }
 
 // restore gives the rows that are still under this claim the state they had
@@ -192,14 +192,14 @@ func (cl *claimer) restore(ctx context.Context, tx transaction, c claim) ([]int6
 }
 
 // limitTo leaves of a settlement what is about the given rows.
-func limitTo(st relay.Settlement, own []int64) relay.Settlement {
-	foreign := func(ref relay.Ref) bool {
+func limitTo(st storeapi.Settlement, own []int64) storeapi.Settlement {
+	foreign := func(ref storeapi.Ref) bool {
 		_, ok := slices.BinarySearch(own, ref.ID.Int())
 		return !ok
 	}
 	st.Delivered = slices.DeleteFunc(slices.Clone(st.Delivered), foreign)
 	st.Dropped = slices.DeleteFunc(slices.Clone(st.Dropped), foreign)
-	st.Marks = slices.DeleteFunc(slices.Clone(st.Marks), func(m relay.Mark) bool { return foreign(m.Ref) })
-	st.Dead = slices.DeleteFunc(slices.Clone(st.Dead), func(d relay.Death) bool { return foreign(d.Ref) })
+	st.Marks = slices.DeleteFunc(slices.Clone(st.Marks), func(m storeapi.Mark) bool { return foreign(m.Ref) })
+	st.Dead = slices.DeleteFunc(slices.Clone(st.Dead), func(d storeapi.Death) bool { return foreign(d.Ref) })
 	return st
 }

@@ -10,8 +10,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/conn/fileurl"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/retention"
 )
@@ -64,8 +65,8 @@ type Config struct {
 	PublishTimeout time.Duration
 	// MaxBackoff is the longest wait the relay gives a retry: a retry_at further
 	// ahead was written by a clock that has since been set back, and counts as
-	// due. Default relay.LongestWait, which stands for the relay's own
-	// relay.Limits.LongestWait. It is never less than twice the lease of Compete.
+	// due. Default storeapi.LongestWait, which stands for the relay's own
+	// storeapi.Limits.LongestWait. It is never less than twice the lease of Compete.
 	MaxBackoff time.Duration
 	// GoneAfter is how long a relay's beat must stand still
 	// before its lease row is removed as a leftover. It is not the
@@ -84,7 +85,7 @@ func (c Config) withDefaults() Config {
 	c.History = cmp.Or(c.History, HistoryFull)
 	c.BusyTimeout = cmp.Or(c.BusyTimeout, 5*time.Second)
 	c.PublishTimeout = cmp.Or(c.PublishTimeout, 5*time.Second)
-	c.MaxBackoff = cmp.Or(c.MaxBackoff, relay.LongestWait)
+	c.MaxBackoff = cmp.Or(c.MaxBackoff, storeapi.LongestWait)
 	c.GoneAfter = cmp.Or(c.GoneAfter, time.Minute)
 	c.WakeInterval = cmp.Or(c.WakeInterval, 5*time.Millisecond)
 	return c
@@ -116,7 +117,7 @@ func (c Config) validate() error {
 			errs = append(errs, fmt.Errorf("%s: %v is negative", name, d))
 		}
 	}
-	return relay.Misconfigured(errors.Join(errs...))
+	return errclass.Misconfigured(errors.Join(errs...))
 }
 
 // file is the name of the database file: "sqlite:FILE" and "sqlite:///FILE"

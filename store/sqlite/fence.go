@@ -6,7 +6,7 @@ import (
 	"errors"
 
 	"github.com/postrider/postrider/internal/sql/schema"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/branches"
 )
 
@@ -14,7 +14,7 @@ import (
 // only under the write lock.
 const (
 	selectVersionFence = `SELECT ` + schema.Version + `, ` + schema.Fences + `, ` + schema.Raised + `,
-		EXISTS (SELECT 1 FROM {{control}} WHERE kind = '` + relay.ControlBranches + `') FROM {{version}}`
+		EXISTS (SELECT 1 FROM {{control}} WHERE kind = '` + storeapi.ControlBranches + `') FROM {{version}}`
 	insertVersionFence = `INSERT OR IGNORE ` + schema.IntoFence
 )
 

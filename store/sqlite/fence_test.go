@@ -3,8 +3,8 @@ package sqlite
 import (
 	"testing"
 
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 func TestVersionFence_OtherVersions(t *testing.T) {

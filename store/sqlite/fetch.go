@@ -9,8 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
@@ -48,13 +47,13 @@ type topicCursor struct {
 	turn  int // whose turn it is to get the odd rows
 }
 
-// Fetch implements [relay.Store].
-func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
-	var out relay.Fetched
+// Fetch implements [storeapi.Store].
+func (s *Store) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
+	var out storeapi.Fetched
 	var seq int64
 	before := s.db.seen()
 	err := s.db.read(ctx, func(tx transaction) (err error) {
-		out = relay.Fetched{}
+		out = storeapi.Fetched{}
 		if seq, err = s.db.witness(ctx, tx, before); err != nil {
 			return err
 		}
@@ -82,7 +81,7 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 		return s.fetcher.rows(ctx, tx, q, parked, &out)
 	})
 	if err != nil {
-		return relay.Fetched{}, s.db.explain("fetch from outbox", err)
+		return storeapi.Fetched{}, s.db.explain("fetch from outbox", err)
 	}
 	out.Server = s.db.identity()
 	switch {
@@ -95,7 +94,7 @@ func (s *Store) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, e
 	return out, nil
 }
 
-func (fe *fetcher) rows(ctx context.Context, tx transaction, q relay.FetchQuery, parked parkedRows, out *relay.Fetched) error {
+func (fe *fetcher) rows(ctx context.Context, tx transaction, q storeapi.FetchQuery, parked parkedRows, out *storeapi.Fetched) error {
 	q.Skip = parked.skip(q.Skip)
 	ids, more, err := fe.nextIDs(ctx, tx, q)
 	if err != nil || len(ids) == 0 {
@@ -115,7 +114,7 @@ func (fe *fetcher) rows(ctx context.Context, tx transaction, q relay.FetchQuery,
 			return err
 		}
 		if closed || parked.stops(row.Key, row.ID.Int()) {
-			out.Closed = append(out.Closed, relay.Row{Ref: row.Ref, Key: row.Key})
+			out.Closed = append(out.Closed, storeapi.Row{Ref: row.Ref, Key: row.Key})
 			continue
 		}
 		if q.Bytes > 0 && !left.Take(rules.RowSize(&row)+int64(len(row.Topic))) { // Each row has a copy of its topic.
@@ -135,7 +134,7 @@ func (fe *fetcher) rows(ctx context.Context, tx transaction, q relay.FetchQuery,
 
 // nextIDs is the first pass. It visits further topics until it finds a row or has seen them all,
 // so that topics which are paused or in flight delay no other.
-func (fe *fetcher) nextIDs(ctx context.Context, tx transaction, q relay.FetchQuery) ([]int64, bool, error) {
+func (fe *fetcher) nextIDs(ctx context.Context, tx transaction, q storeapi.FetchQuery) ([]int64, bool, error) {
 	without, visited := map[string]bool{}, map[string]bool{}
 	for _, topic := range q.Without {
 		without[topic] = true
@@ -207,7 +206,7 @@ func (fe *fetcher) visit(ctx context.Context, tx transaction) (topics []string, 
 
 // lowest returns the lowest ids of each topic that are not in flight, at most
 // q.Rows together, the topics taking turns.
-func (fe *fetcher) lowest(ctx context.Context, tx transaction, q relay.FetchQuery, topics []string) (ids []int64, more bool, err error) {
+func (fe *fetcher) lowest(ctx context.Context, tx transaction, q storeapi.FetchQuery, topics []string) (ids []int64, more bool, err error) {
 	tx, release := prepareOnce(tx)
 	defer release()
 	skip := rules.Integers(q.Skip)
@@ -288,7 +287,7 @@ func (fe *fetcher) idsOf(ctx context.Context, tx transaction, topic string, keys
 }
 
 // waiting finds what is due or will be: retries and scheduled events.
-func (fe *fetcher) waiting(ctx context.Context, tx transaction, q relay.FetchQuery, parked parkedRows, ms int64, out *relay.Fetched) error {
+func (fe *fetcher) waiting(ctx context.Context, tx transaction, q storeapi.FetchQuery, parked parkedRows, ms int64, out *storeapi.Fetched) error {
 	var retry, available sql.NullInt64
 	err := tx.QueryRowContext(ctx, fe.large.bounded(ctx, parked, selectNext), ms).Scan(&retry, &available, &out.Scheduled)
 	if err != nil {
@@ -310,14 +309,14 @@ func (fe *fetcher) waiting(ctx context.Context, tx transaction, q relay.FetchQue
 	return nil
 }
 
-func (fe *fetcher) due(ctx context.Context, tx transaction, q relay.FetchQuery, parked parkedRows, span [2]int64, out *relay.Fetched) error {
+func (fe *fetcher) due(ctx context.Context, tx transaction, q storeapi.FetchQuery, parked parkedRows, span [2]int64, out *storeapi.Fetched) error {
 	rows, err := tx.QueryContext(ctx, fe.large.bounded(ctx, parked, selectDue), span[0], span[1])
 	if err != nil {
 		return err
 	}
 	defer rows.Close() //nolint:errcheck // Err tells
 	for len(out.Due) < maxDue && rows.Next() {
-		var k relay.Key
+		var k storeapi.Key
 		var id int64
 		if err := rows.Scan(&k.Topic, &k.Key, &id); err != nil {
 			return err
@@ -333,24 +332,24 @@ func (fe *fetcher) due(ctx context.Context, tx transaction, q relay.FetchQuery, 
 	return rows.Err()
 }
 
-// SetPaused implements [relay.Pauser].
-func (s *Store) SetPaused(ctx context.Context, c relay.Control) error {
+// SetPaused implements [storeapi.Pauser].
+func (s *Store) SetPaused(ctx context.Context, c storeapi.Control) error {
 	return s.db.explain("pause in outbox", s.db.write(ctx, true, func(tx transaction) error {
 		_, err := execute(ctx, tx, s.db.sql(insertControl), c.Kind, c.Name, c.By, c.Reason)
 		return err
 	}))
 }
 
-func (fe *fetcher) paused(ctx context.Context, tx transaction) ([]relay.Control, error) {
-	if !ability.ListsRecords(ctx) {
+func (fe *fetcher) paused(ctx context.Context, tx transaction) ([]storeapi.Control, error) {
+	if !storeapi.ListsRecords(ctx) {
 		return readControls(ctx, tx, fe.db.sql(selectPauses))
 	}
 	return readControls(ctx, tx, fe.db.sql(selectControl))
 }
 
-// Probe implements [relay.Prober].
-func (s *Store) Probe(ctx context.Context, ids []relay.RowID) (map[relay.RowID]relay.Ref, error) {
-	var probed map[relay.RowID]relay.Ref
+// Probe implements [storeapi.Prober].
+func (s *Store) Probe(ctx context.Context, ids []storeapi.RowID) (map[storeapi.RowID]storeapi.Ref, error) {
+	var probed map[storeapi.RowID]storeapi.Ref
 	err := s.db.read(ctx, func(tx transaction) (err error) {
 		probed, err = probe(ctx, tx, s.db.sql(selectProbed), ids)
 		return err
@@ -358,17 +357,17 @@ func (s *Store) Probe(ctx context.Context, ids []relay.RowID) (map[relay.RowID]r
 	return probed, s.db.explain("probe ids of outbox", err)
 }
 
-// probe returns [relay.Fetched].Probed. query is selectProbed.
-func probe(ctx context.Context, tx transaction, query string, ids []relay.RowID) (map[relay.RowID]relay.Ref, error) {
+// probe returns [storeapi.Fetched].Probed. query is selectProbed.
+func probe(ctx context.Context, tx transaction, query string, ids []storeapi.RowID) (map[storeapi.RowID]storeapi.Ref, error) {
 	probed := horizon.Absent(ids)
 	if len(ids) == 0 {
 		return probed, nil
 	}
-	found, err := collect(ctx, tx, query, []any{intList(rules.Integers(ids))}, func(rows *sql.Rows) (ref relay.Ref, err error) {
+	found, err := collect(ctx, tx, query, []any{intList(rules.Integers(ids))}, func(rows *sql.Rows) (ref storeapi.Ref, err error) {
 		var id int64
 		var event string
 		err = rows.Scan(&id, &event)
-		ref.ID = relay.IntID(id)
+		ref.ID = storeapi.IntID(id)
 		ref.EventID, _ = parseID(event)
 		return ref, err
 	})

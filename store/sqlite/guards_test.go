@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // onEachConnection runs a test with the store's own connections, and with the application's only one.
@@ -33,10 +33,10 @@ func refuse(t *testing.T, db *sql.DB, statement string) {
 func TestSettle_ARefusedStatementUndoesTheSettlement(t *testing.T) {
 	onEachConnection(t, func(t *testing.T, s *Store, db *sql.DB) {
 		insert(t, db, "orders", "k", "delivered", "dead", "blocked")
-		rows := fetch(t, s, relay.FetchQuery{}).Rows
-		st := relay.Settlement{
-			Delivered: refs(rows[:1]), Dead: []relay.Death{{Ref: rows[1].Ref, Class: "c", Cause: "c"}},
-			Marks: []relay.Mark{{Ref: rows[2].Ref, Held: relay.HeldBlocked}},
+		rows := fetch(t, s, storeapi.FetchQuery{}).Rows
+		st := storeapi.Settlement{
+			Delivered: refs(rows[:1]), Dead: []storeapi.Death{{Ref: rows[1].Ref, Class: "c", Cause: "c"}},
+			Marks: []storeapi.Mark{{Ref: rows[2].Ref, Held: storeapi.HeldBlocked}},
 		}
 		for _, statement := range []string{"INSERT ON outbox_dead", "DELETE ON outbox WHEN OLD.id = 2", "UPDATE ON outbox"} {
 			refuse(t, db, statement)
@@ -56,7 +56,7 @@ func TestSettle_ReportsAFailedCommitOnABorrowedConnection(t *testing.T) {
 	insert(t, db, "orders", "k", "1")
 	mustExec(t, db, `PRAGMA foreign_keys = ON;
 		CREATE TABLE audit (event REFERENCES outbox (id) DEFERRABLE INITIALLY DEFERRED); INSERT INTO audit SELECT id FROM outbox`)
-	_, err := s.Settle(t.Context(), relay.Settlement{Delivered: refs(fetch(t, s, relay.FetchQuery{}).Rows)})
+	_, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(fetch(t, s, storeapi.FetchQuery{}).Rows)})
 	if err == nil || !strings.Contains(err.Error(), "FOREIGN KEY") || count(t, db, `SELECT count(*) FROM outbox`) != 1 {
 		t.Errorf("got %v, want the commit's error and the row", err)
 	}
@@ -77,9 +77,9 @@ func TestCompete_AClaimThatRanOutMakesNoDeadLetter(t *testing.T) {
 	t.Parallel()
 	s, db := newStore(t)
 	insert(t, db, "orders", "k", "1")
-	_, err := s.Compete(t.Context(), 1, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+	_, err := s.Compete(t.Context(), 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		mustExec(t, db, `UPDATE outbox SET retry_at = retry_at + 1`) // another relay's claim
-		return relay.Settlement{Dead: []relay.Death{{Ref: rows[0].Ref, Class: "c", Cause: "c"}}}
+		return storeapi.Settlement{Dead: []storeapi.Death{{Ref: rows[0].Ref, Class: "c", Cause: "c"}}}
 	})
 	if left := count(t, db, `SELECT count(*) FROM outbox`); err == nil || left != 1 {
 		t.Errorf("%d rows are left, and the error is %v", left, err)

@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // patience is how long a test's own connections wait for the file's write lock:
@@ -119,7 +119,7 @@ func count(t testing.TB, db *sql.DB, query string, args ...any) (n int) {
 	return n
 }
 
-func fetch(t testing.TB, s *Store, q relay.FetchQuery) relay.Fetched {
+func fetch(t testing.TB, s *Store, q storeapi.FetchQuery) storeapi.Fetched {
 	t.Helper()
 	if q.Rows == 0 {
 		q.Rows = 1000
@@ -129,28 +129,28 @@ func fetch(t testing.TB, s *Store, q relay.FetchQuery) relay.Fetched {
 	return f
 }
 
-func settle(t testing.TB, s *Store, st relay.Settlement) relay.Settled {
+func settle(t testing.TB, s *Store, st storeapi.Settlement) storeapi.Settled {
 	t.Helper()
 	out, err := s.Settle(t.Context(), st)
 	must(t, err)
 	return out
 }
 
-func payloads(rows []relay.Row) (out []string) {
+func payloads(rows []storeapi.Row) (out []string) {
 	for _, r := range rows {
 		out = append(out, string(r.Payload))
 	}
 	return out
 }
 
-func refs(rows []relay.Row) (out []relay.Ref) {
+func refs(rows []storeapi.Row) (out []storeapi.Ref) {
 	for _, r := range rows {
 		out = append(out, r.Ref)
 	}
 	return out
 }
 
-func ids(rows []relay.Row) (out []relay.RowID) {
+func ids(rows []storeapi.Row) (out []storeapi.RowID) {
 	for _, r := range rows {
 		out = append(out, r.ID)
 	}

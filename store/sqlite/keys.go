@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -26,29 +26,29 @@ type keyReader struct {
 
 // heldRow is a row with its state.
 type heldRow struct {
-	relay.Row
-	held    relay.Held
+	storeapi.Row
+	held    storeapi.Held
 	retryAt int64
 }
 
 func scanHeld(ctx context.Context, rows *sql.Rows) (h heldRow, err error) {
 	var held sql.NullString
 	h.Row, err = scanRow(ctx, rows, &held, &h.retryAt)
-	h.held = relay.Held(held.String)
+	h.held = storeapi.Held(held.String)
 	return h, err
 }
 
-// ReadKeys implements [relay.Store].
-func (s *Store) ReadKeys(ctx context.Context, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
+// ReadKeys implements [storeapi.Store].
+func (s *Store) ReadKeys(ctx context.Context, keys []storeapi.Key, limit int) ([]storeapi.KeyRead, error) {
 	return s.keys.read(ctx, keys, limit)
 }
 
-func (kr *keyReader) read(ctx context.Context, keys []relay.Key, limit int) ([]relay.KeyRead, error) {
-	var out []relay.KeyRead
+func (kr *keyReader) read(ctx context.Context, keys []storeapi.Key, limit int) ([]storeapi.KeyRead, error) {
+	var out []storeapi.KeyRead
 	err := kr.db.read(ctx, func(tx transaction) error {
 		tx, release := prepareOnce(tx)
 		defer release()
-		out = make([]relay.KeyRead, len(keys))
+		out = make([]storeapi.KeyRead, len(keys))
 		var ms int64
 		if err := tx.QueryRowContext(ctx, selectNow).Scan(&ms); err != nil {
 			return err
@@ -77,8 +77,8 @@ func (kr *keyReader) read(ctx context.Context, keys []relay.Key, limit int) ([]r
 
 // readKey reads the held rows of one key. It stops reading at the bound, so a
 // key with a million rows costs no more than one with limit.
-func (kr *keyReader) readKey(ctx context.Context, tx transaction, parked parkedRows, k relay.Key, limit int, ms int64, left *rules.Budget, out *relay.KeyRead) error {
-	*out = relay.KeyRead{Key: k, Open: true}
+func (kr *keyReader) readKey(ctx context.Context, tx transaction, parked parkedRows, k storeapi.Key, limit int, ms int64, left *rules.Budget, out *storeapi.KeyRead) error {
+	*out = storeapi.KeyRead{Key: k, Open: true}
 	far := kr.db.cfg.far(ctx, ms)
 	query, args := selectKey, []any{k.Topic, k.Key}
 	if k.Key == "" {
@@ -127,16 +127,16 @@ func (kr *keyReader) readKey(ctx context.Context, tx transaction, parked parkedR
 
 // state returns what the row waits for at the time ms. A retry later than far counts as due.
 func (h heldRow) state(ms, far int64) rules.Held {
-	if h.held == relay.HeldRetry {
+	if h.held == storeapi.HeldRetry {
 		return rules.Held{Wait: limits.Wait(rules.RetryWait(h.retryAt-ms, far-ms), time.Millisecond)}
 	}
-	return rules.Held{Blocked: h.held == relay.HeldBlocked}
+	return rules.Held{Blocked: h.held == storeapi.HeldBlocked}
 }
 
 // stopAtUnheld cuts each key before its lowest row that is not held. One look
 // per topic serves all keys: key by key it would pass over the rows in flight
 // once for each.
-func (kr *keyReader) stopAtUnheld(ctx context.Context, tx transaction, highest map[string]int64, out []relay.KeyRead) error {
+func (kr *keyReader) stopAtUnheld(ctx context.Context, tx transaction, highest map[string]int64, out []storeapi.KeyRead) error {
 	for topic, id := range highest {
 		lowest, err := kr.unheld(ctx, tx, topic, id)
 		if err != nil {
@@ -181,12 +181,12 @@ func (kr *keyReader) unheld(ctx context.Context, tx transaction, topic string, u
 // keysLooked is how many closed keys one HeldKeys looks at.
 const keysLooked = 20000
 
-// HeldKeys implements [relay.Store].
-func (s *Store) HeldKeys(ctx context.Context, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
+// HeldKeys implements [storeapi.Store].
+func (s *Store) HeldKeys(ctx context.Context, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
 	return s.keys.heldKeys(ctx, after, limit)
 }
 
-func (kr *keyReader) heldKeys(ctx context.Context, after relay.Key, limit int) (keys []relay.Key, next relay.Key, err error) {
+func (kr *keyReader) heldKeys(ctx context.Context, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
 	err = kr.db.read(ctx, func(tx transaction) error {
 		var ms int64
 		if err := tx.QueryRowContext(ctx, selectNow).Scan(&ms); err != nil {
@@ -196,7 +196,7 @@ func (kr *keyReader) heldKeys(ctx context.Context, after relay.Key, limit int) (
 		if err != nil {
 			return err
 		}
-		keys, next = nil, relay.Key{}
+		keys, next = nil, storeapi.Key{}
 		args := []any{after.Topic, after.Key, limit, ms, kr.db.cfg.far(ctx, ms), keysLooked}
 		rows, err := tx.QueryContext(ctx, kr.db.sql(selectHeldKeys), args...)
 		if err != nil {
@@ -204,7 +204,7 @@ func (kr *keyReader) heldKeys(ctx context.Context, after relay.Key, limit int) (
 		}
 		defer rows.Close() //nolint:errcheck // Err tells
 		for rows.Next() {
-			var k relay.Key
+			var k storeapi.Key
 			var ready, last bool
 			if err := rows.Scan(&k.Topic, &k.Key, &ready, &last); err != nil {
 				return err

@@ -12,7 +12,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
@@ -42,7 +44,7 @@ type largeRows struct {
 // parkedRow is a row that is blocked in memory.
 type parkedRow struct {
 	current
-	key       relay.Key
+	key       storeapi.Key
 	since     int64 // when it fell due
 	scheduled bool  // it was never promoted
 	place     int64 // the lowest id that it stops: its own, unless it is scheduled
@@ -69,7 +71,7 @@ func (l *largeRows) change(do func(parkedRows)) {
 func (p parkedRows) ids() []int64 { return slices.Sorted(maps.Keys(p)) }
 
 // lowest returns the lowest place of the parked rows that close a key.
-func (p parkedRows) lowest(k relay.Key) (lowest int64, closed bool) {
+func (p parkedRows) lowest(k storeapi.Key) (lowest int64, closed bool) {
 	for _, r := range p {
 		if r.key == k && k.Key != "" && (!closed || r.place < lowest) {
 			lowest, closed = r.place, true
@@ -79,13 +81,13 @@ func (p parkedRows) lowest(k relay.Key) (lowest int64, closed bool) {
 }
 
 // stops reports whether a row of a key is parked, or lies behind one that is.
-func (p parkedRows) stops(k relay.Key, id int64) bool {
+func (p parkedRows) stops(k storeapi.Key, id int64) bool {
 	lowest, closed := p.lowest(k)
 	return closed && id >= lowest
 }
 
 // holds reports whether a parked row counts as a held row of a key.
-func (p parkedRows) holds(k relay.Key) bool {
+func (p parkedRows) holds(k storeapi.Key) bool {
 	for _, r := range p {
 		if r.key == k && !r.scheduled {
 			return true
@@ -95,15 +97,15 @@ func (p parkedRows) holds(k relay.Key) bool {
 }
 
 // skip adds the parked rows to the rows in flight.
-func (p parkedRows) skip(inFlight []relay.RowID) []relay.RowID {
+func (p parkedRows) skip(inFlight []storeapi.RowID) []storeapi.RowID {
 	if len(p) == 0 {
 		return inFlight
 	}
 	all := slices.Clone(inFlight)
 	for id := range p {
-		all = append(all, relay.IntID(id))
+		all = append(all, storeapi.IntID(id))
 	}
-	slices.SortFunc(all, func(a, b relay.RowID) int { return cmp.Compare(a.Int(), b.Int()) })
+	slices.SortFunc(all, func(a, b storeapi.RowID) int { return cmp.Compare(a.Int(), b.Int()) })
 	return all
 }
 
@@ -126,7 +128,7 @@ func (l *largeRows) parkBehind(ctx context.Context, tx transaction, id int64, c 
 		r.place = last + int64(others) + 1
 	}
 	l.change(func(p parkedRows) {
-		r.cause, r.place = cmp.Or(relay.CleanText(cause, maxError), p[id].cause), cmp.Or(p[id].place, r.place)
+		r.cause, r.place = cmp.Or(errclass.CleanText(cause, maxError), p[id].cause), cmp.Or(p[id].place, r.place)
 		p[id] = r
 	})
 	return nil
@@ -169,7 +171,7 @@ func (l *largeRows) stillParked(ctx context.Context, tx transaction, above int64
 
 // bounded is sql for a statement that keeps to the limits of ctx and leaves parked rows out.
 func (l *largeRows) bounded(ctx context.Context, parked parkedRows, text string) string {
-	text = strings.ReplaceAll(l.db.sql(text), noLimit, strconv.FormatInt(relay.LimitsOf(ctx).RowBytes, 10))
+	text = strings.ReplaceAll(l.db.sql(text), noLimit, strconv.FormatInt(storeapi.LimitsOf(ctx).RowBytes, 10))
 	if len(parked) > 0 {
 		text = strings.ReplaceAll(text, noneParked, strings.Trim(intList(parked.ids()), "[]"))
 	}
@@ -198,7 +200,7 @@ func hasOctetLength(version string) bool {
 }
 
 // withoutParkedKeys leaves out the keys that can send nothing because of a parked row.
-func (l *largeRows) withoutParkedKeys(ctx context.Context, tx transaction, parked parkedRows, keys []relay.Key) (ready []relay.Key, err error) {
+func (l *largeRows) withoutParkedKeys(ctx context.Context, tx transaction, parked parkedRows, keys []storeapi.Key) (ready []storeapi.Key, err error) {
 	for _, k := range keys {
 		if _, closed := parked.lowest(k); closed || parked.holds(k) {
 			var head sql.NullInt64
@@ -216,7 +218,7 @@ func (l *largeRows) withoutParkedKeys(ctx context.Context, tx transaction, parke
 
 // reportParked lists the parked rows as left out. The other counts do not include them.
 func (r *report) reportParked() {
-	blocked := map[relay.Key]bool{}
+	blocked := map[storeapi.Key]bool{}
 	for _, id := range r.parked.ids() {
 		p := r.parked[id]
 		reason := fmt.Sprintf("event %s has a part of %d bytes, too large for the relay's memory", p.event, p.size)
@@ -224,7 +226,7 @@ func (r *report) reportParked() {
 			reason += " (" + p.cause + ")"
 		}
 		r.LeftOutEvents++
-		r.LeftOut = append(r.LeftOut, relay.LeftOut{Events: 1, Reason: reason, Hint: fmt.Sprintf("raise relay.memory, or delete row %d", id)})
+		r.LeftOut = append(r.LeftOut, driver.LeftOut{Events: 1, Reason: reason, Hint: fmt.Sprintf("raise relay.memory, or delete row %d", id)})
 		r.OldestLeftOutSeconds = max(r.OldestLeftOutSeconds, r.age(p.since))
 		if p.key.Key != "" {
 			blocked[p.key] = true

@@ -10,7 +10,7 @@ import (
 	driver "modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // hugeRow is a payload size above what a store writes under a small limit.
@@ -35,18 +35,18 @@ func cramped(t *testing.T, name string) (context.Context, *Store) {
 	for _, conn := range all {
 		must(t, conn.Close())
 	}
-	ctx := relay.WithLimits(t.Context(), relay.Limits{RowBytes: 1 << 20})
+	ctx := storeapi.WithLimits(t.Context(), storeapi.Limits{RowBytes: 1 << 20})
 	return ctx, openStore(t, name, func(c *Config) { c.URL, c.DB = "", db })
 }
 
 // pass fetches, and holds what a relay would hold.
-func pass(ctx context.Context, t *testing.T, s *Store) relay.Fetched {
+func pass(ctx context.Context, t *testing.T, s *Store) storeapi.Fetched {
 	t.Helper()
-	f, err := s.Fetch(ctx, relay.FetchQuery{Rows: 100, Bytes: 1 << 20})
+	f, err := s.Fetch(ctx, storeapi.FetchQuery{Rows: 100, Bytes: 1 << 20})
 	must(t, err)
 	st := holdUnloaded(f.Rows)
 	for _, r := range f.Closed {
-		st.Marks = append(st.Marks, relay.Mark{Ref: r.Ref, Held: relay.HeldBehind, Keep: true})
+		st.Marks = append(st.Marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldBehind, Keep: true})
 	}
 	if out, err := s.Settle(ctx, st); out.Missed != 0 || err != nil {
 		t.Fatalf("missed %d, %v", out.Missed, err)
@@ -54,18 +54,18 @@ func pass(ctx context.Context, t *testing.T, s *Store) relay.Fetched {
 	return f
 }
 
-func holdUnloaded(rows []relay.Row) (st relay.Settlement) {
+func holdUnloaded(rows []storeapi.Row) (st storeapi.Settlement) {
 	for _, r := range rows {
 		if r.Unloaded > 0 {
-			st.Marks = append(st.Marks, relay.Mark{Ref: r.Ref, Held: relay.HeldRetry, After: 10 * time.Second, Error: "too large"})
+			st.Marks = append(st.Marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldRetry, After: 10 * time.Second, Error: "too large"})
 		}
 	}
 	return st
 }
 
-func readOne(ctx context.Context, t *testing.T, s *Store, key string) relay.KeyRead {
+func readOne(ctx context.Context, t *testing.T, s *Store, key string) storeapi.KeyRead {
 	t.Helper()
-	reads, err := s.ReadKeys(ctx, []relay.Key{{Topic: "t", Key: key}}, 10)
+	reads, err := s.ReadKeys(ctx, []storeapi.Key{{Topic: "t", Key: key}}, 10)
 	must(t, err)
 	return reads[0]
 }
@@ -75,7 +75,7 @@ func wantParked(ctx context.Context, t *testing.T, s *Store, key string, pending
 	if k := readOne(ctx, t, s, key); !k.Blocked || k.More || k.Open || len(k.Rows) > 0 {
 		t.Errorf("blocked %v, more %v, open %v, %d rows", k.Blocked, k.More, k.Open, len(k.Rows))
 	}
-	if keys, _, err := s.HeldKeys(ctx, relay.Key{}, 10); len(keys) > 0 || err != nil {
+	if keys, _, err := s.HeldKeys(ctx, storeapi.Key{}, 10); len(keys) > 0 || err != nil {
 		t.Errorf("held keys %v, %v", keys, err)
 	}
 	r, err := s.Report(t.Context())
@@ -99,7 +99,7 @@ func TestLarge_ARowIsParkedUntilTheLimitAdmitsIt(t *testing.T) {
 	insert(t, db, "t", "other", "free")
 	f := pass(ctx, t, s)
 	equal(t, "rows", payloads(f.Rows), []string{"free"})
-	equal(t, "closed", ids(f.Closed), []relay.RowID{relay.IntID(2)})
+	equal(t, "closed", ids(f.Closed), []storeapi.RowID{storeapi.IntID(2)})
 	wantParked(ctx, t, s, "k", 2)
 
 	for _, measurable := range []bool{true, false} { // a restart, and one with an older library
@@ -108,14 +108,14 @@ func TestLarge_ARowIsParkedUntilTheLimitAdmitsIt(t *testing.T) {
 		if k := readOne(ctx, t, s, "k"); len(k.Rows) > 0 {
 			t.Error("a row passed the large one")
 		}
-		equal(t, "closed after a restart", ids(pass(ctx, t, s).Closed), []relay.RowID{relay.IntID(1)})
+		equal(t, "closed after a restart", ids(pass(ctx, t, s).Closed), []storeapi.RowID{storeapi.IntID(1)})
 		equal(t, "closed once it is parked", ids(pass(ctx, t, s).Closed), nil)
 		wantParked(ctx, t, s, "k", 2)
 	}
 
 	roomy := openStore(t, name)
 	pass(ctx, t, roomy)
-	ctx = relay.WithLimits(t.Context(), relay.Limits{RowBytes: hugeRow})
+	ctx = storeapi.WithLimits(t.Context(), storeapi.Limits{RowBytes: hugeRow})
 	pass(ctx, t, roomy)
 	for _, want := range []int{hugeRow, len("behind")} {
 		k := readOne(ctx, t, roomy, "k")
@@ -150,7 +150,7 @@ func TestLarge_AClaimParksTheRowAndSettlesTheOthers(t *testing.T) {
 	insert(t, db, "t", "k", "small")
 	ctx, s := cramped(t, name)
 	for _, want := range []int{2, 0} {
-		n, err := s.Compete(ctx, 10, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+		n, err := s.Compete(ctx, 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			st := holdUnloaded(rows)
 			st.Delivered = refs(rows[1:])
 			return st
@@ -190,7 +190,7 @@ func TestLarge_AParkedScheduledRowStopsLaterEventsOfItsKey(t *testing.T) {
 	insert(t, db, "t", "k", "written later")
 	f := pass(ctx, t, s)
 	equal(t, "rows", payloads(f.Rows), []string{"written earlier", "due earlier"})
-	_, err = s.Settle(ctx, relay.Settlement{Delivered: refs(f.Rows)})
+	_, err = s.Settle(ctx, storeapi.Settlement{Delivered: refs(f.Rows)})
 	must(t, err)
 	wantParked(ctx, t, s, "k", 2)
 	if r, err := s.Report(t.Context()); r.BlockedKeys != 1 || err != nil {
@@ -206,7 +206,7 @@ func TestFetch_DeepHeadersAreAFlaw(t *testing.T) {
 	s, db := newStore(t)
 	mustExec(t, db, `PRAGMA ignore_check_constraints = ON; INSERT INTO outbox (topic, headers)
 		VALUES ('t', '{"a":`+strings.Repeat("[", 20000)+strings.Repeat("]", 20000)+`}')`)
-	if r := fetch(t, s, relay.FetchQuery{}).Rows[0]; r.Flaw != "its headers are nested deeper than 1000 levels" {
+	if r := fetch(t, s, storeapi.FetchQuery{}).Rows[0]; r.Flaw != "its headers are nested deeper than 1000 levels" {
 		t.Errorf("flaw %q", r.Flaw)
 	}
 }
@@ -215,12 +215,12 @@ func TestCompete_ALeaseOutlastsAShortLongestWait(t *testing.T) {
 	t.Parallel()
 	s, db := newStore(t)
 	insert(t, db, "t", "k", "a")
-	ctx := relay.WithLimits(t.Context(), relay.Limits{LongestWait: time.Second})
-	_, err := s.Compete(ctx, 1, nil, func(context.Context, []relay.Row) relay.Settlement {
-		if n, err := s.Compete(ctx, 1, nil, func(context.Context, []relay.Row) relay.Settlement { return relay.Settlement{} }); n != 0 || err != nil {
+	ctx := storeapi.WithLimits(t.Context(), storeapi.Limits{LongestWait: time.Second})
+	_, err := s.Compete(ctx, 1, nil, func(context.Context, []storeapi.Row) storeapi.Settlement {
+		if n, err := s.Compete(ctx, 1, nil, func(context.Context, []storeapi.Row) storeapi.Settlement { return storeapi.Settlement{} }); n != 0 || err != nil {
 			t.Errorf("a second claim took %d rows, %v", n, err)
 		}
-		return relay.Settlement{}
+		return storeapi.Settlement{}
 	})
 	must(t, err)
 }

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/sourcereport"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
 )
 
@@ -21,7 +23,7 @@ import (
 //	   └───────────── Leave, Evict ─────────┘
 //
 // The relay's interface speaks of 256 lanes. Here they are one unit: Claim
-// takes [relay.AllLanes] or nothing, whatever it was asked for, and Release
+// takes [storeapi.AllLanes] or nothing, whatever it was asked for, and Release
 // gives it up only when all of it is named. To share it out would buy nothing,
 // since the file has one writer.
 //
@@ -48,16 +50,16 @@ type leaser struct {
 	locks      directoryLocks
 }
 
-// Join implements [relay.Leaser]. Rows of another claim mode that have stood
+// Join implements [storeapi.Leaser]. Rows of another claim mode that have stood
 // still for Config.GoneAfter are leftovers and are removed.
-func (s *Store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
+func (s *Store) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	return s.leaser.join(ctx, m)
 }
 
-func (le *leaser) join(ctx context.Context, m relay.Member) (relay.Fence, error) {
+func (le *leaser) join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	f, err := le.beats.Join(m, le.db.cfg.GoneAfter, lease.Table{
-		Insert: func() (int64, []relay.Member, error) { return le.insertLease(ctx, m) },
-		Remove: func(rival relay.Member) error {
+		Insert: func() (int64, []driver.Member, error) { return le.insertLease(ctx, m) },
+		Remove: func(rival driver.Member) error {
 			return le.db.write(ctx, true, func(tx transaction) error {
 				_, err := le.removeRelay(ctx, tx, rival.Fence, rival.Beat)
 				return err
@@ -67,10 +69,10 @@ func (le *leaser) join(ctx context.Context, m relay.Member) (relay.Fence, error)
 	return f, le.db.explain("join relays of outbox", err)
 }
 
-func (le *leaser) insertLease(ctx context.Context, m relay.Member) (epoch int64, rivals []relay.Member, err error) {
+func (le *leaser) insertLease(ctx context.Context, m driver.Member) (epoch int64, rivals []driver.Member, err error) {
 	err = le.db.write(ctx, true, func(tx transaction) error {
 		members, err := le.members(ctx, tx, m.Instance)
-		rivals = slices.DeleteFunc(members, func(other relay.Member) bool { return other.Instance == m.Instance || other.Claim == m.Claim })
+		rivals = slices.DeleteFunc(members, func(other driver.Member) bool { return other.Instance == m.Instance || other.Claim == m.Claim })
 		if err != nil || len(rivals) > 0 {
 			return err
 		}
@@ -89,25 +91,25 @@ func (le *leaser) insertLease(ctx context.Context, m relay.Member) (epoch int64,
 	return epoch, rivals, err
 }
 
-// Renew implements [relay.Leaser].
-func (s *Store) Renew(ctx context.Context, f relay.Fence, unreachable []string) ([]relay.Member, error) {
+// Renew implements [storeapi.Leaser].
+func (s *Store) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
 	unreachable = sourcereport.Attach(ctx, unreachable)
 	return s.leaser.renew(ctx, f, unreachable)
 }
 
-func (le *leaser) renew(ctx context.Context, f relay.Fence, unreachable []string) ([]relay.Member, error) {
-	return le.attendance.Renew(f, func(attends int64) ([]relay.Member, error) { return le.heartbeat(ctx, f, unreachable, attends) })
+func (le *leaser) renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
+	return le.attendance.Renew(f, func(attends int64) ([]driver.Member, error) { return le.heartbeat(ctx, f, unreachable, attends) })
 }
 
-func (le *leaser) heartbeat(ctx context.Context, f relay.Fence, unreachable []string, attends int64) ([]relay.Member, error) {
-	var members []relay.Member
+func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, unreachable []string, attends int64) ([]driver.Member, error) {
+	var members []driver.Member
 	err := le.db.write(ctx, false, func(tx transaction) error {
 		n, err := execute(ctx, tx, le.db.sql(updateBeat), f.Instance, f.Epoch, lease.EncodeLines(unreachable), attends)
 		if err != nil {
 			return err
 		}
 		if n == 0 {
-			return relay.ErrLeaseLost
+			return errclass.ErrLeaseLost
 		}
 		members, err = le.members(ctx, tx, f.Instance)
 		return err
@@ -118,12 +120,12 @@ func (le *leaser) heartbeat(ctx context.Context, f relay.Fence, unreachable []st
 	return members, nil
 }
 
-// Evict implements [relay.Leaser].
-func (s *Store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (bool, error) {
+// Evict implements [storeapi.Leaser].
+func (s *Store) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
 	return s.leaser.evict(ctx, f, dead)
 }
 
-func (le *leaser) evict(ctx context.Context, f relay.Fence, dead relay.Member) (bool, error) {
+func (le *leaser) evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
 	var done bool
 	err := le.db.write(ctx, true, func(tx transaction) error {
 		lost, err := le.lost(ctx, tx, f)
@@ -131,7 +133,7 @@ func (le *leaser) evict(ctx context.Context, f relay.Fence, dead relay.Member) (
 			return err
 		}
 		if lost {
-			return relay.ErrLeaseLost
+			return errclass.ErrLeaseLost
 		}
 		done, err = le.removeRelay(ctx, tx, dead.Fence, dead.Beat)
 		return err
@@ -139,38 +141,38 @@ func (le *leaser) evict(ctx context.Context, f relay.Fence, dead relay.Member) (
 	return done && err == nil, le.db.explain("evict relay from outbox", err)
 }
 
-// Claim implements [relay.Leaser].
-func (s *Store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (relay.Lanes, error) {
+// Claim implements [storeapi.Leaser].
+func (s *Store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
 	return s.leaser.claim(ctx, f, lanes)
 }
 
-func (le *leaser) claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (relay.Lanes, error) {
+func (le *leaser) claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
 	if lanes.Len() == 0 {
-		return relay.Lanes{}, nil
+		return driver.Lanes{}, nil
 	}
-	var got relay.Lanes
+	var got driver.Lanes
 	err := le.db.write(ctx, true, func(tx transaction) error {
-		got = relay.Lanes{}
+		got = driver.Lanes{}
 		lost, err := le.lost(ctx, tx, f)
 		if err != nil {
 			return err
 		}
 		if lost {
-			return relay.ErrLeaseLost
+			return errclass.ErrLeaseLost
 		}
 		n, err := execute(ctx, tx, le.db.sql(updateClaim), f.Instance)
 		if n > 0 {
-			got = relay.AllLanes
+			got = storeapi.AllLanes
 		}
 		return err
 	})
 	if err != nil {
-		return relay.Lanes{}, le.db.explain("claim outbox", err)
+		return driver.Lanes{}, le.db.explain("claim outbox", err)
 	}
 	return got, nil
 }
 
-// RestoreLanes implements [relay.LaneRestorer].
+// RestoreLanes implements [storeapi.LaneRestorer].
 func (s *Store) RestoreLanes(ctx context.Context) error {
 	return s.db.explain("restore lane of outbox", s.db.write(ctx, true, func(tx transaction) error {
 		_, err := execute(ctx, tx, s.db.sql(insertLane))
@@ -178,14 +180,14 @@ func (s *Store) RestoreLanes(ctx context.Context) error {
 	}))
 }
 
-// Release implements [relay.Leaser]. It does nothing unless lanes are all
+// Release implements [storeapi.Leaser]. It does nothing unless lanes are all
 // lanes: there is one, and its owner must not lose it by giving up a part.
-func (s *Store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) error {
+func (s *Store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
 	return s.leaser.release(ctx, f, lanes)
 }
 
-func (le *leaser) release(ctx context.Context, f relay.Fence, lanes relay.Lanes) error {
-	if lanes != relay.AllLanes {
+func (le *leaser) release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
+	if lanes != storeapi.AllLanes {
 		return nil
 	}
 	err := le.db.write(ctx, true, func(tx transaction) error {
@@ -194,19 +196,19 @@ func (le *leaser) release(ctx context.Context, f relay.Fence, lanes relay.Lanes)
 			return err
 		}
 		if lost {
-			return relay.ErrLeaseLost
+			return errclass.ErrLeaseLost
 		}
 		return le.free(ctx, tx, f.Instance)
 	})
 	return le.db.explain("release outbox", err)
 }
 
-// Leave implements [relay.Leaser].
-func (s *Store) Leave(ctx context.Context, f relay.Fence) error {
+// Leave implements [storeapi.Leaser].
+func (s *Store) Leave(ctx context.Context, f driver.Fence) error {
 	return s.leaser.leave(ctx, f)
 }
 
-func (le *leaser) leave(ctx context.Context, f relay.Fence) error {
+func (le *leaser) leave(ctx context.Context, f driver.Fence) error {
 	le.attendance.End(f)
 	err := le.db.write(ctx, true, func(tx transaction) error {
 		_, err := le.removeRelay(ctx, tx, f, nil)
@@ -216,14 +218,14 @@ func (le *leaser) leave(ctx context.Context, f relay.Fence) error {
 }
 
 // members returns all relays, the named one first.
-func (le *leaser) members(ctx context.Context, tx transaction, first string) ([]relay.Member, error) {
-	return collect(ctx, tx, le.db.sql(selectMembers), []any{first}, func(rows *sql.Rows) (m relay.Member, err error) {
+func (le *leaser) members(ctx context.Context, tx transaction, first string) ([]driver.Member, error) {
+	return collect(ctx, tx, le.db.sql(selectMembers), []any{first}, func(rows *sql.Rows) (m driver.Member, err error) {
 		var owner bool
 		var r lease.Row
 		err = rows.Scan(&r.Instance, &r.Epoch, &r.Beat, &r.Started, &r.Now, &r.Host, &r.Version, &r.Claim, &r.Lines, &owner)
 		m = r.Member()
 		if owner {
-			m.Lanes = relay.AllLanes
+			m.Lanes = storeapi.AllLanes
 		}
 		return m, err
 	})
@@ -231,7 +233,7 @@ func (le *leaser) members(ctx context.Context, tx transaction, first string) ([]
 
 // removeRelay removes a lease row and frees its lane, if the row still has the
 // epoch and, unless beat is nil, the beat.
-func (le *leaser) removeRelay(ctx context.Context, tx transaction, f relay.Fence, beat any) (bool, error) {
+func (le *leaser) removeRelay(ctx context.Context, tx transaction, f driver.Fence, beat any) (bool, error) {
 	n, err := execute(ctx, tx, le.db.sql(deleteRelay), f.Instance, f.Epoch, beat)
 	if err != nil || n == 0 {
 		return false, err
@@ -246,8 +248,8 @@ func (le *leaser) free(ctx context.Context, tx transaction, instance string) err
 
 // removeGone removes the lease rows of relays long gone that no relay evicted,
 // because none was there.
-func (le *leaser) removeGone(ctx context.Context, kept *relay.Kept) error {
-	var members []relay.Member
+func (le *leaser) removeGone(ctx context.Context, kept *storeapi.Kept) error {
+	var members []driver.Member
 	err := le.db.read(ctx, func(tx transaction) (err error) {
 		members, err = le.members(ctx, tx, "")
 		return err
@@ -273,8 +275,8 @@ func (le *leaser) removeGone(ctx context.Context, kept *relay.Kept) error {
 
 // lost reports whether the caller's lease is another's. The zero Fence is
 // nobody's and never lost.
-func (le *leaser) lost(ctx context.Context, tx transaction, f relay.Fence) (bool, error) {
-	if f == (relay.Fence{}) {
+func (le *leaser) lost(ctx context.Context, tx transaction, f driver.Fence) (bool, error) {
+	if f == (driver.Fence{}) {
 		return false, nil
 	}
 	var holds bool
@@ -282,14 +284,14 @@ func (le *leaser) lost(ctx context.Context, tx transaction, f relay.Fence) (bool
 	return !holds, err
 }
 
-// Attend implements [relay.Attender]. On Linux, it locks a byte of the directory of the database
+// Attend implements [storeapi.Attender]. On Linux, it locks a byte of the directory of the database
 // file. Elsewhere it holds an empty file in that directory.
-func (s *Store) Attend(_ context.Context, f relay.Fence, others []relay.Member) ([]string, error) {
+func (s *Store) Attend(_ context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
 	return s.leaser.attend(f, others)
 }
 
-func (le *leaser) attend(f relay.Fence, others []relay.Member) ([]string, error) {
-	absent, err := le.attendance.Attend(f, others, func(watched []relay.Fence) (bool, []string, error) {
+func (le *leaser) attend(f driver.Fence, others []driver.Member) ([]string, error) {
+	absent, err := le.attendance.Attend(f, others, func(watched []driver.Fence) (bool, []string, error) {
 		if le.db.cfg.DB != nil && le.db.borrowedFile.Load() == nil {
 			return false, nil, errors.New("store not open")
 		}

@@ -6,12 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 )
 
-func join(t *testing.T, s *Store, instance string) relay.Fence {
+func join(t *testing.T, s *Store, instance string) driver.Fence {
 	t.Helper()
-	f, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: instance}, Host: "h", Version: "v", Claim: "lanes"})
+	f, err := s.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: instance}, Host: "h", Version: "v", Claim: "lanes"})
 	must(t, err)
 	return f
 }
@@ -23,22 +25,22 @@ func TestLease_OneOwnerAtATime(t *testing.T) {
 	if b.Epoch <= a.Epoch {
 		t.Errorf("epochs %d, %d", a.Epoch, b.Epoch)
 	}
-	claim := func(f relay.Fence) int {
+	claim := func(f driver.Fence) int {
 		t.Helper()
-		got, err := s.Claim(t.Context(), f, relay.AllLanes)
+		got, err := s.Claim(t.Context(), f, storeapi.AllLanes)
 		must(t, err)
 		return got.Len()
 	}
 	if claim(a) != 256 || claim(b) != 0 {
 		t.Fatal("not exactly one owner")
 	}
-	var half relay.Lanes
+	var half driver.Lanes
 	half.Add(3)
 	if err := s.Release(t.Context(), a, half); err != nil || claim(b) != 0 {
 		t.Error("a part was given up", err)
 	}
 	members, err := s.Renew(t.Context(), b, nil)
-	if err != nil || len(members) != 2 || members[0].Instance != "b" || members[0].Beat <= members[1].Beat || members[1].Lanes != relay.AllLanes {
+	if err != nil || len(members) != 2 || members[0].Instance != "b" || members[0].Beat <= members[1].Beat || members[1].Lanes != storeapi.AllLanes {
 		t.Fatalf("%+v, %v", members, err)
 	}
 	seen := members[1]
@@ -53,17 +55,17 @@ func TestLease_OneOwnerAtATime(t *testing.T) {
 	}
 	for name, call := range map[string]func() error{
 		"renew": func() error { _, err := s.Renew(t.Context(), a, nil); return err },
-		"claim": func() error { _, err := s.Claim(t.Context(), a, relay.AllLanes); return err },
+		"claim": func() error { _, err := s.Claim(t.Context(), a, storeapi.AllLanes); return err },
 		"evict": func() error { _, err := s.Evict(t.Context(), a, seen); return err },
 	} {
-		if err := call(); !errors.Is(err, relay.ErrLeaseLost) {
+		if err := call(); !errors.Is(err, errclass.ErrLeaseLost) {
 			t.Errorf("%s of an evicted relay: %v", name, err)
 		}
 	}
 	if claim(b) != 256 {
 		t.Fatal("the lane was not free")
 	}
-	if err := s.Release(t.Context(), a, relay.AllLanes); !errors.Is(err, relay.ErrLeaseLost) || claim(join(t, s, "c")) != 0 {
+	if err := s.Release(t.Context(), a, storeapi.AllLanes); !errors.Is(err, errclass.ErrLeaseLost) || claim(join(t, s, "c")) != 0 {
 		t.Error("released by another", err)
 	}
 	if again := join(t, s, "a"); again.Epoch <= b.Epoch {
@@ -79,8 +81,8 @@ func TestLease_AnotherClaimModeStandsBy(t *testing.T) {
 	t.Parallel()
 	s, _ := newStore(t)
 	f := join(t, s, "a")
-	m := relay.Member{Fence: relay.Fence{Instance: "b"}, Claim: "competing"}
-	if _, err := s.Join(t.Context(), m); !errors.Is(err, relay.ErrClaimMode) {
+	m := driver.Member{Fence: driver.Fence{Instance: "b"}, Claim: "competing"}
+	if _, err := s.Join(t.Context(), m); !errors.Is(err, errclass.ErrClaimMode) {
 		t.Fatal(err)
 	}
 	// It joins once the other has stood still for long enough.
@@ -91,12 +93,12 @@ func TestLease_AnotherClaimModeStandsBy(t *testing.T) {
 		if err == nil {
 			break
 		}
-		if !errors.Is(err, relay.ErrClaimMode) || time.Now().After(deadline) {
+		if !errors.Is(err, errclass.ErrClaimMode) || time.Now().After(deadline) {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * time.Millisecond) // the other's beat is what is waited for
 	}
-	if _, err := s.Renew(t.Context(), f, nil); !errors.Is(err, relay.ErrLeaseLost) {
+	if _, err := s.Renew(t.Context(), f, nil); !errors.Is(err, errclass.ErrLeaseLost) {
 		t.Error(err)
 	}
 }
@@ -106,19 +108,19 @@ func TestCompete_TwoClaimsNeverShareARow(t *testing.T) {
 	s, db := newStore(t)
 	insert(t, db, "orders", "k", "1", "2", "3", "4")
 	var inner []string
-	n, err := s.Compete(t.Context(), 2, nil, func(ctx context.Context, rows []relay.Row) relay.Settlement {
+	n, err := s.Compete(t.Context(), 2, nil, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
 		equal(t, "first claim", payloads(rows), []string{"1", "2"})
 		// A writer is not held up, and another claim gets the others.
 		insert(t, db, "orders", "k", "5")
-		if _, err := s.Compete(ctx, 10, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+		if _, err := s.Compete(ctx, 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			inner = payloads(rows)
-			return relay.Settlement{Delivered: refs(rows[:1])}
+			return storeapi.Settlement{Delivered: refs(rows[:1])}
 		}); err != nil {
 			t.Error(err)
 		}
-		return relay.Settlement{
+		return storeapi.Settlement{
 			Delivered: refs(rows[:1]),
-			Marks:     []relay.Mark{{Ref: rows[1].Ref, Held: relay.HeldRetry, After: time.Hour, Attempts: 1, Error: "no"}},
+			Marks:     []storeapi.Mark{{Ref: rows[1].Ref, Held: storeapi.HeldRetry, After: time.Hour, Attempts: 1, Error: "no"}},
 		}
 	})
 	if err != nil || n != 2 {
@@ -126,7 +128,7 @@ func TestCompete_TwoClaimsNeverShareARow(t *testing.T) {
 	}
 	equal(t, "second claim", inner, []string{"3", "4", "5"})
 	// Rows without an outcome are as they were.
-	equal(t, "left", payloads(fetch(t, s, relay.FetchQuery{}).Closed), []string{"", ""})
+	equal(t, "left", payloads(fetch(t, s, storeapi.FetchQuery{}).Closed), []string{"", ""})
 	if n := count(t, db, `SELECT count(*) FROM outbox WHERE held IS NULL AND retry_at IS NULL`); n != 2 {
 		t.Errorf("%d rows as they were", n)
 	}
@@ -140,9 +142,9 @@ func TestCompete_WhatWasAcceptedIsSettledAfterCancel(t *testing.T) {
 	s, db := newStore(t)
 	insert(t, db, "orders", "k", "1")
 	ctx, cancel := context.WithCancel(t.Context())
-	if n, err := s.Compete(ctx, 1, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+	if n, err := s.Compete(ctx, 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		cancel()
-		return relay.Settlement{Delivered: refs(rows)}
+		return storeapi.Settlement{Delivered: refs(rows)}
 	}); n != 1 || err != nil {
 		t.Fatal(n, err)
 	}
@@ -155,9 +157,9 @@ func TestCompete_AClaimThatRanOutTouchesNothing(t *testing.T) {
 	t.Parallel()
 	s, db := newStore(t)
 	insert(t, db, "orders", "k", "1")
-	_, err := s.Compete(t.Context(), 1, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+	_, err := s.Compete(t.Context(), 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		mustExec(t, db, `UPDATE outbox SET retry_at = retry_at + 1`) // another's claim
-		return relay.Settlement{Delivered: refs(rows)}
+		return storeapi.Settlement{Delivered: refs(rows)}
 	})
 	if err == nil || count(t, db, `SELECT count(*) FROM outbox WHERE held = 'retry'`) != 1 {
 		t.Error(err)
@@ -179,13 +181,13 @@ func TestBell_RingsForAnInsertOfAnotherConnection(t *testing.T) {
 			t.Fatal("no bell: " + what)
 		}
 	}
-	if !fetch(t, s, relay.FetchQuery{Arm: time.Hour}).Armed {
+	if !fetch(t, s, storeapi.FetchQuery{Arm: time.Hour}).Armed {
 		t.Fatal("not armed")
 	}
 	insert(t, db, "orders", "k", "1")
 	wait("insert while armed")
-	f := fetch(t, s, relay.FetchQuery{})
-	settle(t, s, relay.Settlement{Delivered: refs(f.Rows)})
+	f := fetch(t, s, storeapi.FetchQuery{})
+	settle(t, s, storeapi.Settlement{Delivered: refs(f.Rows)})
 	insert(t, db, "orders", "k", "2")
 	// As a relay does: one arming may be over before the listener gets to look.
 	for began := time.Now(); len(rung) == 0 && time.Since(began) < patience; time.Sleep(10 * time.Millisecond) {

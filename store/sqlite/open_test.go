@@ -9,7 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 func TestPromote_NewIDsInTheOrderOfFallingDue(t *testing.T) {
@@ -21,7 +22,7 @@ func TestPromote_NewIDsInTheOrderOfFallingDue(t *testing.T) {
 		mustExec(t, db, `INSERT INTO outbox (topic, key, payload, available_at) VALUES ('orders', 'k', ?, ?)`, fmt.Sprint(i), when)
 	}
 	insert(t, db, "orders", "k", "now")
-	f := fetch(t, s, relay.FetchQuery{})
+	f := fetch(t, s, storeapi.FetchQuery{})
 	equal(t, "due", payloads(f.Rows), []string{"now"})
 	// SQLite's milliseconds are cut off, so its now may be one behind.
 	if f.Next < time.Hour-time.Since(began)-2*time.Millisecond || f.Next > time.Hour+time.Millisecond {
@@ -35,7 +36,7 @@ func TestPromote_NewIDsInTheOrderOfFallingDue(t *testing.T) {
 		}
 	}
 	insert(t, db, "orders", "k", "later")
-	f = fetch(t, s, relay.FetchQuery{})
+	f = fetch(t, s, storeapi.FetchQuery{})
 	equal(t, "promoted", payloads(f.Rows), []string{"now", "2", "1", "later"})
 	if f.Scheduled || f.Rows[1].Queued.Before(f.Rows[1].Available) {
 		t.Errorf("%+v", f.Rows[1])
@@ -47,8 +48,8 @@ func TestKeep_RemovesWhatIsOlderThanItsRetention(t *testing.T) {
 	s, db := newStore(t, func(c *Config) { c.Retention, c.DeadRetention = time.Hour, time.Hour })
 	mustExec(t, db, `WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM c WHERE i < ?)
 		INSERT INTO outbox (topic, key, payload) SELECT 'orders', 'k', 'x' FROM c`, keepRows+10)
-	f := fetch(t, s, relay.FetchQuery{Rows: 5000})
-	settle(t, s, relay.Settlement{Delivered: refs(f.Rows[2:]), Dead: []relay.Death{{Ref: f.Rows[0].Ref}}})
+	f := fetch(t, s, storeapi.FetchQuery{Rows: 5000})
+	settle(t, s, storeapi.Settlement{Delivered: refs(f.Rows[2:]), Dead: []storeapi.Death{{Ref: f.Rows[0].Ref}}})
 	if kept, err := s.Keep(t.Context()); err != nil || kept.Removed != 0 || kept.More {
 		t.Errorf("%+v, %v", kept, err)
 	}
@@ -93,8 +94,8 @@ func TestOpen_RefusesWhatCannotBeServed(t *testing.T) {
 		s, err := New(Config{URL: c.name})
 		must(t, err)
 		_, err = s.Open(t.Context())
-		if !relay.IsMisconfigured(err) || !strings.Contains(relay.HintOf(err), c.want) {
-			t.Errorf("%s: %v, hint %q", c.name, err, relay.HintOf(err))
+		if !errclass.IsMisconfigured(err) || !strings.Contains(errclass.HintOf(err), c.want) {
+			t.Errorf("%s: %v, hint %q", c.name, err, errclass.HintOf(err))
 		}
 		if err := s.Close(); err != nil {
 			t.Errorf("%s: close: %v", c.name, err)
@@ -110,7 +111,7 @@ func TestOpen_RefusesWhatCannotBeServed(t *testing.T) {
 func TestNew_ReportsEveryErrorAtOnce(t *testing.T) {
 	t.Parallel()
 	_, err := New(Config{URL: ":memory:", Retention: -5, History: "some", WakeInterval: -1})
-	if !relay.IsMisconfigured(err) {
+	if !errclass.IsMisconfigured(err) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"url:", "retention:", "history:", "wake_interval:"} {
@@ -124,10 +125,10 @@ func TestIdentity_ChangesWithTheFileAndItsHistory(t *testing.T) {
 	t.Parallel()
 	s, db := newStore(t)
 	insert(t, db, "orders", "k", "1", "2", "3")
-	before := fetch(t, s, relay.FetchQuery{})
+	before := fetch(t, s, storeapi.FetchQuery{})
 	mustExec(t, db, `DELETE FROM outbox`)
 	mustExec(t, db, `UPDATE sqlite_sequence SET seq = 1 WHERE name = 'outbox'`) // as after a restore
-	restored := fetch(t, s, relay.FetchQuery{})
+	restored := fetch(t, s, storeapi.FetchQuery{})
 	if restored.Server == before.Server {
 		t.Error("a smaller sequence was not noticed")
 	}
@@ -140,7 +141,7 @@ func TestIdentity_ChangesWithTheFileAndItsHistory(t *testing.T) {
 		}
 	}
 	must(t, os.Rename(copied, s.db.cfg.file()))
-	replaced := fetch(t, s, relay.FetchQuery{})
+	replaced := fetch(t, s, storeapi.FetchQuery{})
 	if replaced.Server == restored.Server {
 		t.Error("another file was not noticed")
 	}

@@ -3,10 +3,10 @@ package sqlite
 import (
 	"context"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
-var _ relay.Pinger = (*Store)(nil)
+var _ storeapi.Pinger = (*Store)(nil)
 
-// Ping implements relay.Pinger. A fetch uses no network.
+// Ping implements storeapi.Pinger. A fetch uses no network.
 func (*Store) Ping(context.Context) (fetchTrips int, err error) { return 0, nil }

@@ -8,7 +8,9 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // Two whole relays on one file: one delivers, the other stands by and takes over
@@ -20,10 +22,10 @@ func TestRelay_TwoOnOneFile(t *testing.T) {
 	w, err := outbox.NewWriter(outbox.SQLite, outbox.Config{})
 	must(t, err)
 	start := func() (stop func()) {
-		r, err := relay.New(relay.Config{
-			Databases: []relay.Database{{Name: "db", Store: openStore(t, name)}},
-			Brokers:   map[string]relay.Broker{"default": broker},
-			Routes:    []relay.Route{{Topic: "*"}},
+		r, err := relay.New(spec.Config{
+			Databases: []spec.Database{{Name: "db", Store: openStore(t, name)}},
+			Brokers:   map[string]driver.Broker{"default": broker},
+			Routes:    []spec.Route{{Topic: "*"}},
 			// A lease that is lost while the writer has the file would excuse duplicates.
 			Lease: time.Minute, DrainTimeout: patience,
 		})

@@ -7,7 +7,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 
@@ -21,15 +22,15 @@ type reporter struct {
 	large *largeRows
 }
 
-// Report implements [relay.Reporter].
-func (s *Store) Report(ctx context.Context) (relay.Report, error) {
+// Report implements [storeapi.Reporter].
+func (s *Store) Report(ctx context.Context) (driver.Report, error) {
 	return s.reporter.report(ctx)
 }
 
-func (re *reporter) report(ctx context.Context) (relay.Report, error) {
+func (re *reporter) report(ctx context.Context) (driver.Report, error) {
 	var r *report
 	err := re.db.read(ctx, func(tx transaction) error {
-		r = &report{topics: map[string]*relay.TopicReport{}, oldest: map[string]int64{}}
+		r = &report{topics: map[string]*driver.TopicReport{}, oldest: map[string]int64{}}
 		if err := tx.QueryRowContext(ctx, selectNow).Scan(&r.now); err != nil {
 			return err
 		}
@@ -48,24 +49,24 @@ func (re *reporter) report(ctx context.Context) (relay.Report, error) {
 		return nil
 	})
 	if err != nil {
-		return relay.Report{}, re.db.explain("report on outbox", err)
+		return driver.Report{}, re.db.explain("report on outbox", err)
 	}
 	return r.sum(), nil
 }
 
 // report collects the counts by topic.
 type report struct {
-	relay.Report
+	driver.Report
 	now    int64
 	parked parkedRows
-	topics map[string]*relay.TopicReport
+	topics map[string]*driver.TopicReport
 	oldest map[string]int64 // since when the oldest pending event is due
 }
 
-func (r *report) topic(name string) *relay.TopicReport {
+func (r *report) topic(name string) *driver.TopicReport {
 	t := r.topics[name]
 	if t == nil {
-		t = &relay.TopicReport{Topic: name}
+		t = &driver.TopicReport{Topic: name}
 		r.topics[name] = t
 	}
 	return t
@@ -81,7 +82,7 @@ func (r *report) pending(topic string, n, since int64) {
 // age is how many seconds ago a time was.
 func (r *report) age(since int64) float64 { return max(0, (float64(r.now)-float64(since))/1000) }
 
-func (r *report) sum() relay.Report {
+func (r *report) sum() driver.Report {
 	out := r.Report
 	for name, t := range r.topics {
 		if since, ok := r.oldest[name]; ok {
@@ -89,7 +90,7 @@ func (r *report) sum() relay.Report {
 		}
 		rules.AddTopic(&out, *t)
 	}
-	slices.SortFunc(out.Topics, func(a, b relay.TopicReport) int { return cmp.Compare(a.Topic, b.Topic) })
+	slices.SortFunc(out.Topics, func(a, b driver.TopicReport) int { return cmp.Compare(a.Topic, b.Topic) })
 	return out
 }
 
@@ -133,9 +134,9 @@ func (re *reporter) countHeld(ctx context.Context, tx transaction, r *report) er
 	}
 	defer rows.Close() //nolint:errcheck // Err tells
 	n := 0
-	var last relay.Key
+	var last storeapi.Key
 	for ; rows.Next(); n++ {
-		var k relay.Key
+		var k storeapi.Key
 		var held string
 		var since int64
 		if err := rows.Scan(&k.Topic, &k.Key, &held, &since); err != nil {
@@ -144,7 +145,7 @@ func (re *reporter) countHeld(ctx context.Context, tx transaction, r *report) er
 		r.topic(k.Topic).HeldEvents++
 		r.pending(k.Topic, 1, since)
 		// The head of a key comes first. Without a key there is nothing to block.
-		if k != last && k.Key != "" && relay.Held(held) == relay.HeldBlocked {
+		if k != last && k.Key != "" && storeapi.Held(held) == storeapi.HeldBlocked {
 			r.BlockedKeys++
 		}
 		last = k
@@ -196,9 +197,9 @@ func (re *reporter) countDead(ctx context.Context, tx transaction, r *report) er
 	return rows.Err()
 }
 
-var _ relay.Sizer = (*Store)(nil)
+var _ storeapi.Sizer = (*Store)(nil)
 
-// DiskBytes implements [relay.Sizer], by the pages in use of the whole file, those of the
+// DiskBytes implements [storeapi.Sizer], by the pages in use of the whole file, those of the
 // application too: SQLite knows the size of one table only by reading all of it.
 func (s *Store) DiskBytes(ctx context.Context) (n int64, err error) {
 	err = s.db.read(ctx, func(tx transaction) error { return tx.QueryRowContext(ctx, selectDiskBytes).Scan(&n) })

@@ -11,26 +11,27 @@ import (
 
 	sqlite3 "modernc.org/sqlite/lib"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/rules"
 	"github.com/postrider/postrider/store/internal/sqlscan"
 	"github.com/postrider/postrider/store/internal/written"
 )
 
-// Resolve implements [relay.Resolver]. The operator's queries have connections of
+// Resolve implements [storeapi.Resolver]. The operator's queries have connections of
 // their own, which can only read, and are not tried again here: a row that was
 // passed on cannot be taken back.
-func (s *Store) Resolve(ctx context.Context, query string, ids []relay.RowID, row func(relay.RowID, []byte) error) (string, error) {
+func (s *Store) Resolve(ctx context.Context, query string, ids []storeapi.RowID, row func(storeapi.RowID, []byte) error) (string, error) {
 	list := intList(rules.Integers(ids))
 	return writtenOutbox(ctx, s.db, list).Resolve(query, row, func(query string, row written.Row) (string, error) {
 		return s.resolve(ctx, query, list, func(id any, payload []byte) error {
 			n, ok := id.(int64)
 			if !ok {
-				return relay.Hint(errors.New("its first column is no id"), "select the id first: an integer")
+				return errclass.Hint(errors.New("its first column is no id"), "select the id first: an integer")
 			}
-			return row(relay.IntID(n), payload)
+			return row(storeapi.IntID(n), payload)
 		})
 	})
 }
@@ -65,7 +66,7 @@ func writtenOutbox(ctx context.Context, db *client, ids string) written.Outbox {
 
 // ResolveUUIDs is Resolve for a table beside ours whose ids are uuids, as texts. The
 // query is given each in all four spellings, with hyphens and without, in either case.
-func (s *Store) ResolveUUIDs(ctx context.Context, query string, ids []relay.RowID, row func(relay.RowID, []byte) error) (string, error) {
+func (s *Store) ResolveUUIDs(ctx context.Context, query string, ids []storeapi.RowID, row func(storeapi.RowID, []byte) error) (string, error) {
 	list := rules.UUIDTexts(ids)
 	all, err := json.Marshal(list)
 	if err != nil {
@@ -75,9 +76,9 @@ func (s *Store) ResolveUUIDs(ctx context.Context, query string, ids []relay.RowI
 		text, _ := id.(string)
 		b, err := hex.DecodeString(strings.ReplaceAll(text, "-", ""))
 		if err != nil || len(b) != 16 {
-			return relay.Hint(errors.New("its first column is no id"), "select the id first: a uuid")
+			return errclass.Hint(errors.New("its first column is no id"), "select the id first: a uuid")
 		}
-		return row(relay.RowID{Hi: binary.BigEndian.Uint64(b), Lo: binary.BigEndian.Uint64(b[8:])}, payload)
+		return row(storeapi.RowID{Hi: binary.BigEndian.Uint64(b), Lo: binary.BigEndian.Uint64(b[8:])}, payload)
 	})
 }
 
@@ -110,7 +111,7 @@ func answers(ctx context.Context, tx transaction, query, ids string, row func(id
 	}
 	defer rows.Close() //nolint:errcheck // Err tells
 	if columns, err := rows.Columns(); err == nil && len(columns) != 2 {
-		return relay.Hint(fmt.Errorf("it returns %d columns", len(columns)), "select two: id and payload")
+		return errclass.Hint(fmt.Errorf("it returns %d columns", len(columns)), "select two: id and payload")
 	}
 	for rows.Next() {
 		var id, value any
@@ -118,7 +119,7 @@ func answers(ctx context.Context, tx transaction, query, ids string, row func(id
 			return err
 		}
 		if id == nil {
-			return relay.Hint(errors.New("it returned a row without an id"), "let an outer join begin with the outbox")
+			return errclass.Hint(errors.New("it returned a row without an id"), "let an outer join begin with the outbox")
 		}
 		var payload []byte
 		switch v := value.(type) {
@@ -128,7 +129,7 @@ func answers(ctx context.Context, tx transaction, query, ids string, row func(id
 		case []byte:
 			payload = append([]byte{}, v...) // an empty one is not NULL
 		default:
-			return relay.Hint(errors.New("its second column is no payload"), "cast it to TEXT or BLOB")
+			return errclass.Hint(errors.New("its second column is no payload"), "cast it to TEXT or BLOB")
 		}
 		if err := row(id, payload); err != nil {
 			return err
@@ -140,13 +141,13 @@ func answers(ctx context.Context, tx transaction, query, ids string, row func(id
 // explainQuery says what to do about a query that failed.
 func explainQuery(err error) error {
 	if errorCode(err) == sqlite3.SQLITE_ERROR {
-		return relay.Misconfigured(err)
+		return errclass.Misconfigured(err)
 	}
 	if errorCode(err)&0xff == sqlite3.SQLITE_READONLY {
-		return relay.Hint(err, "the query may only read")
+		return errclass.Hint(err, "the query may only read")
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errorCode(err)&0xff == sqlite3.SQLITE_INTERRUPT {
-		return relay.Hint(err, "make the query faster, or raise relay.publish_timeout: it has half of that")
+		return errclass.Hint(err, "make the query faster, or raise relay.publish_timeout: it has half of that")
 	}
 	return err
 }

@@ -7,16 +7,16 @@ import (
 	"database/sql"
 	"strconv"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // scanRow reads the columns of the constant row, and those behind it.
-func scanRow(ctx context.Context, rows *sql.Rows, behind ...any) (relay.Row, error) {
+func scanRow(ctx context.Context, rows *sql.Rows, behind ...any) (storeapi.Row, error) {
 	var (
-		r                                   relay.Row
+		r                                   storeapi.Row
 		id                                  int64
 		event                               string
 		tombstone                           bool
@@ -28,9 +28,9 @@ func scanRow(ctx context.Context, rows *sql.Rows, behind ...any) (relay.Row, err
 		&tombstone, &r.Payload, &r.ContentType, &headers, &created, &queued, &available, &r.Attempts, &r.LastError, &largest,
 	}, behind...)...)
 	if err != nil {
-		return relay.Row{}, err
+		return storeapi.Row{}, err
 	}
-	r.ID, r.Digest = relay.IntID(id), branches.Digest(r.Topic)
+	r.ID, r.Digest = storeapi.IntID(id), branches.Digest(r.Topic)
 	var isUUID bool
 	if r.EventID, isUUID = parseID(event); !isUUID {
 		r.Identity = event
@@ -38,7 +38,7 @@ func scanRow(ctx context.Context, rows *sql.Rows, behind ...any) (relay.Row, err
 	if r.Payload == nil && !tombstone {
 		r.Payload = []byte{} // the driver makes no difference between empty and NULL
 	}
-	if !limits.Unload(&r, largest, relay.LimitsOf(ctx).RowBytes) {
+	if !limits.Unload(&r, largest, storeapi.LimitsOf(ctx).RowBytes) {
 		r.Headers, r.Flaw = limits.Headers(headers.V, limits.NullAsWord)
 	}
 	r.Created, r.Queued = fromMillis(created), fromMillis(queued)
@@ -59,7 +59,7 @@ func parseID(text string) (id outbox.ID, isUUID bool) {
 	return outbox.ID(sum[:len(id)]), false
 }
 
-func byTopic(a, b relay.Row) int { return cmp.Compare(a.Topic, b.Topic) }
+func byTopic(a, b storeapi.Row) int { return cmp.Compare(a.Topic, b.Topic) }
 
 // intList is a JSON array of ids, for json_each.
 func intList(ids []int64) string {

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestS22_HotStatementsNeitherScanNorSort(t *testing.T) {
@@ -41,11 +41,11 @@ func TestS51_OutboxesOfOneFileAreApart(t *testing.T) {
 	insert(t, db, "t", "k", "a")
 	mustExec(t, db, names.Expand(outbox.SQLite, `INSERT INTO {{outbox}} (topic, key, payload) VALUES ('t', 'k', 'b')`))
 	for want, s := range map[string]*Store{"a": openStore(t, file), "b": openStore(t, file, func(c *Config) { c.Names = names })} {
-		if lanes, err := s.Claim(t.Context(), join(t, s, want), relay.AllLanes); err != nil || lanes != relay.AllLanes {
+		if lanes, err := s.Claim(t.Context(), join(t, s, want), storeapi.AllLanes); err != nil || lanes != storeapi.AllLanes {
 			t.Errorf("%s: %d lanes, %v", want, lanes.Len(), err)
 		}
-		rows := fetch(t, s, relay.FetchQuery{}).Rows
+		rows := fetch(t, s, storeapi.FetchQuery{}).Rows
 		equal(t, "events", payloads(rows), []string{want})
-		settle(t, s, relay.Settlement{Delivered: refs(rows)})
+		settle(t, s, storeapi.Settlement{Delivered: refs(rows)})
 	}
 }

@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/limits"
 )
@@ -40,16 +41,16 @@ type errHistory struct{ error }
 
 func (e errHistory) Unwrap() error { return e.error }
 
-// Settle implements [relay.Store]. Where the lease of st.Fence is lost, the
+// Settle implements [storeapi.Store]. Where the lease of st.Fence is lost, the
 // dead letters are left as they are and count as missed; the rest is settled.
-func (s *Store) Settle(ctx context.Context, st relay.Settlement) (relay.Settled, error) {
+func (s *Store) Settle(ctx context.Context, st storeapi.Settlement) (storeapi.Settled, error) {
 	if len(st.Delivered)+len(st.Marks)+len(st.Dead) == 0 {
-		return relay.Settled{}, nil
+		return storeapi.Settled{}, nil
 	}
-	out, err := s.settler.settle(ctx, st, func(context.Context, transaction) (relay.Settlement, error) { return st, nil })
+	out, err := s.settler.settle(ctx, st, func(context.Context, transaction) (storeapi.Settlement, error) { return st, nil })
 	if isFull(err) && len(st.Marks)+len(st.Dead) == 0 {
 		if s.db.cfg.Retention != NoRetention {
-			out.History = fmt.Errorf("%w: %w", relay.ErrNoHistory, err)
+			out.History = fmt.Errorf("%w: %w", errclass.ErrNoHistory, err)
 		}
 		out.Missed, err = s.settler.deleteInParts(ctx, st.Delivered)
 	}
@@ -57,9 +58,9 @@ func (s *Store) Settle(ctx context.Context, st relay.Settlement) (relay.Settled,
 }
 
 // settle calls only inside the transaction and settles its result, which must be a subset of st.
-func (se *settler) settle(ctx context.Context, st relay.Settlement, only func(context.Context, transaction) (relay.Settlement, error)) (relay.Settled, error) {
+func (se *settler) settle(ctx context.Context, st storeapi.Settlement, only func(context.Context, transaction) (storeapi.Settlement, error)) (storeapi.Settled, error) {
 	durable := se.db.cfg.DurableSettle || len(st.Marks)+len(st.Dead) > 0
-	var out relay.Settled
+	var out storeapi.Settled
 	try := func(history bool) error {
 		return se.db.write(ctx, durable, func(tx transaction) error {
 			st, err := only(ctx, tx)
@@ -82,10 +83,10 @@ func (se *settler) settle(ctx context.Context, st relay.Settlement, only func(co
 		err = try(false)
 	}
 	if err != nil {
-		return relay.Settled{}, err
+		return storeapi.Settled{}, err
 	}
 	if isHistory {
-		out.History = fmt.Errorf("%w: %w", relay.ErrNoHistory, failed.error)
+		out.History = fmt.Errorf("%w: %w", errclass.ErrNoHistory, failed.error)
 	}
 	return out, nil
 }
@@ -100,7 +101,7 @@ func (se *settler) recordGap(ctx context.Context, tx transaction) error {
 }
 
 // settleIn settles inside the caller's transaction.
-func (se *settler) settleIn(ctx context.Context, tx transaction, st relay.Settlement, history bool) (out relay.Settled, err error) {
+func (se *settler) settleIn(ctx context.Context, tx transaction, st storeapi.Settlement, history bool) (out storeapi.Settled, err error) {
 	found, err := se.find(ctx, tx, st)
 	if err != nil {
 		return out, err
@@ -109,7 +110,7 @@ func (se *settler) settleIn(ctx context.Context, tx transaction, st relay.Settle
 	if err := se.deliver(ctx, tx, delivered, history, ""); err != nil {
 		return out, err
 	}
-	if err := se.deliver(ctx, tx, dropped, history, relay.DroppedNote); err != nil {
+	if err := se.deliver(ctx, tx, dropped, history, storeapi.DroppedNote); err != nil {
 		return out, err
 	}
 	buried, err := se.deadLetter(ctx, tx, st, found)
@@ -131,13 +132,13 @@ type current struct {
 
 type rowsFound map[int64]current
 
-func (f rowsFound) has(ref relay.Ref) bool {
+func (f rowsFound) has(ref storeapi.Ref) bool {
 	c, ok := f[ref.ID.Int()]
 	return ok && c.event == ref.EventID && c.generation == ref.Generation && (ref.Digest == 0 || ref.Digest == branches.Digest(c.topic))
 }
 
 // take is has for a row that leaves the outbox: it is there once.
-func (f rowsFound) take(ref relay.Ref) bool {
+func (f rowsFound) take(ref storeapi.Ref) bool {
 	ok := f.has(ref)
 	if ok {
 		delete(f, ref.ID.Int())
@@ -146,7 +147,7 @@ func (f rowsFound) take(ref relay.Ref) bool {
 }
 
 // takeAll returns the ids of the rows that it could take.
-func (f rowsFound) takeAll(refs []relay.Ref) []int64 {
+func (f rowsFound) takeAll(refs []storeapi.Ref) []int64 {
 	ids := make([]int64, 0, len(refs))
 	for _, ref := range refs {
 		if f.take(ref) {
@@ -156,7 +157,7 @@ func (f rowsFound) takeAll(refs []relay.Ref) []int64 {
 	return ids
 }
 
-func (se *settler) find(ctx context.Context, tx transaction, st relay.Settlement) (rowsFound, error) {
+func (se *settler) find(ctx context.Context, tx transaction, st storeapi.Settlement) (rowsFound, error) {
 	ids := make([]int64, 0, len(st.Delivered)+len(st.Marks)+len(st.Dead))
 	for _, ref := range st.Delivered {
 		ids = append(ids, ref.ID.Int())
@@ -201,7 +202,7 @@ func (se *settler) keepHistory(ctx context.Context, tx transaction, ids, note st
 	return err
 }
 
-func (se *settler) mark(ctx context.Context, tx transaction, marks []relay.Mark, found rowsFound) (done int, err error) {
+func (se *settler) mark(ctx context.Context, tx transaction, marks []storeapi.Mark, found rowsFound) (done int, err error) {
 	tx, release := prepareOnce(tx)
 	defer release()
 	run := func(query string, args ...any) error {
@@ -215,7 +216,7 @@ func (se *settler) mark(ctx context.Context, tx transaction, marks []relay.Mark,
 		done++
 		id, held := m.ID.Int(), string(m.Held)
 		var after any // NULL
-		if m.Held == relay.HeldRetry {
+		if m.Held == storeapi.HeldRetry {
 			after = ceilMillis(m.After)
 		}
 		switch {
@@ -223,13 +224,13 @@ func (se *settler) mark(ctx context.Context, tx transaction, marks []relay.Mark,
 		case found[id].size > limits.Rewritable(ctx):
 			err = se.large.park(ctx, tx, id, found[id], m.Error)
 		case m.Held == "":
-			err = run(updateTried, id, m.Attempts, nullable(relay.CleanText(m.Error, maxError)))
-		case m.Keep && m.Held == relay.HeldBehind:
+			err = run(updateTried, id, m.Attempts, nullable(errclass.CleanText(m.Error, maxError)))
+		case m.Keep && m.Held == storeapi.HeldBehind:
 			err = run(updateBehind, id, held, after)
 		case m.Keep:
 			err = run(updateHeld, id, held, after)
 		default:
-			err = run(updateMark, id, held, after, m.Attempts, nullable(relay.CleanText(m.Error, maxError)))
+			err = run(updateMark, id, held, after, m.Attempts, nullable(errclass.CleanText(m.Error, maxError)))
 		}
 		if err != nil {
 			return 0, err
@@ -240,7 +241,7 @@ func (se *settler) mark(ctx context.Context, tx transaction, marks []relay.Mark,
 
 // deadLetter moves rows to the dead letters, unless the relay has lost its lease: those
 // rows may be in flight in the relay that took over.
-func (se *settler) deadLetter(ctx context.Context, tx transaction, st relay.Settlement, found rowsFound) (done int, err error) {
+func (se *settler) deadLetter(ctx context.Context, tx transaction, st storeapi.Settlement, found rowsFound) (done int, err error) {
 	if len(st.Dead) == 0 {
 		return 0, nil
 	}
@@ -262,7 +263,7 @@ func (se *settler) deadLetter(ctx context.Context, tx transaction, st relay.Sett
 			continue
 		}
 		done++
-		if _, err := insert.ExecContext(ctx, d.ID.Int(), d.Attempts, d.Class, relay.CleanText(d.Cause, maxError)); err != nil {
+		if _, err := insert.ExecContext(ctx, d.ID.Int(), d.Attempts, d.Class, errclass.CleanText(d.Cause, maxError)); err != nil {
 			return 0, err
 		}
 		if _, err := remove.ExecContext(ctx, d.ID.Int()); err != nil {

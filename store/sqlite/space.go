@@ -9,7 +9,8 @@ import (
 
 	sqlite3 "modernc.org/sqlite/lib"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // # A full disk
@@ -65,7 +66,7 @@ func (db *client) wasFull() bool {
 	return at != nil && time.Since(*at) < 10*time.Second
 }
 
-var errWasFull = relay.Trouble(errors.New("the disk is full"), "database: no space left")
+var errWasFull = errclass.Trouble(errors.New("the disk is full"), "database: no space left")
 
 // checkpoint waits for nobody. The next write shows whether it has helped.
 func (db *client) checkpoint(ctx context.Context, p *pool) {
@@ -78,10 +79,10 @@ func (db *client) checkpoint(ctx context.Context, p *pool) {
 
 // deleteInParts records deliveries without their history, which could use up the room that the
 // checkpoint needs. Each part that does not fit is halved.
-func (se *settler) deleteInParts(ctx context.Context, rows []relay.Ref) (missed int, _ error) {
+func (se *settler) deleteInParts(ctx context.Context, rows []storeapi.Ref) (missed int, _ error) {
 	for size := min(len(rows), 100); len(rows) > 0; {
-		part := relay.Settlement{Delivered: slices.Clip(rows[:min(size, len(rows))])}
-		var out relay.Settled
+		part := storeapi.Settlement{Delivered: slices.Clip(rows[:min(size, len(rows))])}
+		var out storeapi.Settled
 		err := se.db.write(ctx, se.db.cfg.DurableSettle, func(tx transaction) (err error) {
 			out, err = se.settleIn(ctx, tx, part, false)
 			if err != nil || se.db.cfg.Retention == NoRetention {

@@ -7,12 +7,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // onFullDisk runs a test on a backlog whose disk has room for the log of its settlements, but not for a
 // checkpoint after the log has grown. The test fails if the store adds a page to the database.
-func onFullDisk(t *testing.T, test func(t *testing.T, s *Store, db *sql.DB, rows []relay.Row)) {
+func onFullDisk(t *testing.T, test func(t *testing.T, s *Store, db *sql.DB, rows []storeapi.Row)) {
 	t.Parallel()
 	for _, connections := range []string{"own", "borrowed"} {
 		t.Run(connections, func(t *testing.T) {
@@ -27,7 +28,7 @@ func onFullDisk(t *testing.T, test func(t *testing.T, s *Store, db *sql.DB, rows
 			mustExec(t, db, "PRAGMA wal_checkpoint(FULL)")
 			s.db.freeSpace = func(string) (uint64, bool) { return 1 << 20, true }
 			before := count(t, db, "PRAGMA page_count")
-			test(t, s, db, fetch(t, s, relay.FetchQuery{}).Rows)
+			test(t, s, db, fetch(t, s, storeapi.FetchQuery{}).Rows)
 			if after := count(t, db, "PRAGMA page_count"); after > before {
 				t.Errorf("the database has grown from %d to %d pages", before, after)
 			}
@@ -36,8 +37,8 @@ func onFullDisk(t *testing.T, test func(t *testing.T, s *Store, db *sql.DB, rows
 }
 
 func TestFullDisk_DeliveriesLeaveAGapInsteadOfNewPages(t *testing.T) {
-	onFullDisk(t, func(t *testing.T, s *Store, db *sql.DB, rows []relay.Row) {
-		if out := settle(t, s, relay.Settlement{Delivered: refs(rows)}); !errors.Is(out.History, relay.ErrNoHistory) {
+	onFullDisk(t, func(t *testing.T, s *Store, db *sql.DB, rows []storeapi.Row) {
+		if out := settle(t, s, storeapi.Settlement{Delivered: refs(rows)}); !errors.Is(out.History, errclass.ErrNoHistory) {
 			t.Errorf("history: %v", out.History)
 		}
 		if left := count(t, db, "SELECT count(*) FROM outbox"); left != 0 {
@@ -47,15 +48,15 @@ func TestFullDisk_DeliveriesLeaveAGapInsteadOfNewPages(t *testing.T) {
 }
 
 func TestFullDisk_DeadLettersWaitForFreedPages(t *testing.T) {
-	onFullDisk(t, func(t *testing.T, s *Store, db *sql.DB, rows []relay.Row) {
-		var failed relay.Settlement
+	onFullDisk(t, func(t *testing.T, s *Store, db *sql.DB, rows []storeapi.Row) {
+		var failed storeapi.Settlement
 		for _, row := range rows[:10] {
-			failed.Dead = append(failed.Dead, relay.Death{Ref: row.Ref, Attempts: 1, Class: "rejected"})
+			failed.Dead = append(failed.Dead, storeapi.Death{Ref: row.Ref, Attempts: 1, Class: "rejected"})
 		}
-		if _, err := s.Settle(t.Context(), failed); relay.TroubleOf(err) != "database: no space left" {
+		if _, err := s.Settle(t.Context(), failed); errclass.TroubleOf(err) != "database: no space left" {
 			t.Fatalf("dead letters without room: %v", err)
 		}
-		settle(t, s, relay.Settlement{Delivered: refs(rows[10:])})
+		settle(t, s, storeapi.Settlement{Delivered: refs(rows[10:])})
 		settle(t, s, failed)
 		if dead := count(t, db, "SELECT count(*) FROM outbox_dead"); dead != 10 {
 			t.Errorf("%d dead letters", dead)

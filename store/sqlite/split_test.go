@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/branches"
 )
 
@@ -14,9 +14,9 @@ func TestSplit_RefusesARowWhoseCopyATriggerSkips(t *testing.T) {
 	mustExec(t, db, `CREATE TRIGGER sift BEFORE INSERT ON outbox WHEN new.key = 'skipped' AND new.topic LIKE '%b' BEGIN SELECT RAISE(IGNORE); END`)
 	insert(t, db, "t", "skipped", "1")
 	insert(t, db, "t", "k", "2")
-	split := relay.Split{Topic: "t", Branches: []string{"a", "b"}}
-	for _, r := range fetch(t, s, relay.FetchQuery{}).Rows {
-		split.Rows = append(split.Rows, relay.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
+	split := storeapi.Split{Topic: "t", Branches: []string{"a", "b"}}
+	for _, r := range fetch(t, s, storeapi.FetchQuery{}).Rows {
+		split.Rows = append(split.Rows, storeapi.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
 	}
 	if _, err := s.SetBranches(t.Context(), "t", split.Branches); err != nil {
 		t.Fatal(err)
@@ -24,7 +24,7 @@ func TestSplit_RefusesARowWhoseCopyATriggerSkips(t *testing.T) {
 	if refused, err := s.Split(t.Context(), split); err != nil || len(refused) != 2 || !errors.Is(refused[0], branches.ErrSuppressed) || refused[1] != nil {
 		t.Errorf("refused %v, %v", refused, err)
 	}
-	f := fetch(t, s, relay.FetchQuery{})
+	f := fetch(t, s, storeapi.FetchQuery{})
 	equal(t, "rows", payloads(f.Rows), []string{"1", "2", "2"})
 	if len(f.Paused) != 1 {
 		t.Errorf("a fetch lists more than the record: %v", f.Paused)

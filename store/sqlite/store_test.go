@@ -12,7 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestS01_LowerIDCommitsLater(t *testing.T) {
@@ -55,7 +57,7 @@ func TestS01_LowerIDCommitsLater(t *testing.T) {
 			done = true
 		default:
 		}
-		f := fetch(t, s, relay.FetchQuery{})
+		f := fetch(t, s, storeapi.FetchQuery{})
 		for _, r := range f.Rows {
 			if r.ID.Int() <= last[r.Key.Key] {
 				t.Errorf("key %s: %d after %d", r.Key.Key, r.ID.Int(), last[r.Key.Key])
@@ -63,7 +65,7 @@ func TestS01_LowerIDCommitsLater(t *testing.T) {
 			last[r.Key.Key] = r.ID.Int()
 		}
 		received += len(f.Rows)
-		settle(t, s, relay.Settlement{Delivered: refs(f.Rows)})
+		settle(t, s, storeapi.Settlement{Delivered: refs(f.Rows)})
 		if done && len(f.Rows) == 0 {
 			break
 		}
@@ -82,22 +84,22 @@ func TestS27_OneRowsDataStopsNobody(t *testing.T) {
 	mustExec(t, db, `UPDATE outbox SET attempts = ?, generation = ? WHERE key = '7'`, int64(math.MaxInt64), int64(math.MaxInt64))
 	mustExec(t, db, `UPDATE outbox SET attempts = 1e300, schema_version = 'many' WHERE key = '8'`)
 	mustExec(t, db, `UPDATE outbox SET type = x'ff00', last_error = x'00', content_type = 7 WHERE key = '9'`)
-	f := fetch(t, s, relay.FetchQuery{})
+	f := fetch(t, s, storeapi.FetchQuery{})
 	if len(f.Rows) != 100 {
 		t.Fatalf("fetched %d of 100", len(f.Rows))
 	}
-	var marks []relay.Mark
+	var marks []storeapi.Mark
 	for _, r := range f.Rows {
-		marks = append(marks, relay.Mark{Ref: r.Ref, Held: relay.HeldRetry, Attempts: r.Attempts, Error: "\x00\xff"})
+		marks = append(marks, storeapi.Mark{Ref: r.Ref, Held: storeapi.HeldRetry, Attempts: r.Attempts, Error: "\x00\xff"})
 	}
 	marks[0].Error = strings.Repeat("x", 1<<20)
-	if out := settle(t, s, relay.Settlement{Marks: marks}); out.Missed != 0 {
+	if out := settle(t, s, storeapi.Settlement{Marks: marks}); out.Missed != 0 {
 		t.Errorf("%d of 100 not marked", out.Missed)
 	}
 	if _, err := s.Report(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if out := settle(t, s, relay.Settlement{Delivered: refs(f.Rows)}); out.Missed != 0 {
+	if out := settle(t, s, storeapi.Settlement{Delivered: refs(f.Rows)}); out.Missed != 0 {
 		t.Errorf("%d of 100 not settled", out.Missed)
 	}
 }
@@ -117,7 +119,7 @@ func TestS65_S67_BytesArriveAsWritten(t *testing.T) {
 		}
 	}
 	mustExec(t, db, `INSERT INTO outbox (topic, key, payload, headers) VALUES ('orders', 'k', NULL, '{"a":"\u00e9\n","n":5}')`)
-	f := fetch(t, s, relay.FetchQuery{})
+	f := fetch(t, s, storeapi.FetchQuery{})
 	if len(f.Rows) != len(want)+1 {
 		t.Fatalf("fetched %d rows", len(f.Rows))
 	}
@@ -131,7 +133,7 @@ func TestS65_S67_BytesArriveAsWritten(t *testing.T) {
 		t.Errorf("tombstone: %q %q", tombstone.Payload, tombstone.Headers)
 	}
 	// The same through the dead letters and the history.
-	settle(t, s, relay.Settlement{Dead: []relay.Death{{Ref: f.Rows[4].Ref, Class: "permanent", Cause: "no\x00\xff"}}, Delivered: refs(f.Rows[:4])})
+	settle(t, s, storeapi.Settlement{Dead: []storeapi.Death{{Ref: f.Rows[4].Ref, Class: "permanent", Cause: "no\x00\xff"}}, Delivered: refs(f.Rows[:4])})
 	if n := count(t, db, `SELECT count(*) FROM outbox_dead WHERE payload = ?`, []byte(want[4])); n != 1 {
 		t.Error("dead letter has another payload")
 	}
@@ -148,20 +150,20 @@ func TestFetch_TakesTurnsAndSkips(t *testing.T) {
 	}
 	insert(t, db, "b", "k", "b0", "b1")
 	insert(t, db, "c", "k", strings.Repeat("c", 10_000), "c1")
-	f := fetch(t, s, relay.FetchQuery{Rows: 10})
+	f := fetch(t, s, storeapi.FetchQuery{Rows: 10})
 	equal(t, "fair", payloads(f.Rows)[:8], []string{"a0", "a1", "a2", "a3", "a4", "a5", "b0", "b1"})
 	if !f.More || len(f.Rows) != 10 {
 		t.Errorf("%d rows, more %v", len(f.Rows), f.More)
 	}
-	f = fetch(t, s, relay.FetchQuery{Rows: 3, Without: []string{"b", "c"}, Skip: ids(f.Rows)})
+	f = fetch(t, s, storeapi.FetchQuery{Rows: 3, Without: []string{"b", "c"}, Skip: ids(f.Rows)})
 	equal(t, "skip", payloads(f.Rows), []string{"a6", "a7", "a8"})
-	f = fetch(t, s, relay.FetchQuery{Without: []string{"a", "c"}})
+	f = fetch(t, s, storeapi.FetchQuery{Without: []string{"a", "c"}})
 	equal(t, "without", payloads(f.Rows), []string{"b0", "b1"})
-	f = fetch(t, s, relay.FetchQuery{Without: []string{"a", "b"}, Bytes: 10})
+	f = fetch(t, s, storeapi.FetchQuery{Without: []string{"a", "b"}, Bytes: 10})
 	if len(f.Rows) != 1 || !f.More {
 		t.Errorf("a large row: %d rows, more %v", len(f.Rows), f.More)
 	}
-	f = fetch(t, s, relay.FetchQuery{Lanes: &relay.Lanes{}})
+	f = fetch(t, s, storeapi.FetchQuery{Lanes: &driver.Lanes{}})
 	if len(f.Rows) != 0 {
 		t.Error("rows without a lane")
 	}
@@ -175,7 +177,7 @@ func TestFetch_VisitsEveryOfManyTopics(t *testing.T) {
 		INSERT INTO outbox (topic, payload) SELECT 't' || i, 'x' FROM c`, topics)
 	seen := map[string]bool{}
 	for range 2 {
-		for _, r := range fetch(t, s, relay.FetchQuery{Rows: 1000}).Rows {
+		for _, r := range fetch(t, s, storeapi.FetchQuery{Rows: 1000}).Rows {
 			seen[r.Topic] = true
 		}
 	}
@@ -190,10 +192,10 @@ func TestFetch_ManyUnwantedTopicsHideNoOther(t *testing.T) {
 	const topics = 2*maxTopics + 345
 	mustExec(t, db, `WITH RECURSIVE c(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM c WHERE i < ?)
 		INSERT INTO outbox (topic, payload) SELECT 'customer.' || i, 'x' FROM c`, topics)
-	q := relay.FetchQuery{Rows: 100}
+	q := storeapi.FetchQuery{Rows: 100}
 	for i := int64(1); i <= topics; i++ {
 		if i%10 == 0 {
-			q.Skip = append(q.Skip, relay.IntID(i))
+			q.Skip = append(q.Skip, storeapi.IntID(i))
 		} else {
 			q.Without = append(q.Without, fmt.Sprint("customer.", i))
 		}
@@ -215,19 +217,19 @@ func TestClosedKeys(t *testing.T) {
 	insert(t, db, "orders", "k", "1", "2", "3")
 	insert(t, db, "orders", "other", "x")
 	insert(t, db, "orders", "", "free", "free2")
-	k := relay.Key{Topic: "orders", Key: "k"}
-	read := func(key relay.Key) relay.KeyRead {
+	k := storeapi.Key{Topic: "orders", Key: "k"}
+	read := func(key storeapi.Key) storeapi.KeyRead {
 		t.Helper()
-		out, err := s.ReadKeys(t.Context(), []relay.Key{key}, 10)
+		out, err := s.ReadKeys(t.Context(), []storeapi.Key{key}, 10)
 		must(t, err)
 		return out[0]
 	}
-	f := fetch(t, s, relay.FetchQuery{})
-	settle(t, s, relay.Settlement{Marks: []relay.Mark{
-		{Ref: f.Rows[0].Ref, Held: relay.HeldRetry, After: time.Hour, Attempts: 1, Error: "no"},
-		{Ref: f.Rows[4].Ref, Held: relay.HeldRetry, After: time.Hour, Attempts: 1},
+	f := fetch(t, s, storeapi.FetchQuery{})
+	settle(t, s, storeapi.Settlement{Marks: []storeapi.Mark{
+		{Ref: f.Rows[0].Ref, Held: storeapi.HeldRetry, After: time.Hour, Attempts: 1, Error: "no"},
+		{Ref: f.Rows[4].Ref, Held: storeapi.HeldRetry, After: time.Hour, Attempts: 1},
 	}})
-	f = fetch(t, s, relay.FetchQuery{})
+	f = fetch(t, s, storeapi.FetchQuery{})
 	equal(t, "open rows", payloads(f.Rows), []string{"x", "free2"})
 	if len(f.Closed) != 2 || f.Next <= 0 || f.Next > time.Hour {
 		t.Errorf("closed %d, next %v", len(f.Closed), f.Next)
@@ -236,46 +238,46 @@ func TestClosedKeys(t *testing.T) {
 		t.Errorf("waiting key: %+v", r)
 	}
 	// Only 3 is marked behind: 2 may be in flight elsewhere.
-	settle(t, s, relay.Settlement{Marks: []relay.Mark{{Ref: f.Closed[1].Ref, Held: relay.HeldBehind, Keep: true}}})
+	settle(t, s, storeapi.Settlement{Marks: []storeapi.Mark{{Ref: f.Closed[1].Ref, Held: storeapi.HeldBehind, Keep: true}}})
 	mustExec(t, db, `UPDATE outbox SET retry_at = 1 WHERE held = 'retry'`)
 	r := read(k)
 	equal(t, "up to the row that is not held", payloads(r.Rows), []string{"1"})
 	if !r.More || r.Rows[0].Attempts != 1 || r.Rows[0].LastError != "no" {
 		t.Errorf("%+v", r)
 	}
-	if r := read(relay.Key{Topic: "orders"}); len(r.Rows) != 1 {
+	if r := read(storeapi.Key{Topic: "orders"}); len(r.Rows) != 1 {
 		t.Errorf("without a key: %+v", r)
 	}
-	due := fetch(t, s, relay.FetchQuery{}).Due
-	equal(t, "due", due, []relay.Key{k, {Topic: "orders"}})
-	keys, next, err := s.HeldKeys(t.Context(), relay.Key{}, 1)
-	if err != nil || next != (relay.Key{Topic: "orders"}) {
+	due := fetch(t, s, storeapi.FetchQuery{}).Due
+	equal(t, "due", due, []storeapi.Key{k, {Topic: "orders"}})
+	keys, next, err := s.HeldKeys(t.Context(), storeapi.Key{}, 1)
+	if err != nil || next != (storeapi.Key{Topic: "orders"}) {
 		t.Fatal(keys, next, err)
 	}
-	equal(t, "held keys", keys, []relay.Key{{Topic: "orders"}})
+	equal(t, "held keys", keys, []storeapi.Key{{Topic: "orders"}})
 	keys, next, err = s.HeldKeys(t.Context(), next, 2)
-	if err != nil || next != (relay.Key{}) {
+	if err != nil || next != (storeapi.Key{}) {
 		t.Fatal(keys, next, err)
 	}
-	equal(t, "held keys", keys, []relay.Key{k})
+	equal(t, "held keys", keys, []storeapi.Key{k})
 
-	settle(t, s, relay.Settlement{Marks: []relay.Mark{
-		{Ref: f.Closed[0].Ref, Held: relay.HeldBehind, Keep: true},
-		{Ref: r.Rows[0].Ref, Held: relay.HeldBlocked, Attempts: 2},
+	settle(t, s, storeapi.Settlement{Marks: []storeapi.Mark{
+		{Ref: f.Closed[0].Ref, Held: storeapi.HeldBehind, Keep: true},
+		{Ref: r.Rows[0].Ref, Held: storeapi.HeldBlocked, Attempts: 2},
 	}})
 	if r := read(k); !r.Blocked || len(r.Rows) != 0 {
 		t.Errorf("blocked key: %+v", r)
 	}
-	if keys, _, _ := s.HeldKeys(t.Context(), relay.Key{}, 10); len(keys) != 1 {
+	if keys, _, _ := s.HeldKeys(t.Context(), storeapi.Key{}, 10); len(keys) != 1 {
 		t.Errorf("held keys: %v", keys)
 	}
 	report, err := s.Report(t.Context())
 	if err != nil || report.HeldEvents != 4 || report.BlockedKeys != 1 || report.PendingEvents != 6 || report.Estimated {
 		t.Errorf("%+v, %v", report, err)
 	}
-	settle(t, s, relay.Settlement{Dead: []relay.Death{{Ref: r.Rows[0].Ref, Attempts: 3, Class: "permanent", Cause: "no"}}})
+	settle(t, s, storeapi.Settlement{Dead: []storeapi.Death{{Ref: r.Rows[0].Ref, Attempts: 3, Class: "permanent", Cause: "no"}}})
 	equal(t, "after the head left", payloads(read(k).Rows), []string{"2", "3"})
-	settle(t, s, relay.Settlement{Delivered: refs(read(k).Rows)})
+	settle(t, s, storeapi.Settlement{Delivered: refs(read(k).Rows)})
 	if !read(k).Open {
 		t.Error("an empty key is not open")
 	}
@@ -286,9 +288,9 @@ func TestFetch_ARetryOfAClockThatWasSetBackIsDue(t *testing.T) {
 	s, db := newStore(t)
 	insert(t, db, "orders", "k", "1")
 	mustExec(t, db, `UPDATE outbox SET held = 'retry', retry_at = ?`, time.Now().Add(1000*time.Hour).UnixMilli())
-	k := relay.Key{Topic: "orders", Key: "k"}
-	equal(t, "due", fetch(t, s, relay.FetchQuery{}).Due, []relay.Key{k})
-	if out, err := s.ReadKeys(t.Context(), []relay.Key{k}, 1); err != nil || len(out[0].Rows) != 1 {
+	k := storeapi.Key{Topic: "orders", Key: "k"}
+	equal(t, "due", fetch(t, s, storeapi.FetchQuery{}).Due, []storeapi.Key{k})
+	if out, err := s.ReadKeys(t.Context(), []storeapi.Key{k}, 1); err != nil || len(out[0].Rows) != 1 {
 		t.Errorf("%+v, %v", out, err)
 	}
 }
@@ -297,19 +299,19 @@ func TestSettle_LeavesAloneWhatIsNotAsNamed(t *testing.T) {
 	t.Parallel()
 	s, db := newStore(t)
 	insert(t, db, "orders", "k", "1")
-	row := fetch(t, s, relay.FetchQuery{}).Rows[0]
+	row := fetch(t, s, storeapi.FetchQuery{}).Rows[0]
 	other, newer := row.Ref, row.Ref
 	other.EventID[0] ^= 1
 	newer.Generation++
-	out := settle(t, s, relay.Settlement{
-		Delivered: []relay.Ref{other, newer},
-		Marks:     []relay.Mark{{Ref: other, Held: relay.HeldBlocked}},
-		Dead:      []relay.Death{{Ref: newer}},
+	out := settle(t, s, storeapi.Settlement{
+		Delivered: []storeapi.Ref{other, newer},
+		Marks:     []storeapi.Mark{{Ref: other, Held: storeapi.HeldBlocked}},
+		Dead:      []storeapi.Death{{Ref: newer}},
 	})
 	if out.Missed != 4 || count(t, db, `SELECT count(*) FROM outbox WHERE held IS NULL`) != 1 {
 		t.Errorf("%+v", out)
 	}
-	if out := settle(t, s, relay.Settlement{Delivered: []relay.Ref{row.Ref, row.Ref}}); out.Missed != 1 {
+	if out := settle(t, s, storeapi.Settlement{Delivered: []storeapi.Ref{row.Ref, row.Ref}}); out.Missed != 1 {
 		t.Errorf("settled twice: %+v", out)
 	}
 }
@@ -319,8 +321,8 @@ func TestSettle_DeliversWithoutAHistory(t *testing.T) {
 	s, db := newStore(t)
 	insert(t, db, "orders", "k", "1")
 	mustExec(t, db, `CREATE TRIGGER full BEFORE INSERT ON outbox_delivered BEGIN SELECT raise(ABORT, 'full'); END`)
-	out := settle(t, s, relay.Settlement{Delivered: refs(fetch(t, s, relay.FetchQuery{}).Rows)})
-	if !errors.Is(out.History, relay.ErrNoHistory) || count(t, db, `SELECT count(*) FROM outbox`) != 0 {
+	out := settle(t, s, storeapi.Settlement{Delivered: refs(fetch(t, s, storeapi.FetchQuery{}).Rows)})
+	if !errors.Is(out.History, errclass.ErrNoHistory) || count(t, db, `SELECT count(*) FROM outbox`) != 0 {
 		t.Errorf("%+v", out)
 	}
 }
@@ -336,7 +338,7 @@ func TestHistory_HeadAndNone(t *testing.T) {
 	} {
 		s, db := newStore(t, c.change)
 		insert(t, db, "orders", "k", "1")
-		settle(t, s, relay.Settlement{Delivered: refs(fetch(t, s, relay.FetchQuery{}).Rows)})
+		settle(t, s, storeapi.Settlement{Delivered: refs(fetch(t, s, storeapi.FetchQuery{}).Rows)})
 		if n := count(t, db, `SELECT count(*) FROM outbox_delivered WHERE payload IS NULL`); n != c.want {
 			t.Errorf("%d rows of history, want %d", n, c.want)
 		}
@@ -347,12 +349,12 @@ func TestSettle_DeadLettersNeedTheLease(t *testing.T) {
 	t.Parallel()
 	s, db := newStore(t)
 	insert(t, db, "orders", "k", "1", "2")
-	rows := fetch(t, s, relay.FetchQuery{}).Rows
-	f, err := s.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "a"}})
+	rows := fetch(t, s, storeapi.FetchQuery{}).Rows
+	f, err := s.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "a"}})
 	must(t, err)
 	stale := f
 	stale.Epoch--
-	st := relay.Settlement{Fence: stale, Dead: []relay.Death{{Ref: rows[0].Ref}}, Delivered: refs(rows[1:])}
+	st := storeapi.Settlement{Fence: stale, Dead: []storeapi.Death{{Ref: rows[0].Ref}}, Delivered: refs(rows[1:])}
 	if out := settle(t, s, st); out.Missed != 1 {
 		t.Errorf("stale: %+v", out)
 	}

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 // CI selects the tests with servers by their names, so it would run a TestSuite a second time.
@@ -42,8 +42,8 @@ func BenchmarkSuite(b *testing.B) {
 func harness(t testing.TB, pragmas ...string) storetest.Harness {
 	name, db := newFile(t, pragmas...)
 	tables := storetest.SQL{DB: db, Dialect: outbox.SQLite}
-	open := func(change ...func(*Config)) func(testing.TB) relay.Store {
-		return func(t testing.TB) relay.Store {
+	open := func(change ...func(*Config)) func(testing.TB) storeapi.Store {
+		return func(t testing.TB) storeapi.Store {
 			return openStore(t, name, change...)
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/postrider/postrider/store/internal/branches"
 )
 
-// WaitingBranches implements relay.Splitter.
+// WaitingBranches implements storeapi.Splitter.
 func (s *Store) WaitingBranches(ctx context.Context, topic string) ([]string, error) {
 	var stored []string
 	above, below := branches.Range(topic)

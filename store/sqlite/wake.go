@@ -121,14 +121,14 @@ func (s *Store) Ring() { s.bell.ringAll() }
 // armFor is how long Arm arms the bell.
 const armFor = time.Second
 
-// Arm implements [relay.Waker]. It rings for what came since the last fetch
+// Arm implements [storeapi.Waker]. It rings for what came since the last fetch
 // that armed the bell or the last ring, so nothing falls between.
 func (s *Store) Arm(ctx context.Context) error {
 	s.bell.extend(armFor)
 	return ctx.Err()
 }
 
-// Listen implements [relay.Waker]. It has a connection of its own with the one
+// Listen implements [storeapi.Waker]. It has a connection of its own with the one
 // statement prepared: parsing it anew for each look would cost more than the
 // look. With Config.DB it borrows a connection for each look instead, and polls:
 // the log that it could watch disappears whenever the pool closes its last connection.

@@ -13,8 +13,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 const writerFile = "POSTRIDER_TEST_WAKE_FILE"
@@ -71,8 +74,8 @@ func TestListen_ACommitOfAnotherProcessRingsWithoutTheTimer(t *testing.T) {
 	listener.Go(func() { _ = s.Listen(t.Context(), func() { rung <- struct{}{} }) })
 	t.Cleanup(listener.Wait)
 	for range 3 {
-		settle(t, s, relay.Settlement{Delivered: refs(fetch(t, s, relay.FetchQuery{}).Rows)})
-		fetch(t, s, relay.FetchQuery{Arm: time.Hour})
+		settle(t, s, storeapi.Settlement{Delivered: refs(fetch(t, s, storeapi.FetchQuery{}).Rows)})
+		fetch(t, s, storeapi.FetchQuery{Arm: time.Hour})
 		commit()
 		select {
 		case <-rung:
@@ -87,11 +90,11 @@ func TestListen_ACommitOfAnotherProcessRingsWithoutTheTimer(t *testing.T) {
 func BenchmarkWake(b *testing.B) {
 	name, _ := newFile(b)
 	published := make(chan time.Time, 1)
-	broker := memory.NewBroker(memory.ServerConfig{Verdict: func(relay.Event) error { published <- time.Now(); return nil }})
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: openStore(b, name)}},
-		Brokers:   map[string]relay.Broker{"default": broker},
-		Routes:    []relay.Route{{Topic: "*"}},
+	broker := memory.NewBroker(memory.ServerConfig{Verdict: func(driver.Event) error { published <- time.Now(); return nil }})
+	r, err := relay.New(spec.Config{
+		Databases: []spec.Database{{Name: "db", Store: openStore(b, name)}},
+		Brokers:   map[string]driver.Broker{"default": broker},
+		Routes:    []spec.Route{{Topic: "*"}},
 	})
 	if err != nil {
 		b.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 func newHosts() []string { return []string{rand.Text(), rand.Text(), rand.Text()} }
@@ -65,10 +65,10 @@ func TestOutage(t *testing.T) {
 		othersServed bool
 		moves        int
 	}{
-		"any error":               {results: []error{failure, relay.ErrHeld}, moves: 33},
+		"any error":               {results: []error{failure, errclass.ErrHeld}, moves: 33},
 		"one destination of two":  {results: []error{failure}, othersServed: true, moves: 2},
 		"some events pass":        {results: []error{failure, nil}},
-		"the events are at fault": {results: []error{relay.Permanent(failure), relay.Rejected(failure), relay.ErrHeld}},
+		"the events are at fault": {results: []error{errclass.Permanent(failure), errclass.Rejected(failure), errclass.ErrHeld}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var o Outage

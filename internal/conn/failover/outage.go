@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 const (
@@ -70,6 +70,6 @@ func (o *Outage) failingSince(destination string, began time.Time) time.Time {
 
 // MayBeTheNode reports whether an event has failed, and not for a fault of its own.
 func MayBeTheNode(err error) bool {
-	ofTheEvent := relay.IsPermanent(err) || relay.IsRejected(err)
-	return err != nil && !ofTheEvent && !errors.Is(err, relay.ErrHeld)
+	ofTheEvent := errclass.IsPermanent(err) || errclass.IsRejected(err)
+	return err != nil && !ofTheEvent && !errors.Is(err, errclass.ErrHeld)
 }

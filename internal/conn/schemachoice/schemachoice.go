@@ -12,7 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // Default is the schema of an outbox for which none is named.
@@ -85,21 +86,21 @@ type Facts struct {
 }
 
 // Judge returns an error if events would go astray, and a warning if they may.
-func (c Choice) Judge(f Facts) ([]relay.Finding, error) {
+func (c Choice) Judge(f Facts) ([]driver.Finding, error) {
 	switch {
 	case f.Rival != "" && c.Delivers:
 		return nil, Shared(f.Home, f.Rival)
 	case f.Alternative != "" && f.Unused && c.Application != nil && c.Source != Named:
-		return nil, relay.Misconfigured(relay.Hint(
+		return nil, errclass.Misconfigured(errclass.Hint(
 			fmt.Errorf("the relay would read the outbox in schema %q, but the application's writers use the one in %q unless they name another", c.Schema, f.Alternative),
 			hint(c.Schema, f.Alternative)))
 	case f.Alternative != "":
-		return []relay.Finding{{
+		return []driver.Finding{{
 			Problem: fmt.Sprintf("this outbox is in schema %q, but writers may be using the one in %q", c.Schema, f.Alternative),
 			Hint:    hint(c.Schema, f.Alternative),
 		}}, nil
 	case f.Home != "" && f.Home != Default:
-		return []relay.Finding{{
+		return []driver.Finding{{
 			Problem: fmt.Sprintf("the current schema is %q, but no schema is named, so the outbox is in %q, where other applications may use it too", f.Home, Default),
 			Hint:    hint(f.Home, Default),
 		}}, nil
@@ -113,7 +114,7 @@ func Shared(home, rival string) error {
 	if own == Default {
 		own = rival
 	}
-	return relay.Misconfigured(relay.Hint(
+	return errclass.Misconfigured(errclass.Hint(
 		fmt.Errorf("the outbox in schema %q has a relay whose search_path selects %q, and this one's selects %q: two applications would get each other's events", Default, rival, home),
 		hint(own, Default)))
 }
@@ -125,4 +126,4 @@ func hint(one, other string) string {
 }
 
 // IsWarning reports whether a finding comes from [Choice.Judge].
-func IsWarning(f relay.Finding) bool { return strings.HasSuffix(f.Hint, settings) }
+func IsWarning(f driver.Finding) bool { return strings.HasSuffix(f.Hint, settings) }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // formerServer watches the outbox of a server that was left.
@@ -20,7 +20,7 @@ import (
 // still watched until it follows, because a clone of a cluster can pass for a member.
 type formerServer struct {
 	witness
-	told           relay.Switchover
+	told           driver.Switchover
 	moved, changed time.Time
 	held           int64 // the last count, if it was not reported
 	handedOver     bool
@@ -43,7 +43,7 @@ const (
 )
 
 func newFormerServer(from witness, to Server, look func(context.Context, string, Outbox) (sight, bool)) formerServer {
-	told := relay.Switchover{From: from.Name, To: to.Name}
+	told := driver.Switchover{From: from.Name, To: to.Name}
 	if from.Name == to.Name {
 		told.From, told.To = from.Name+" ("+from.ID+")", to.Name+" ("+to.ID+")"
 	}
@@ -54,7 +54,7 @@ func newFormerServer(from witness, to Server, look func(context.Context, string,
 }
 
 // announce describes the move, with the first count.
-func (f *formerServer) announce(ctx context.Context, o Outbox) relay.Switchover {
+func (f *formerServer) announce(ctx context.Context, o Outbox) driver.Switchover {
 	if o.Pending == "" {
 		f.close()
 	} else {
@@ -70,7 +70,7 @@ func (f *formerServer) announce(ctx context.Context, o Outbox) relay.Switchover 
 
 // recount returns news if the count has changed. The end of the old server is none, unless it
 // leaves a count that was held back.
-func (f *formerServer) recount(ctx context.Context, o Outbox) relay.Switchover {
+func (f *formerServer) recount(ctx context.Context, o Outbox) driver.Switchover {
 	if n := f.count(ctx, o); n >= 0 && n != f.told.Left {
 		f.told.Left, f.changed = n, time.Now()
 		return f.told
@@ -78,7 +78,7 @@ func (f *formerServer) recount(ctx context.Context, o Outbox) relay.Switchover {
 	if time.Since(f.changed) > watchFor {
 		f.close()
 	}
-	return relay.Switchover{}
+	return driver.Switchover{}
 }
 
 // count returns the events that are left, as far as they are to be reported, or -1 if the server

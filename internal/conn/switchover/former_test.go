@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func (s *server) Data(context.Context) (string, error)          { return s.data, nil }
@@ -38,7 +38,7 @@ func TestCheck_CountsOnlyWhatAFollowerHasBeyondItsCopies(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					if r.Switchover != (relay.Switchover{}) {
+					if r.Switchover != (driver.Switchover{}) {
 						most, last = max(most, r.Left), r.Left
 					}
 					time.Sleep(Interval)
@@ -61,11 +61,11 @@ func TestCheck_TellsARestartAtANewAddressByItsData(t *testing.T) {
 	for name, test := range map[string]struct {
 		data    string
 		oldDown bool
-		want    relay.Switchover
+		want    driver.Switchover
 	}{
-		"restart":  {"first", true, relay.Switchover{}},
-		"clone":    {"first", false, relay.Switchover{From: "pod1", To: "pod2", Moved: true}},
-		"failover": {"promoted", true, relay.Switchover{From: "pod1", To: "pod2", Moved: true, Left: -1}},
+		"restart":  {"first", true, driver.Switchover{}},
+		"clone":    {"first", false, driver.Switchover{From: "pod1", To: "pod2", Moved: true}},
+		"failover": {"promoted", true, driver.Switchover{From: "pod1", To: "pod2", Moved: true, Left: -1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			old, next := primary("pod1"), primary("pod2")

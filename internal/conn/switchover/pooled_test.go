@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // pooledClient has one connection, which it offers to its tracker when it gives it up.
@@ -23,7 +23,7 @@ func newPooledClient(t *testing.T, first *server) *pooledClient {
 	}, c)
 	c.point(first)
 	c.reconnect()
-	c.expect(t, relay.Switchover{}, first)
+	c.expect(t, driver.Switchover{}, first)
 	return c
 }
 
@@ -49,20 +49,20 @@ func TestPooled_CountsOnTheOldServerWithoutAProbeOfItsOwn(t *testing.T) {
 				blue, green := primary("blue"), primary("green")
 				c := newPooledClient(t, blue)
 				c.ResetAll() // a false alarm
-				if c.expect(t, relay.Switchover{}, blue); blue.probes.Load() != 0 {
+				if c.expect(t, driver.Switchover{}, blue); blue.probes.Load() != 0 {
 					t.Errorf("%d probes stay open", blue.probes.Load())
 				}
 				if blue.pending = 3; readOnlyFirst {
 					blue.Writable = false
 					c.ResetAll()
-					c.expect(t, relay.Switchover{}, blue)
+					c.expect(t, driver.Switchover{}, blue)
 				}
 				if c.point(green); readOnlyFirst {
 					c.ResetAll()
 				}
-				c.expect(t, relay.Switchover{From: "blue", To: "green", Moved: true, Left: 3}, green)
+				c.expect(t, driver.Switchover{From: "blue", To: "green", Moved: true, Left: 3}, green)
 				blue.pending = 1
-				if c.expect(t, relay.Switchover{From: "blue", To: "green", Left: 1}, green); blue.probes.Load() != 1 || green.probes.Load() != 0 {
+				if c.expect(t, driver.Switchover{From: "blue", To: "green", Left: 1}, green); blue.probes.Load() != 1 || green.probes.Load() != 0 {
 					t.Errorf("%d connections to the old server and %d probes of the new one", blue.probes.Load(), green.probes.Load())
 				}
 				c.ResetAll()

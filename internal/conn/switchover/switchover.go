@@ -31,7 +31,7 @@ import (
 
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // Server is what a connection has reached.
@@ -210,7 +210,7 @@ func (t *Tracker) schedule() {
 
 // Result is the outcome of a check.
 type Result struct {
-	relay.Switchover
+	driver.Switchover
 	// Reached is the server of the probe.
 	Reached Server
 	// Sole says that it is writable, and that no connection to another server remains.
@@ -387,7 +387,7 @@ func (t *Tracker) confirm(ctx context.Context, id string, others map[string]bool
 }
 
 // leave ends the stray connections, and describes the move unless it was only a restart or an election.
-func (t *Tracker) leave(ctx context.Context, to Server, strays []*Link, others map[string]bool, o Outbox) (news relay.Switchover) {
+func (t *Tracker) leave(ctx context.Context, to Server, strays []*Link, others map[string]bool, o Outbox) (news driver.Switchover) {
 	for id := range others {
 		t.departures[id] = departure{t.departures[id].times + 1, time.Now()}
 	}

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 type server struct {
@@ -52,7 +52,7 @@ func newClient(t *testing.T, first *server) *client {
 	})
 	c.point(first)
 	c.connect()
-	c.expect(t, relay.Switchover{}, first)
+	c.expect(t, driver.Switchover{}, first)
 	return c
 }
 
@@ -63,7 +63,7 @@ func (c *client) connect() {
 	c.Add(Link{Server: c.on.Server, End: func() { c.reconnects++; c.connect() }})
 }
 
-func (c *client) expect(t *testing.T, want relay.Switchover, on *server) {
+func (c *client) expect(t *testing.T, want driver.Switchover, on *server) {
 	t.Helper()
 	if r, err := c.Check(t.Context(), "outbox"); err != nil || r.Switchover != want || c.on != on {
 		t.Fatalf("%+v (%v) on %s, want %+v on %s", r.Switchover, err, c.on.ID, want, on.ID)
@@ -76,18 +76,18 @@ func TestCheck_FollowsAMoveAndWatchesTheOldServer(t *testing.T) {
 		c := newClient(t, blue)
 		blue.pending, green.Writable = 3, false
 		c.point(green)
-		c.expect(t, relay.Switchover{}, blue)
+		c.expect(t, driver.Switchover{}, blue)
 		green.Writable = true
-		c.expect(t, relay.Switchover{From: "blue", To: "green", Moved: true, Left: 3}, green)
-		c.expect(t, relay.Switchover{}, green)
+		c.expect(t, driver.Switchover{From: "blue", To: "green", Moved: true, Left: 3}, green)
+		c.expect(t, driver.Switchover{}, green)
 		blue.pending = 0
-		c.expect(t, relay.Switchover{From: "blue", To: "green"}, green)
+		c.expect(t, driver.Switchover{From: "blue", To: "green"}, green)
 		time.Sleep(10 * watchFor)
-		if c.expect(t, relay.Switchover{}, green); blue.probes.Load() != 0 {
+		if c.expect(t, driver.Switchover{}, green); blue.probes.Load() != 0 {
 			t.Error("the old server is still watched")
 		}
 		c.point(blue)
-		c.expect(t, relay.Switchover{From: "green", To: "blue", Moved: true}, blue)
+		c.expect(t, driver.Switchover{From: "green", To: "blue", Moved: true}, blue)
 		if c.Close(); blue.probes.Load() != 0 || green.probes.Load() != 0 {
 			t.Error("connections are open after Close")
 		}
@@ -126,11 +126,11 @@ func TestCheck_TellsARestartFromACloneAndAFailover(t *testing.T) {
 	for name, test := range map[string]struct {
 		newName string
 		oldDown bool
-		want    relay.Switchover
+		want    driver.Switchover
 	}{
-		"restart":  {"db", true, relay.Switchover{}},
-		"clone":    {"db", false, relay.Switchover{From: "db (db1)", To: "db (2)", Moved: true}},
-		"failover": {"other", true, relay.Switchover{From: "db", To: "other", Moved: true, Left: -1}},
+		"restart":  {"db", true, driver.Switchover{}},
+		"clone":    {"db", false, driver.Switchover{From: "db (db1)", To: "db (2)", Moved: true}},
+		"failover": {"other", true, driver.Switchover{From: "db", To: "other", Moved: true, Left: -1}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			old, next := primary("db"), primary(test.newName)

@@ -9,9 +9,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mongo/mongoapp"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/relay"
 )
 
 // # A transaction that the server has aborted
@@ -90,10 +90,10 @@ func (e *elections) current(ctx context.Context, db *mongo.Database) (bson.Objec
 func (t *transaction[E]) requireSamePrimary(ctx context.Context) error {
 	id, err := t.elections.current(ctx, t.db)
 	if err != nil {
-		return relay.Unavailable(err)
+		return errclass.Unavailable(err)
 	}
 	if id != t.electionID {
-		return relay.Unavailable(errNewPrimary)
+		return errclass.Unavailable(errNewPrimary)
 	}
 	return nil
 }

@@ -11,12 +11,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/mongo/mongoapp"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox/inbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // Source returns the database for the next transaction.
@@ -91,7 +91,7 @@ func classify(err error, otherwise func(error) inboxdb.Class) inboxdb.Class {
 	case aborted && abort.again:
 		return inboxdb.Refused
 	case noServer, noConnection, mongo.IsNetworkError(err), mongo.IsTimeout(err), errors.Is(err, mongo.ErrClientDisconnected),
-		relay.IsUnavailable(err), mongoapp.HasLabel(err, mongoapp.UnknownCommit, "SystemOverloadedError"), mongobase.HasCode(err, outageCodes...):
+		errclass.IsUnavailable(err), mongoapp.HasLabel(err, mongoapp.UnknownCommit, "SystemOverloadedError"), mongobase.HasCode(err, outageCodes...):
 		return inboxdb.Unavailable
 	case mongoapp.HasLabel(err, mongoapp.Transient):
 		return inboxdb.Busy

@@ -10,9 +10,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/mongo/mongoapp"
-	"github.com/postrider/postrider/relay"
 )
 
 // # Dead letters
@@ -74,7 +74,7 @@ func (t *transaction[E]) AddDead(ctx context.Context, d inboxdb.DeadLetter) erro
 		}
 		parts++
 	}
-	short := summary(d, func(s string) string { return relay.CleanText(s, summaryText) })
+	short := summary(d, func(s string) string { return errclass.CleanText(s, summaryText) })
 	return t.putDead(ctx, own, append(short, bson.E{Key: "parts", Value: parts}))
 }
 

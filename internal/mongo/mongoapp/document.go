@@ -42,7 +42,7 @@ func Document(e outbox.Event, created time.Time) bson.D {
 	return doc
 }
 
-// lane repeats relay.LaneOf, which an application that only writes must not link.
+// lane repeats storeapi.LaneOf, which an application that only writes must not link.
 func lane(e outbox.Event) int32 {
 	if e.Key == "" {
 		return int32(sha256.Sum256(e.ID[:])[0])

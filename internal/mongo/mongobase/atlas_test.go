@@ -8,7 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/description"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 func TestReadURL_OfAtlasAndCompass(t *testing.T) {
@@ -49,12 +49,12 @@ func TestWrap_ExplainsTheErrorsOfAtlas(t *testing.T) {
 		{"something new", "Atlas refused", codeAtlas},
 	} {
 		err := Wrap("open", mongo.CommandError{Code: codeAtlas, Name: "AtlasError", Message: c.message + " secret"})
-		if text := err.Error(); !strings.Contains(text, c.text) || strings.Contains(text, "secret") || Code(err) != c.code || relay.HintOf(err) == "" {
-			t.Errorf("%s: code %d, %v, hint %q", c.message, Code(err), err, relay.HintOf(err))
+		if text := err.Error(); !strings.Contains(text, c.text) || strings.Contains(text, "secret") || Code(err) != c.code || errclass.HintOf(err) == "" {
+			t.Errorf("%s: code %d, %v, hint %q", c.message, Code(err), err, errclass.HintOf(err))
 		}
 	}
 	silent := topology.ServerSelectionError{Desc: description.Topology{Servers: []description.Server{{Addr: "a.example.mongodb.net:27017"}}}}
-	if hint := relay.HintOf(Wrap("open", silent)); !strings.Contains(hint, "IP access list") {
+	if hint := errclass.HintOf(Wrap("open", silent)); !strings.Contains(hint, "IP access list") {
 		t.Errorf("the hint is %q", hint)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // # The change stream of an outbox
@@ -89,7 +89,7 @@ func OpenChanges(ctx context.Context, db *DB, q ChangeQuery) (*Changes, error) {
 	}
 	session.EndSession(ctx)
 	if HasCode(err, CodeUnauthorized) {
-		err = relay.Hint(err, ChangeStreamHint)
+		err = errclass.Hint(err, ChangeStreamHint)
 	}
 	return nil, err
 }

@@ -16,8 +16,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // DB is one outbox and inbox in a database. It is safe for concurrent use.
@@ -52,7 +52,7 @@ type Options struct {
 func Connect(ctx context.Context, url string, o Options) (*DB, error) {
 	database, err := DatabaseOf(url, o.Names.Schema)
 	if err = errors.Join(err, CheckNames(o.Names)); err != nil {
-		return nil, relay.Misconfigured(err)
+		return nil, errclass.Misconfigured(err)
 	}
 	parsed := make(chan *options.ClientOptions, 1)
 	go func() { parsed <- options.Client().ApplyURI(forDriver(url, false)) }() // its DNS queries take no context
@@ -79,7 +79,7 @@ func Connect(ctx context.Context, url string, o Options) (*DB, error) {
 	}
 	client, err := mongo.Connect(settings)
 	if err != nil {
-		return nil, relay.Hint(err, "check the URL's host name, and the files that it names")
+		return nil, errclass.Hint(err, "check the URL's host name, and the files that it names")
 	}
 	return On(client.Database(database), o.Names), nil
 }
@@ -178,7 +178,7 @@ func (db *DB) User(ctx context.Context) (string, error) {
 	return status.Info.Users[0].User + "@" + status.Info.Users[0].DB, nil
 }
 
-// Server describes the server. It returns a [relay.Misconfigured] error for a standalone server
+// Server describes the server. It returns a [errclass.Misconfigured] error for a standalone server
 // and a version before 7.0.
 func (db *DB) Server(ctx context.Context) (Server, error) {
 	h, err := db.hello(ctx)
@@ -205,7 +205,7 @@ func (h hello) unfit() error {
 	case h.Wire < oldestWire:
 		return refuse("upgrade to MongoDB 7.0 or later", "the server is older than MongoDB 7.0")
 	case h.Ghost:
-		return relay.Hint(errNotPrimary, notInitiated.hint)
+		return errclass.Hint(errNotPrimary, notInitiated.hint)
 	case !h.Writable:
 		return errNotPrimary
 	}

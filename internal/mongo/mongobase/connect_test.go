@@ -14,8 +14,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/dns"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // withoutDNS replaces the driver's resolver with one that knows no name, and counts its queries.
@@ -50,7 +50,7 @@ func TestParseURL(t *testing.T) {
 		"mongodb://user:secret%zz@host/shop", "mongodb://user:secret/shop", "mongodb://host/shop?tls=secret",
 		"mongodb+srv://user:secret@host.invalid:1/shop", "mongodb+srv://a.invalid,b.invalid/shop",
 	} {
-		if _, err := ParseURL(url); err == nil || strings.Contains(err.Error(), "secret") || relay.HintOf(err) == "" {
+		if _, err := ParseURL(url); err == nil || strings.Contains(err.Error(), "secret") || errclass.HintOf(err) == "" {
 			t.Errorf("%s: %v", url, err)
 		}
 	}
@@ -69,7 +69,7 @@ func TestParseURL_SaysWhichOptionIsWrong(t *testing.T) {
 func TestWrap_SaysHowToInitiateAReplicaSet(t *testing.T) {
 	ghost := description.Topology{Servers: []description.Server{{Kind: description.ServerKindRSGhost}}}
 	for _, err := range []error{topology.ServerSelectionError{Desc: ghost}, hello{Ghost: true, Wire: oldestWire}.unfit()} {
-		if hint := relay.HintOf(Wrap("open", err)); !strings.Contains(hint, "rs.initiate()") {
+		if hint := errclass.HintOf(Wrap("open", err)); !strings.Contains(hint, "rs.initiate()") {
 			t.Errorf("%v: the hint is %q", err, hint)
 		}
 	}
@@ -78,7 +78,7 @@ func TestWrap_SaysHowToInitiateAReplicaSet(t *testing.T) {
 func TestConnect_AFailedLookUpIsTriedAgain(t *testing.T) {
 	queries := withoutDNS(t)
 	_, err := Connect(t.Context(), "mongodb+srv://user:secret@cluster.example.invalid/shop", Options{})
-	if err == nil || *queries == 0 || relay.IsMisconfigured(err) || relay.HintOf(err) == "" || strings.Contains(err.Error(), "secret") {
+	if err == nil || *queries == 0 || errclass.IsMisconfigured(err) || errclass.HintOf(err) == "" || strings.Contains(err.Error(), "secret") {
 		t.Errorf("after %d queries: %v", *queries, err)
 	}
 }
@@ -89,7 +89,7 @@ func TestHello_RefusesWhatCannotKeepTheGuarantees(t *testing.T) {
 		"standalone": {Writable: true, Wire: oldestWire},
 		"older":      {SetName: "rs0", Writable: true, Wire: oldestWire - 1},
 	} {
-		if wantRefusal(t, h.unfit(), want); !relay.IsMisconfigured(h.unfit()) {
+		if wantRefusal(t, h.unfit(), want); !errclass.IsMisconfigured(h.unfit()) {
 			t.Errorf("%s is not final", want)
 		}
 	}

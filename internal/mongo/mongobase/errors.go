@@ -13,7 +13,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/description"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // MigrateUp is the remedy for a missing collection, index or validator.
@@ -65,7 +65,7 @@ func sentCode(err error) (code int, source error) {
 }
 
 func refuse(hint, format string, args ...any) error {
-	return relay.Misconfigured(relay.Hint(fmt.Errorf(format, args...), hint))
+	return errclass.Misconfigured(errclass.Hint(fmt.Errorf(format, args...), hint))
 }
 
 type trouble struct{ what, hint string }
@@ -113,13 +113,13 @@ func Wrap(what string, err error) error {
 	}
 	t := troubleOf(err)
 	err = fmt.Errorf("%s: %w", what, plain(err))
-	if t.hint != "" && relay.HintOf(err) == "" {
-		err = relay.Hint(err, t.hint)
+	if t.hint != "" && errclass.HintOf(err) == "" {
+		err = errclass.Hint(err, t.hint)
 	}
 	if t.what == "" {
 		return err
 	}
-	return relay.Trouble(err, t.what)
+	return errclass.Trouble(err, t.what)
 }
 
 func troubleOf(err error) trouble {

@@ -6,7 +6,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
 )
 
 // hasEarlierHealth reports whether the health view is that of a release without the field branch.
@@ -52,7 +52,7 @@ func (db *DB) createHealth(ctx context.Context) error {
 		sums[column] = bson.M{"$sum": bson.M{"$max": bson.A{"$" + column, 0}}}
 	}
 	stored := bson.M{"$convert": bson.M{"input": "$_id", "to": "string", "onError": "", "onNull": ""}}
-	parts := bson.M{"$split": bson.A{stored, relay.CopyTopic("", "")}}
+	parts := bson.M{"$split": bson.A{stored, naming.CopyTopic("", "")}}
 	branch := bson.M{"$ifNull": bson.A{bson.M{"$arrayElemAt": bson.A{parts, 1}}, ""}}
 	err := db.CreateView(ctx, db.Health.Name(), db.Outbox.Name(), bson.A{
 		bson.M{"$group": counts},

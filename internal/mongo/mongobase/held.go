@@ -3,7 +3,8 @@ package mongobase
 import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // # Held copies
@@ -11,7 +12,7 @@ import (
 // A held copy is stored with the lane after its own, because the fifth release looks for it there.
 
 // CopyPattern matches the topic of a copy.
-func CopyPattern() bson.Regex { return bson.Regex{Pattern: relay.CopyTopic("", ".")} }
+func CopyPattern() bson.Regex { return bson.Regex{Pattern: naming.CopyTopic("", ".")} }
 
 // LaneWhenHeld is the expression for the lane of a document that an update holds.
 func LaneWhenHeld() bson.M {
@@ -24,7 +25,7 @@ func LaneWhenHeld() bson.M {
 }
 
 // LanesOfHeldCopies returns the lanes with which the held copies of some lanes are stored.
-func LanesOfHeldCopies(lanes relay.Lanes) (stored relay.Lanes) {
+func LanesOfHeldCopies(lanes driver.Lanes) (stored driver.Lanes) {
 	for _, lane := range lanes.List() {
 		stored.Add(lane + 1)
 	}
@@ -33,6 +34,6 @@ func LanesOfHeldCopies(lanes relay.Lanes) (stored relay.Lanes) {
 
 // shifted reports whether the event is a held copy of a lane.
 func (e *Event) shifted(lane int) bool {
-	_, branch := relay.CutBranch(e.Topic)
+	_, branch := naming.CutBranch(e.Topic)
 	return branch != "" && e.Held != "" && e.Lane == (lane+1)%256
 }

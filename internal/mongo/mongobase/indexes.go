@@ -8,7 +8,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // storedIndex is an index as the server lists it.
@@ -81,14 +82,14 @@ func (db *DB) completeIndexes(ctx context.Context, l layout) (changed bool, err 
 		err = db.command(ctx, bson.D{{Key: "createIndexes", Value: l.Name()}, {Key: "indexes", Value: missing}})
 	}
 	if HasCode(err, CodeDuplicateKey) {
-		err = relay.Hint(err, "correct or remove the documents that share a value or lack it, and migrate again")
+		err = errclass.Hint(err, "correct or remove the documents that share a value or lack it, and migrate again")
 	}
 	return len(missing)+len(hidden) > 0, err
 }
 
 // harmful finds the indexes that somebody has added, and that lose events or fail
 // transactions. They are no reason to stop a relay, because a TTL index would then lose more.
-func (s indexSurvey) harmful(ctx context.Context) ([]relay.Finding, error) {
+func (s indexSurvey) harmful(ctx context.Context) ([]driver.Finding, error) {
 	expiring, err := s.expiring(ctx)
 	if err != nil {
 		return nil, err
@@ -99,17 +100,17 @@ func (s indexSurvey) harmful(ctx context.Context) ([]relay.Finding, error) {
 }
 
 // ExpiringIndexes finds the TTL indexes that delete undelivered events.
-func (db *DB) ExpiringIndexes(ctx context.Context) ([]relay.Finding, error) {
+func (db *DB) ExpiringIndexes(ctx context.Context) ([]driver.Finding, error) {
 	return surveyIndexes(db).expiring(ctx)
 }
 
-func (s indexSurvey) expiring(ctx context.Context) ([]relay.Finding, error) {
+func (s indexSurvey) expiring(ctx context.Context) ([]driver.Finding, error) {
 	return s.find(ctx, "the TTL index %q of collection %q deletes the documents of events that were never delivered",
 		func(i storedIndex) bool { return i.TTL != nil }, s.db.Outbox, s.db.Dead)
 }
 
 // find formats problem with the names of each harmful index and of its collection.
-func (s indexSurvey) find(ctx context.Context, problem string, harmful func(storedIndex) bool, in ...*mongo.Collection) (findings []relay.Finding, _ error) {
+func (s indexSurvey) find(ctx context.Context, problem string, harmful func(storedIndex) bool, in ...*mongo.Collection) (findings []driver.Finding, _ error) {
 	for _, c := range in {
 		indexes, err := s.list(ctx, c)
 		if err != nil {
@@ -117,7 +118,7 @@ func (s indexSurvey) find(ctx context.Context, problem string, harmful func(stor
 		}
 		for _, index := range indexes {
 			if harmful(index) {
-				findings = append(findings, relay.Finding{
+				findings = append(findings, driver.Finding{
 					Problem: fmt.Sprintf(problem, index.Name, c.Name()),
 					Hint:    fmt.Sprintf("drop it: db.getCollection(%q).dropIndex(%q)", c.Name(), index.Name),
 				})

@@ -7,7 +7,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // Lease is a document of the collection Relay. It lists the relay's lanes itself, so that every
@@ -40,9 +41,9 @@ func (db *DB) Leases(ctx context.Context) (leases []Lease, err error) {
 }
 
 // Member returns the relay that the lease describes.
-func (l Lease) Member() relay.Member {
-	m := relay.Member{
-		Fence: relay.Fence{Instance: l.Instance, Epoch: l.Epoch}, Beat: l.Beat, Silent: max(l.Now.Sub(l.Renewed), 0),
+func (l Lease) Member() driver.Member {
+	m := driver.Member{
+		Fence: driver.Fence{Instance: l.Instance, Epoch: l.Epoch}, Beat: l.Beat, Silent: max(l.Now.Sub(l.Renewed), 0),
 		Host: l.Host, Version: l.Version, Claim: l.Claim,
 	}
 	if len(l.Unreachable) > 0 {
@@ -69,8 +70,8 @@ type PauseID struct {
 }
 
 // Control returns the pause as the relay knows it.
-func (p Pause) Control() relay.Control {
-	return relay.Control{Kind: p.ID.Kind, Name: p.ID.Name, By: p.By, Reason: p.Reason, Since: p.Since}
+func (p Pause) Control() storeapi.Control {
+	return storeapi.Control{Kind: p.ID.Kind, Name: p.ID.Name, By: p.By, Reason: p.Reason, Since: p.Since}
 }
 
 // PauseUpdate is the update of an upsert by [PauseID]. It leaves an existing pause as it is.

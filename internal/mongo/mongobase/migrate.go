@@ -11,7 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // A migration compares the collections with their layout and adds what is missing. It keeps no
@@ -152,7 +152,7 @@ func (db *DB) Status(ctx context.Context) ([]Migration, error) {
 	var all []Migration
 	for _, m := range []migration{db.outboxMigration(), db.inboxMigration()} {
 		err := catalog.check(ctx, surveyIndexes(db), m.layouts)
-		if err != nil && !relay.IsMisconfigured(err) {
+		if err != nil && !errclass.IsMisconfigured(err) {
 			return nil, Wrap("list the indexes", err)
 		}
 		applied := err == nil && len(catalog.unguarded(m.layouts)) == 0 && (m.version != 1 || format.Version > 0 && !catalog.hasEarlierHealth(db))
@@ -232,7 +232,7 @@ func (db *DB) refuseLoss(ctx context.Context) error {
 	if err != nil || used == "" {
 		return err
 	}
-	return relay.Hint(fmt.Errorf("collection %q still holds events", used),
+	return errclass.Hint(fmt.Errorf("collection %q still holds events", used),
 		"let a relay deliver the pending events; for dead letters, "+advice.DeadLetters)
 }
 

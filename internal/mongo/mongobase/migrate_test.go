@@ -11,12 +11,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/stored/release"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 var must = testutil.Must
@@ -59,8 +59,8 @@ var absent struct{}
 
 func wantRefusal(t *testing.T, err error, text string) {
 	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), text) || relay.HintOf(err) == "" {
-		t.Fatalf("got %v with the hint %q, want %q and a hint", err, relay.HintOf(err), text)
+	if err == nil || !strings.Contains(err.Error(), text) || errclass.HintOf(err) == "" {
+		t.Fatalf("got %v with the hint %q, want %q and a hint", err, errclass.HintOf(err), text)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestUp_RefusesANewerFormat(t *testing.T) {
 		must(t, err)
 		_, err = db.Up(t.Context())
 		wantRefusal(t, err, "newer than this release")
-		if _, _, err := db.Check(t.Context()); relay.IsMisconfigured(err) != (ahead == 2) {
+		if _, _, err := db.Check(t.Context()); errclass.IsMisconfigured(err) != (ahead == 2) {
 			t.Errorf("%d ahead: %v", ahead, err)
 		}
 	}
@@ -144,7 +144,7 @@ func TestCheck_RefusesAnOutboxThatNeedsALaterRelease(t *testing.T) {
 	for _, ahead := range []int{0, 1} {
 		_, err := db.Version.UpdateByID(t.Context(), formatID, bson.M{"$set": bson.M{"lowest_release": release.Number + ahead}})
 		must(t, err)
-		if _, _, err := db.Check(t.Context()); relay.IsMisconfigured(err) != (ahead == 1) {
+		if _, _, err := db.Check(t.Context()); errclass.IsMisconfigured(err) != (ahead == 1) {
 			t.Errorf("%d ahead: %v", ahead, err)
 		}
 	}
@@ -206,7 +206,7 @@ func TestServer_RefusesAStandaloneServer(t *testing.T) {
 	t.Parallel()
 	db := connect(t, testenv.StartMongoDB(t, testenv.MongoDBConfig{Standalone: true}).Database(t))
 	_, err := db.Up(t.Context())
-	if wantRefusal(t, err, "standalone"); !relay.IsMisconfigured(err) {
+	if wantRefusal(t, err, "standalone"); !errclass.IsMisconfigured(err) {
 		t.Errorf("not final: %v", err)
 	}
 }
@@ -225,8 +225,8 @@ func TestUp_LeavesOtherCollectionsAloneInAMigratedDatabase(t *testing.T) {
 	for _, name := range []string{"users", "empty"} {
 		for flag, names := range map[string]outbox.Names{"--prefix": {Table: name}, "--schema": {Inbox: name}} {
 			_, err := On(db.Database, names).Up(t.Context())
-			if wantRefusal(t, err, "not one of Postrider's"); !strings.Contains(relay.HintOf(err), flag) {
-				t.Errorf("%+v: the hint is %q", names, relay.HintOf(err))
+			if wantRefusal(t, err, "not one of Postrider's"); !strings.Contains(errclass.HintOf(err), flag) {
+				t.Errorf("%+v: the hint is %q", names, errclass.HintOf(err))
 			}
 		}
 		insert(t, db.Collection(name), bson.M{"name": "b"})

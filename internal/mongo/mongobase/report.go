@@ -9,7 +9,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 const (
@@ -30,13 +31,13 @@ type tally struct {
 
 // Report counts the events by topic and state. A count that reached 10,000 is a lower bound and
 // sets Estimated. Each count has its own snapshot, unless ctx has one.
-func (db *DB) Report(ctx context.Context) (relay.Report, error) {
+func (db *DB) Report(ctx context.Context) (driver.Report, error) {
 	return db.report(ctx, count{db.Outbox, Hot(), IndexHot, true})
 }
 
 // ReportFrom is Report for a caller who knows that all hot events below an id are [Unsorted]. It
 // does not pass the deleted events there, unless it has to count a backlog by topic.
-func (db *DB) ReportFrom(ctx context.Context, id relay.RowID) (relay.Report, error) {
+func (db *DB) ReportFrom(ctx context.Context, id storeapi.RowID) (driver.Report, error) {
 	from, below := count{db.Outbox, Hot(), IndexSeq, false}, count{db.Outbox, Unsorted(), IndexUnsorted, false}
 	from.filter["seq"], below.filter["seq"] = bson.M{"$gte": SeqOf(id)}, bson.M{"$lt": SeqOf(id)}
 	r, err := db.report(ctx, from, below)
@@ -47,26 +48,26 @@ func (db *DB) ReportFrom(ctx context.Context, id relay.RowID) (relay.Report, err
 }
 
 // report takes the counts that together cover the hot events.
-func (db *DB) report(ctx context.Context, hot ...count) (relay.Report, error) {
-	r := relay.Report{Topics: []relay.TopicReport{}}
-	topics := map[string]*relay.TopicReport{}
-	pending := func(t *relay.TopicReport, n tally) {
+func (db *DB) report(ctx context.Context, hot ...count) (driver.Report, error) {
+	r := driver.Report{Topics: []driver.TopicReport{}}
+	topics := map[string]*driver.TopicReport{}
+	pending := func(t *driver.TopicReport, n tally) {
 		t.PendingEvents += n.Rows - n.Future
 		t.ScheduledEvents += n.Future
 		t.OldestPendingSeconds = max(t.OldestPendingSeconds, float64(n.Oldest)/1000)
 	}
 	type part struct {
 		count
-		add func(*relay.TopicReport, tally)
+		add func(*driver.TopicReport, tally)
 	}
 	parts := []part{
 		{count{db.Outbox, Parked(), IndexParked, false}, pending},
-		{count{db.Outbox, Held(), IndexHeld, true}, func(t *relay.TopicReport, n tally) {
+		{count{db.Outbox, Held(), IndexHeld, true}, func(t *driver.TopicReport, n tally) {
 			pending(t, n)
 			t.HeldEvents += n.Rows
 			r.BlockedKeys += n.Blocked
 		}},
-		{count{db.Dead, bson.M{}, IndexTime, false}, func(t *relay.TopicReport, n tally) { t.DeadEvents += n.Rows }},
+		{count{db.Dead, bson.M{}, IndexTime, false}, func(t *driver.TopicReport, n tally) { t.DeadEvents += n.Rows }},
 	}
 	for _, c := range hot {
 		parts = append(parts, part{c, pending})
@@ -74,12 +75,12 @@ func (db *DB) report(ctx context.Context, hot ...count) (relay.Report, error) {
 	for _, c := range parts {
 		tallies, cut, err := c.all(ctx)
 		if err != nil {
-			return relay.Report{}, err
+			return driver.Report{}, err
 		}
 		r.Estimated = r.Estimated || cut
 		for _, n := range tallies {
 			if topics[n.Topic] == nil {
-				topics[n.Topic] = &relay.TopicReport{Topic: n.Topic}
+				topics[n.Topic] = &driver.TopicReport{Topic: n.Topic}
 			}
 			c.add(topics[n.Topic], n)
 		}

@@ -9,8 +9,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // # Sharded clusters
@@ -35,7 +35,7 @@ const indexUnsharded = "unsharded"
 // RouterMessage is the field msg in a router's reply to hello.
 const RouterMessage = "isdbgrid"
 
-var errRouted = relay.Trouble(fmt.Errorf("a sharded cluster %w", ability.ErrPollingOnly), "sharded cluster")
+var errRouted = errclass.Trouble(fmt.Errorf("a sharded cluster %w", storeapi.ErrPollingOnly), "sharded cluster")
 
 // Routed reports whether the client talks to the routers of a sharded cluster. It asks only once.
 func Routed(ctx context.Context, db *DB) (bool, error) {
@@ -46,7 +46,7 @@ func Routed(ctx context.Context, db *DB) (bool, error) {
 	return h.isRouter(), err
 }
 
-// RequireStreams returns an [ability.ErrPollingOnly] error on a sharded cluster.
+// RequireStreams returns an [storeapi.ErrPollingOnly] error on a sharded cluster.
 func RequireStreams(ctx context.Context, db *DB) error {
 	routed, err := Routed(ctx, db)
 	if routed {
@@ -76,7 +76,7 @@ type Shard struct {
 	Members int
 }
 
-// OutboxShard returns the shard that has the outbox, or a [relay.Misconfigured] error if the outbox
+// OutboxShard returns the shard that has the outbox, or a [errclass.Misconfigured] error if the outbox
 // is sharded. The Shard is zero without routers, and before the database exists. It comes from the
 // plan of a query, because the cluster's catalog needs further privileges.
 func OutboxShard(ctx context.Context, db *DB) (Shard, error) {

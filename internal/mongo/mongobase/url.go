@@ -9,7 +9,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/connstring"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 const urlForm = "write mongodb://USER:PASSWORD@HOST:PORT/DATABASE or mongodb+srv://USER:PASSWORD@HOST/DATABASE, with special characters percent-encoded"
@@ -28,16 +28,16 @@ func ReadURL(url string) (URL, error) {
 	if srv { // the driver's parser would resolve the name
 		url = "mongodb://" + rest
 	} else if !strings.HasPrefix(url, "mongodb://") {
-		return URL{}, relay.Hint(errors.New("not a MongoDB URL"), urlForm)
+		return URL{}, errclass.Hint(errors.New("not a MongoDB URL"), urlForm)
 	}
 	parsed, err := connstring.ParseAndValidate(forDriver(url, srv))
 	switch {
 	case err != nil:
 		return URL{}, explainURL(url, srv, err)
 	case srv && (len(parsed.Hosts) != 1 || strings.Contains(parsed.Hosts[0], ":")):
-		return URL{}, relay.Hint(errors.New("a mongodb+srv URL has one host name and no port"), urlForm)
+		return URL{}, errclass.Hint(errors.New("a mongodb+srv URL has one host name and no port"), urlForm)
 	case strings.Contains(url, ":<db_password>@"), strings.Contains(url, ":<password>@"):
-		return URL{}, relay.Hint(errors.New("the URL still has Atlas's placeholder for the password"),
+		return URL{}, errclass.Hint(errors.New("the URL still has Atlas's placeholder for the password"),
 			"replace it, with its angle brackets, by the database user's percent-encoded password")
 	}
 	return URL{Atlas: slices.ContainsFunc(parsed.Hosts, isAtlas), database: parsed.Database}, nil
@@ -48,9 +48,9 @@ func (u URL) Database(schema string) (string, error) {
 	switch {
 	case schema != "": // the URL's is then only the default of authSource
 	case u.database == "":
-		return "", relay.Hint(errors.New("no database in the URL"), `name it with "--schema", or after the host, as in mongodb://HOST/DATABASE?OPTIONS`)
+		return "", errclass.Hint(errors.New("no database in the URL"), `name it with "--schema", or after the host, as in mongodb://HOST/DATABASE?OPTIONS`)
 	case databaseProblem(u.database) != "":
-		return "", relay.Hint(errors.New("the name of the URL's database "+databaseProblem(u.database)), urlForm)
+		return "", errclass.Hint(errors.New("the name of the URL's database "+databaseProblem(u.database)), urlForm)
 	}
 	return cmp.Or(schema, u.database), nil
 }
@@ -91,13 +91,13 @@ func forDriver(url string, withoutSRV bool) string {
 func explainURL(url string, srv bool, err error) error {
 	address, query, _ := strings.Cut(url, "?")
 	if _, err := connstring.Parse(address); err != nil { // older drivers quote what may be the password
-		return relay.Hint(errors.New("the URL's user, password, hosts or database cannot be read"), urlForm)
+		return errclass.Hint(errors.New("the URL's user, password, hosts or database cannot be read"), urlForm)
 	}
 	for i, option := range strings.Split(query, "&") {
 		if _, err := connstring.Parse(forDriver(address+"?"+option, srv)); err != nil {
-			return relay.Hint(fmt.Errorf("option %d of the URL is not valid", i+1),
+			return errclass.Hint(fmt.Errorf("option %d of the URL is not valid", i+1),
 				"correct or remove it; options are NAME=VALUE, joined by &, with true and false in lower case")
 		}
 	}
-	return relay.Hint(err, urlForm)
+	return errclass.Hint(err, urlForm)
 }

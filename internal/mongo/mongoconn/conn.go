@@ -11,6 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/postrider/postrider/internal/conn/switchover"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mongo/inboxdocs"
 	"github.com/postrider/postrider/internal/mongo/mongoapp"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
@@ -20,7 +21,6 @@ import (
 	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // Conn is a connection to one outbox. It is safe for concurrent use.
@@ -110,7 +110,9 @@ func (c *Conn) use(ctx context.Context, what string, f func(*mongobase.DB) error
 }
 
 // Hint says what to do about an error, or "".
-func Hint(err error) string { return cmp.Or(relay.HintOf(err), relay.HintOf(mongobase.Wrap("", err))) }
+func Hint(err error) string {
+	return cmp.Or(errclass.HintOf(err), errclass.HintOf(mongobase.Wrap("", err)))
+}
 
 // Ping also refuses a server on which an outbox cannot work.
 func (c *Conn) Ping(ctx context.Context) error {
@@ -174,7 +176,7 @@ func (m migrator) Down(ctx context.Context) ([]string, error) {
 // needsOwner replaces the usual hint for a missing privilege: no role of "postrider grants" may migrate.
 func needsOwner(err error) error {
 	if mongobase.HasCode(err, mongobase.CodeUnauthorized) {
-		return relay.Hint(err, `"migrate", "verify" and "bench" need a user with the roles readWrite and dbAdmin on the database`)
+		return errclass.Hint(err, `"migrate", "verify" and "bench" need a user with the roles readWrite and dbAdmin on the database`)
 	}
 	return err
 }

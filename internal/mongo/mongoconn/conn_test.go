@@ -6,6 +6,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mongo/mongoconn"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/dbapi"
@@ -14,7 +15,6 @@ import (
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestIntake_StoresTheLargestRowsAndRejectsAnInvalidOne(t *testing.T) {
@@ -31,7 +31,7 @@ func TestIntake_StoresTheLargestRowsAndRejectsAnInvalidOne(t *testing.T) {
 	}
 	large := outbox.Event{ID: outbox.NewID(), Topic: "received", Payload: make([]byte, maxPayload), Headers: map[string]string{"h": strings.Repeat("x", 128<<10)}}
 	testutil.Must(t, store("large", dbapi.Row{Event: large}, dbapi.Row{Event: large, Cause: "part 1"}, dbapi.Row{Event: large, Cause: "part 2"}))
-	if err := store("invalid", dbapi.Row{Event: outbox.Event{Key: "private"}}); !relay.IsRejected(err) || strings.Contains(err.Error(), "private") {
+	if err := store("invalid", dbapi.Row{Event: outbox.Event{Key: "private"}}); !errclass.IsRejected(err) || strings.Contains(err.Error(), "private") {
 		t.Errorf("a row without a topic: %v", err)
 	}
 

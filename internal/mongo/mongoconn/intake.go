@@ -8,12 +8,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/mongo/inboxdocs"
 	"github.com/postrider/postrider/internal/mongo/mongoapp"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/relay"
 )
 
 // MaxPayload leaves a mebibyte of a document to the headers and the other fields.
@@ -71,7 +71,7 @@ func (c *Conn) KeysWithout(ctx context.Context, header string) (keys []string, e
 func (c *Conn) Claimed(ctx context.Context, consumer string, ids []string) ([]string, error) {
 	db, err := c.db(ctx)
 	if err != nil {
-		return nil, relay.Unavailable(err)
+		return nil, errclass.Unavailable(err)
 	}
 	box, err := c.inbox()
 	if err != nil {
@@ -84,7 +84,7 @@ func (c *Conn) Claimed(ctx context.Context, consumer string, ids []string) ([]st
 func (c *Conn) Positions(ctx context.Context, consumer string) (map[string]int64, error) {
 	db, err := c.db(ctx)
 	if err != nil {
-		return nil, relay.Unavailable(err)
+		return nil, errclass.Unavailable(err)
 	}
 	return inboxdocs.Positions(ctx, db.InboxVersion, consumer)
 }
@@ -97,7 +97,7 @@ func (*Conn) Classify(err error) inboxdb.Class { return inboxdocs.Classify(err) 
 func (c *Conn) Store(ctx context.Context, b dbapi.Batch) ([]int, error) {
 	db, err := c.db(ctx)
 	if err != nil {
-		return nil, relay.Unavailable(err) // such as a failed DNS query
+		return nil, errclass.Unavailable(err) // such as a failed DNS query
 	}
 	session, err := mongoapp.Begin(db.Database.Client())
 	if err != nil {
@@ -107,7 +107,7 @@ func (c *Conn) Store(ctx context.Context, b dbapi.Batch) ([]int, error) {
 	stored, err := c.store(mongo.NewSessionContext(ctx, session), db, b)
 	switch {
 	case mongobase.HasCode(err, mongobase.CodeInvalidDocument):
-		return nil, relay.Rejected(err)
+		return nil, errclass.Rejected(err)
 	case err != nil || b.DryRun:
 		return nil, err
 	}

@@ -12,11 +12,12 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mongo/mongoapp"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // scratch implements [dbapi.Scratch], and Burdener and Application of package bench.
@@ -55,7 +56,7 @@ func recreate(ctx context.Context, db *mongobase.DB, collections ...*mongo.Colle
 	return err
 }
 
-func (s scratch) Hold(ctx context.Context, state relay.Held) error {
+func (s scratch) Hold(ctx context.Context, state storeapi.Held) error {
 	return s.conn.use(ctx, "hold the events", func(db *mongobase.DB) error {
 		_, err := db.Outbox.UpdateMany(ctx, bson.M{"held": nil}, bson.M{"$set": bson.M{"held": state}})
 		return err
@@ -92,7 +93,7 @@ func (s scratch) OpenSnapshot(ctx context.Context) (end func() error, err error)
 	return func() error {
 		defer session.EndSession(context.WithoutCancel(ctx))
 		if err := read(); err != nil && ctx.Err() == nil {
-			return relay.Hint(fmt.Errorf("the old snapshot did not last until the end of the drain: %w", err),
+			return errclass.Hint(fmt.Errorf("the old snapshot did not last until the end of the drain: %w", err),
 				"the server ends a transaction after transactionLifetimeLimitSeconds: use fewer --events")
 		}
 		return nil

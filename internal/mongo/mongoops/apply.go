@@ -11,8 +11,8 @@ import (
 	"github.com/postrider/postrider/internal/mongo/mongoapp"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // Apply writes to every event that it returns, so a concurrent change of one fails the transaction.
@@ -64,7 +64,7 @@ func (t transaction) change(ctx context.Context, a operate.Action, h home, event
 	these := bson.M{"_id": bson.M{"$in": ids}}
 	switch a {
 	case operate.Retry:
-		_, err = h.UpdateMany(ctx, these, bson.M{"$set": bson.M{"held": relay.HeldRetry, "retry_at": now}})
+		_, err = h.UpdateMany(ctx, these, bson.M{"$set": bson.M{"held": storeapi.HeldRetry, "retry_at": now}})
 		return err
 	case operate.Erase:
 		_, err = h.UpdateMany(ctx, these, bson.M{"$set": bson.M{"payload": nil, "headers": mongobase.OmittedHeaders}, "$unset": bson.M{"malformed": ""}})

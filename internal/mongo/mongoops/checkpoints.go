@@ -11,9 +11,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
 )
 
 // checkpointDoc is a document among the counters, whose value counts its changes.
@@ -65,7 +65,7 @@ func (m monitor) UpdateCheckpoint(ctx context.Context, broker string, change fun
 // unsupported marks the errors that last until an operator grants a privilege.
 func unsupported(err error) error {
 	if Lacks(err) {
-		return relay.Hint(fmt.Errorf("%w: %w", errors.ErrUnsupported, err), operate.CheckpointHint)
+		return errclass.Hint(fmt.Errorf("%w: %w", errors.ErrUnsupported, err), operate.CheckpointHint)
 	}
 	return err
 }

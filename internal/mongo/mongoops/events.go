@@ -13,7 +13,7 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // eventReader implements [operate.EventReader].
@@ -49,7 +49,7 @@ func homeOf(db *mongobase.DB, s operate.State) home {
 // stored is an event as operators see it, with its document.
 type stored struct {
 	operate.Event
-	row relay.Row
+	row storeapi.Row
 	doc bson.Raw
 }
 
@@ -167,7 +167,7 @@ func (h home) narrow(s operate.Search) bson.M {
 	and(s.Cause != "" && s.State != operate.Dead, bson.M{"$or": bson.A{bson.M{"last_error": cause}, bson.M{"held": true}}}) // see [mongobase.Oversized]
 	and(s.State == operate.Pending, pending(s.Now))
 	and(s.State == operate.Held, anyTopic(mongobase.Held()))
-	and(s.Heads, bson.M{"held": bson.M{"$ne": relay.HeldBehind}})
+	and(s.Heads, bson.M{"held": bson.M{"$ne": storeapi.HeldBehind}})
 	and(s.State == operate.Scheduled, scheduled(s.Now))
 	and(h.at != "" && !s.Since.IsZero(), bson.M{h.at: bson.M{"$gte": s.Since}})
 	and(h.at != "" && !s.Until.IsZero(), bson.M{h.at: bson.M{"$lte": s.Until}})
@@ -243,7 +243,7 @@ func storedTopics(f operate.Filter) (topics bson.A) {
 	return topics
 }
 
-func seqOf(row int64) bson.Timestamp { return mongobase.SeqOf(relay.IntID(row)) }
+func seqOf(row int64) bson.Timestamp { return mongobase.SeqOf(storeapi.IntID(row)) }
 
 // named selects the events that a filter names. It has no empty list, which would keep the server
 // from using an index for the other.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/historygap"
-	"github.com/postrider/postrider/relay"
 )
 
 // history implements [operate.HistoryReader], along [mongobase.IndexTime].
@@ -34,7 +34,7 @@ func (h history) Deliveries(ctx context.Context, since, until time.Time, limit i
 				due = e.Available
 			}
 			at := e.Ended.UnixMicro()
-			return operate.Delivery{Topic: topics[e.Topic], Due: min(due.UnixMicro(), at), At: at, Dropped: e.LastError == relay.DroppedNote}
+			return operate.Delivery{Topic: topics[e.Topic], Due: min(due.UnixMicro(), at), At: at, Dropped: e.LastError == storeapi.DroppedNote}
 		})
 	})
 }

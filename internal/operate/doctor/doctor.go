@@ -18,7 +18,9 @@ import (
 
 	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/conn/schemachoice"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // Database is an outbox to examine, reached as its relay reaches it.
@@ -26,7 +28,7 @@ type Database struct {
 	// Checker adds the checks of the server. It may be nil.
 	Checker Checker
 	// Store is one that no relay uses. Examine opens it, the caller closes it.
-	Store relay.Store
+	Store storeapi.Store
 	// InUse says that Store is a running relay's after all. It is then not opened again.
 	InUse bool
 	// Adopted is the outbox where that is a team's own table, else nil.
@@ -40,7 +42,7 @@ type Database struct {
 	// MaxAge is the age from which a pending event or an open transaction is a finding.
 	MaxAge time.Duration
 	// OldestOwn returns the age in seconds of the oldest event that does not wait for a customer. It may be nil.
-	OldestOwn func(context.Context, relay.Report) float64
+	OldestOwn func(context.Context, driver.Report) float64
 }
 
 // DefaultMaxAge is the usual [Database].MaxAge.
@@ -134,10 +136,10 @@ func Examine(ctx context.Context, d Database) Checkup {
 	if !d.InUse { // otherwise its relay has logged the findings
 		checks = append(checks, Check{Name: "setup", Run: e.setup})
 	}
-	if _, reports := d.Store.(relay.Reporter); reports {
+	if _, reports := d.Store.(storeapi.Reporter); reports {
 		checks = append(checks, Check{Name: "backlog", Run: e.backlog, OfTables: true})
 	}
-	if _, measures := d.Store.(relay.Sizer); measures && d.DiskBudget > 0 {
+	if _, measures := d.Store.(storeapi.Sizer); measures && d.DiskBudget > 0 {
 		checks = append(checks, Check{Name: "disk", Run: e.disk, OfTables: true})
 	}
 	if d.Checker != nil {
@@ -169,7 +171,7 @@ func (e *exam) run(ctx context.Context, c Check) {
 	defer cancel()
 	found, err := c.Run(ctx)
 	if err != nil {
-		found.add(Unknown, cmp.Or(relay.HintOf(err), "try again, or as an administrator of the database"), "not checked: %v", err)
+		found.add(Unknown, cmp.Or(errclass.HintOf(err), "try again, or as an administrator of the database"), "not checked: %v", err)
 	} else {
 		e.Checked = append(e.Checked, c.Name)
 	}
@@ -201,7 +203,7 @@ func (e *exam) setup(ctx context.Context) (found Findings, _ error) {
 	if e.Adopted != nil {
 		faults, err = e.Adopted.Faults(ctx)
 	}
-	adviser, advises := e.Store.(interface{ IsAdvice(relay.Finding) bool })
+	adviser, advises := e.Store.(interface{ IsAdvice(driver.Finding) bool })
 	for _, f := range server.Findings {
 		severity := Action
 		if schemachoice.IsWarning(f) || advises && adviser.IsAdvice(f) {
@@ -215,16 +217,16 @@ func (e *exam) setup(ctx context.Context) (found Findings, _ error) {
 // unusable reports an error of the store. It is no check that could not be made: a
 // relay would meet it too.
 func unusable(err error) (found Findings) {
-	found.add(Action, cmp.Or(relay.HintOf(err), "see the other findings, and the server's log"), "a relay cannot work here: %v", err)
+	found.add(Action, cmp.Or(errclass.HintOf(err), "see the other findings, and the server's log"), "a relay cannot work here: %v", err)
 	return found
 }
 
 func (e *exam) backlog(ctx context.Context) (found Findings, _ error) {
-	r, err := e.Store.(relay.Reporter).Report(ctx)
+	r, err := e.Store.(storeapi.Reporter).Report(ctx)
 	if err != nil {
 		return unusable(err), nil
 	}
-	if many, ok := e.Store.(relay.MultiSchema); ok { // the report has tried each schema
+	if many, ok := e.Store.(storeapi.MultiSchema); ok { // the report has tried each schema
 		for _, t := range many.Troubles() {
 			found.add(Action, cmp.Or(t.Hint, `"postrider doctor --schema SCHEMA" examines it`), "schema %q: %s", t.Schema, t.Problem)
 		}
@@ -247,7 +249,7 @@ func (e *exam) backlog(ctx context.Context) (found Findings, _ error) {
 }
 
 func (e *exam) disk(ctx context.Context) (found Findings, _ error) {
-	used, err := e.Store.(relay.Sizer).DiskBytes(ctx)
+	used, err := e.Store.(storeapi.Sizer).DiskBytes(ctx)
 	if err == nil && used > e.DiskBudget {
 		found.add(Action, "deliver the backlog, shorten retention, or raise disk_budget", "the outbox takes %s, over the disk budget of %s",
 			byteSize(used), byteSize(e.DiskBudget))

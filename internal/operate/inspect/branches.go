@@ -6,10 +6,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // This file has what status and why say about branches. The relays' reports have topics in their
@@ -24,7 +27,7 @@ func (o Outbox) AddControls(ctx context.Context, s *Status, schema string) error
 			s.Branches = append(s.Branches, b)
 		}
 		if o.Hub != "" && !o.hasHub() || schema != "" { // a pattern's topics begin with their schema, also the hub's
-			b.Topic = relay.SchemaPrefix(o.Backend.Traits().Schema) + b.Topic
+			b.Topic = naming.SchemaPrefix(o.Backend.Traits().Schema) + b.Topic
 			s.Branches = append(s.Branches, b)
 		}
 	}
@@ -55,7 +58,7 @@ func (s *Status) Covers(topic, branch string) bool {
 func (s *Status) Narrow(branch string) {
 	s.only, s.whole = branch, s.Topics
 	all := s.Report
-	s.Report = relay.Report{Topics: []relay.TopicReport{}, Estimated: all.Estimated}
+	s.Report = driver.Report{Topics: []driver.TopicReport{}, Estimated: all.Estimated}
 	for _, t := range all.Topics {
 		if s.Covers(t.Topic, t.Branch) {
 			s.Topics = append(s.Topics, t)
@@ -74,7 +77,7 @@ func (s *Status) Narrow(branch string) {
 }
 
 // allTopics returns Topics with those that [Status.Narrow] has removed, which can hold up its branch.
-func (s *Status) allTopics() []relay.TopicReport {
+func (s *Status) allTopics() []driver.TopicReport {
 	if s.only != "" {
 		return s.whole
 	}
@@ -83,12 +86,12 @@ func (s *Status) allTopics() []relay.TopicReport {
 
 // missingBranch is about copies whose branch is gone.
 func missingBranch(topic, branch string) Concern {
-	f := relay.MissingBranch(topic, branch)
+	f := advice.MissingBranch(topic, branch)
 	return Concern{Kind: "stuck", Text: capital(f.Problem), Hint: capital(f.Hint) + ".", State: "pending", Topic: topic, Branch: branch}
 }
 
 // BranchConcern is for a wait that a relay reports to its own page.
-func BranchConcern(w relay.BranchWait) Concern {
+func BranchConcern(w spec.BranchWait) Concern {
 	c := Concern{Kind: "note", Text: capital(w.Problem), Hint: w.Hint, State: "pending", Topic: w.Topic, Branch: w.Branch}
 	if w.NoRoute {
 		c.Kind = "stuck"
@@ -110,7 +113,7 @@ func (s *Status) strandedCopies() (all []Concern) {
 		}
 	}
 	for _, stored := range s.unrouted() {
-		if topic, branch := relay.CutBranch(stored); branch != "" {
+		if topic, branch := naming.CutBranch(stored); branch != "" {
 			add(missingBranch(topic, branch))
 		}
 	}
@@ -119,7 +122,7 @@ func (s *Status) strandedCopies() (all []Concern) {
 			continue
 		}
 		for _, stored := range s.current(r.report).NoRoute {
-			topic, branch := relay.CutBranch(stored)
+			topic, branch := naming.CutBranch(stored)
 			if branch == "" || s.routing(stored) != nil {
 				continue
 			}
@@ -206,6 +209,6 @@ func selector(e Event) string { return escape.Shell(e.EventID) + BranchFlag(e.Br
 func storedTopic(e Event) string { return operate.StoredTopic(e.Topic, e.Branch) }
 
 // describeStored names a stored topic in a sentence.
-func describeStored(stored string) string { return operate.DescribeTopic(relay.CutBranch(stored)) }
+func describeStored(stored string) string { return operate.DescribeTopic(naming.CutBranch(stored)) }
 
 func capital(text string) string { return strings.ToUpper(text[:1]) + text[1:] }

@@ -5,17 +5,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/stored/sourcereport"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
-func branchedStatus(recorded string, r Relay, topics ...relay.TopicReport) *Status {
+func branchedStatus(recorded string, r Relay, topics ...driver.TopicReport) *Status {
 	r.Instance, r.Host, r.Lanes = "one", "h", 256
-	s := &Status{Name: "shop", Relays: []Relay{r}, RelaysRead: true, Report: relay.Report{Topics: topics}}
+	s := &Status{Name: "shop", Relays: []Relay{r}, RelaysRead: true, Report: driver.Report{Topics: topics}}
 	if recorded != "" {
-		s.Branches = operate.BranchesOf([]relay.Control{relay.BranchRecord("orders", strings.Fields(recorded))})
+		s.Branches = operate.BranchesOf([]storeapi.Control{storeapi.BranchRecord("orders", strings.Fields(recorded))})
 	}
 	for _, t := range topics {
 		s.PendingEvents += t.PendingEvents
@@ -39,8 +42,8 @@ func concernsOf(s *Status) string {
 }
 
 func TestVerdict_SaysWhatBranchesWaitFor(t *testing.T) {
-	copies, whole := relay.TopicReport{Topic: "orders", Branch: "old", PendingEvents: 1}, relay.TopicReport{Topic: "orders", PendingEvents: 1}
-	stranded := current(selfreport.Report{NoRoute: []string{relay.CopyTopic("orders", "old")}})
+	copies, whole := driver.TopicReport{Topic: "orders", Branch: "old", PendingEvents: 1}, driver.TopicReport{Topic: "orders", PendingEvents: 1}
+	stranded := current(selfreport.Report{NoRoute: []string{naming.CopyTopic("orders", "old")}})
 	const missing = `stuck: Events of topic "orders" wait for the branch "old", which no route has`
 	for name, c := range map[string]struct {
 		status *Status
@@ -65,12 +68,12 @@ func TestNarrow_LeavesOutWhatOtherBranchesSufferFrom(t *testing.T) {
 		"search": `down: Destination "index" of broker "hooks" has been down for 1m30s; paused: The branch "search" was paused by ann`,
 		"stream": "",
 	} {
-		down := selfreport.Outage{Broker: "hooks", Destination: "index", Seconds: 90, Topics: []string{relay.CopyTopic("orders", "search")}}
+		down := selfreport.Outage{Broker: "hooks", Destination: "index", Seconds: 90, Topics: []string{naming.CopyTopic("orders", "search")}}
 		s := branchedStatus("search stream", current(selfreport.Report{Outages: []selfreport.Outage{down}}),
-			relay.TopicReport{Topic: "orders", PendingEvents: 1}, relay.TopicReport{Topic: "bills", PendingEvents: 10},
-			relay.TopicReport{Topic: "orders", Branch: "search", PendingEvents: 100}, relay.TopicReport{Topic: "orders", Branch: "stream", PendingEvents: 100})
+			driver.TopicReport{Topic: "orders", PendingEvents: 1}, driver.TopicReport{Topic: "bills", PendingEvents: 10},
+			driver.TopicReport{Topic: "orders", Branch: "search", PendingEvents: 100}, driver.TopicReport{Topic: "orders", Branch: "stream", PendingEvents: 100})
 		s.Estimated = true
-		s.AddPauses("", []relay.Control{{Kind: relay.ControlBranch, Name: relay.CopyTopic("", "search"), By: "ann"}, {Kind: "topic", Name: "bills"}})
+		s.AddPauses("", []storeapi.Control{{Kind: storeapi.ControlBranch, Name: naming.CopyTopic("", "search"), By: "ann"}, {Kind: "topic", Name: "bills"}})
 		s.Narrow(branch)
 		if got := concernsOf(s); got != want || s.PendingEvents != 101 {
 			t.Errorf("%s: %q with %d pending events, want %q with 101", branch, got, s.PendingEvents, want)
@@ -81,7 +84,7 @@ func TestNarrow_LeavesOutWhatOtherBranchesSufferFrom(t *testing.T) {
 func TestWhy_SaysWhatAnUnsplitEventWaitsFor(t *testing.T) {
 	for want, r := range map[string]Relay{
 		"unsplit":       current(selfreport.Report{}),
-		"former_branch": current(selfreport.Report{NoRoute: []string{relay.CopyTopic("orders", "old")}}),
+		"former_branch": current(selfreport.Report{NoRoute: []string{naming.CopyTopic("orders", "old")}}),
 	} {
 		s := branchedStatus("old", r)
 		var got []string
@@ -100,8 +103,8 @@ func TestVerdict_GoesByTheCallersRoutesUnlessARelayDelivers(t *testing.T) {
 		typo    = `stuck: No route matches topic "ordres"`
 		both    = missing + "; " + typo
 	)
-	competing := current(selfreport.Report{NoRoute: []string{relay.CopyTopic("orders", "old")}})
-	competing.Claim = relay.ClaimCompeting
+	competing := current(selfreport.Report{NoRoute: []string{naming.CopyTopic("orders", "old")}})
+	competing.Claim = spec.ClaimCompeting
 	for name, c := range map[string]struct {
 		change func(*Status)
 		want   string
@@ -115,8 +118,8 @@ func TestVerdict_GoesByTheCallersRoutesUnlessARelayDelivers(t *testing.T) {
 		"a competing relay":        {func(s *Status) { s.Relays[0] = competing }, missing, 1},
 	} {
 		s := branchedStatus("new", current(selfreport.Report{}),
-			relay.TopicReport{Topic: "orders", Branch: "old", PendingEvents: 1}, relay.TopicReport{Topic: "orders", Branch: "new", PendingEvents: 1},
-			relay.TopicReport{Topic: "orders", Branch: "empty"}, relay.TopicReport{Topic: "ordres", PendingEvents: 1})
+			driver.TopicReport{Topic: "orders", Branch: "old", PendingEvents: 1}, driver.TopicReport{Topic: "orders", Branch: "new", PendingEvents: 1},
+			driver.TopicReport{Topic: "orders", Branch: "empty"}, driver.TopicReport{Topic: "ordres", PendingEvents: 1})
 		s.Routed = func(topic, branch string) bool { return topic == "orders" && branch == "new" }
 		c.change(s)
 		if got := concernsOf(s); got != c.want || len(s.Unassigned()) != c.fails {
@@ -140,8 +143,8 @@ func TestVerdict_NamesTheHandlerThatStopsAConsumersReading(t *testing.T) {
 		ctx := sourcereport.With(t.Context(), func() sourcereport.State { return sourcereport.State{Full: c.full} })
 		_, encoded := selfreport.Detach(sourcereport.Attach(ctx, nil))
 		s := branchedStatus("billing mail", current(selfreport.Decode(encoded)),
-			relay.TopicReport{Topic: "orders", Branch: "mail", PendingEvents: 1, OldestPendingSeconds: 2},
-			relay.TopicReport{Topic: "orders", Branch: c.branch, PendingEvents: 99, OldestPendingSeconds: c.age})
+			driver.TopicReport{Topic: "orders", Branch: "mail", PendingEvents: 1, OldestPendingSeconds: 2},
+			driver.TopicReport{Topic: "orders", Branch: c.branch, PendingEvents: 99, OldestPendingSeconds: c.age})
 		s.Narrow("mail") // the handler that suffers from it
 		if got := concernsOf(s); got != c.want {
 			t.Errorf("%q, want %q", got, c.want)

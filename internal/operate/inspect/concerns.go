@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // unserved is about a database, relay or schema that does not work.
@@ -92,7 +92,7 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 	}
 	if s.BlockedKeys > 0 {
 		all = append(all, Concern{
-			Kind: "stuck", Text: counted(s.BlockedKeys, "key is", "keys are") + " blocked by a failed event", State: "held", Held: string(relay.HeldBlocked),
+			Kind: "stuck", Text: counted(s.BlockedKeys, "key is", "keys are") + " blocked by a failed event", State: "held", Held: string(storeapi.HeldBlocked),
 			Hint: advice.Blocked,
 		})
 	} else if s.HeldEvents > 0 {

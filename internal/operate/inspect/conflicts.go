@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
 )
 
 // conflicts returns a concern for each two live relays that send a topic to different places. Of
@@ -25,7 +25,7 @@ func (s *Status) conflicts() (all []Concern) {
 	}
 	for i, a := range distinct {
 		for _, b := range distinct[i+1:] {
-			conflict, found := a.report.Fleet.Conflict(b.report.Fleet, relay.MatchTopic)
+			conflict, found := a.report.Fleet.Conflict(b.report.Fleet, naming.MatchTopic)
 			if rollout := conflict.Branches && (a.yields() || b.yields()); found && !rollout {
 				all = append(all, Concern{
 					Kind: "loss", Text: fmt.Sprintf("The relays %s and %s send %s", a.describe(), b.describe(), conflict),
@@ -61,7 +61,7 @@ func (s *Status) standbys() (all []Concern) {
 		if r.expired || r.report.Fleet == nil || r.report.Fleet.Standby.Reason == "" {
 			continue
 		}
-		cause, hint := r.currentStandby().Explain(relay.CutBranch, r.report.Fleet.Lacks...)
+		cause, hint := r.currentStandby().Explain(naming.CutBranch, r.report.Fleet.Lacks...)
 		c := Concern{Kind: "note", Text: "The relay on " + r.Host + " stands by", Cause: cause, Hint: capital(hint) + "."}
 		if r.report.Fleet.Standby.Unfit() {
 			c.Text += ", and is not ready"
@@ -75,13 +75,13 @@ func (s *Status) standbys() (all []Concern) {
 // from its peers, and keeps them for a lease after an operator has permitted their absence.
 func (r Relay) currentStandby() selfreport.Standby {
 	standby := r.report.Fleet.Standby
-	topic, branch := relay.CutBranch(standby.Subject)
+	topic, branch := naming.CutBranch(standby.Subject)
 	missing := r.missingBranches()
 	if standby.Reason != selfreport.NoRoute || branch == "" || len(missing[topic]) > 0 {
 		return standby
 	}
 	if topics := slices.Sorted(maps.Keys(missing)); len(topics) > 0 {
-		standby.Subject = relay.CopyTopic(topics[0], missing[topics[0]][0])
+		standby.Subject = naming.CopyTopic(topics[0], missing[topics[0]][0])
 	}
 	return standby
 }

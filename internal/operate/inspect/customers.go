@@ -5,9 +5,10 @@ import (
 	"context"
 	"slices"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // Some customer is always down. So the old events and the dead letters of a topic that goes to customers
@@ -20,7 +21,7 @@ func (s *Status) markCustomers(pattern bool) {
 	for i, t := range s.Topics {
 		schema, topic := "", t.Topic
 		if pattern {
-			schema, topic = relay.SplitTopic(t.Topic)
+			schema, topic = naming.SplitTopic(t.Topic)
 		}
 		sends := func(r Relay) bool { return r.sendsToCustomers(schema, topic, t.Branch) }
 		holds := func(p Pause) bool {
@@ -45,7 +46,7 @@ func (r Relay) sendsToCustomers(schema, topic, branch string) bool {
 		return false
 	}
 	for _, a := range r.report.Fleet.Addresses {
-		takes := relay.MatchTopic(a.Topic, topic) && relay.MatchTopic(cmp.Or(a.Schema, "*"), schema)
+		takes := naming.MatchTopic(a.Topic, topic) && naming.MatchTopic(cmp.Or(a.Schema, "*"), schema)
 		if takes && slices.Contains(a.Branches, branch) {
 			return a.Customers
 		}
@@ -65,7 +66,7 @@ func (r Relay) failsCustomers() bool {
 }
 
 // OldestOwn returns the topic with the oldest event that does not just wait for a customer.
-func (s *Status) OldestOwn() (oldest relay.TopicReport) {
+func (s *Status) OldestOwn() (oldest driver.TopicReport) {
 	unserved, excused := slices.ContainsFunc(s.Relays, Relay.failsCustomers), false
 	for _, t := range s.Topics {
 		if t.Customers && !unserved {
@@ -82,7 +83,7 @@ func (s *Status) OldestOwn() (oldest relay.TopicReport) {
 }
 
 // OldestOwnSeconds returns the age of that event in a store's report.
-func (o Outbox) OldestOwnSeconds(ctx context.Context, r relay.Report) float64 {
+func (o Outbox) OldestOwnSeconds(ctx context.Context, r driver.Report) float64 {
 	s := Status{Report: r.WithBranches()}
 	s.Relays, _, _ = o.Relays(ctx) // without them, every event counts
 	if o.AddControls(ctx, &s, "") == nil {

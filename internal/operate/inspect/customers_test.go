@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestCustomers_AreNoIncident(t *testing.T) {
@@ -15,13 +15,13 @@ func TestCustomers_AreNoIncident(t *testing.T) {
 		"Nothing is late, stuck or dead":              func(*Status) {},
 		"Delivery is interrupted and events are late": func(s *Status) { s.Relays[0].report.Outages[0].Customer = false },
 		"Events are late": func(s *Status) {
-			s.Topics = append(s.Topics, relay.TopicReport{Topic: "orders", PendingEvents: 1, OldestPendingSeconds: 600})
+			s.Topics = append(s.Topics, driver.TopicReport{Topic: "orders", PendingEvents: 1, OldestPendingSeconds: 600})
 		},
 		"Events are late and there are dead letters": func(s *Status) { s.Pauses = []Pause{{Kind: "topic", Name: "webhooks"}} },
 	} {
 		s := NewStatus("db")
 		s.PendingEvents, s.OldestPendingSeconds, s.DeadEvents = 5, 9000, 2
-		s.Topics = []relay.TopicReport{{Topic: "webhooks", PendingEvents: 5, OldestPendingSeconds: 9000, DeadEvents: 2}}
+		s.Topics = []driver.TopicReport{{Topic: "webhooks", PendingEvents: 5, OldestPendingSeconds: 9000, DeadEvents: 2}}
 		s.Relays = []Relay{{Lanes: 256, report: selfreport.Report{
 			Outages: []selfreport.Outage{{Broker: "hooks", Destination: "d", Customer: true}},
 			Fleet:   &selfreport.Announcement{Addresses: []selfreport.Address{{Topic: "webhooks", Branches: []string{""}, Broker: "hooks", Customers: true}}},
@@ -52,7 +52,7 @@ func TestCustomers_AnOutageSaysWhoCanEndIt(t *testing.T) {
 func TestCustomers_AHoldupCountsAsAge(t *testing.T) {
 	t.Parallel()
 	s := NewStatus("db")
-	s.Topics = []relay.TopicReport{{Topic: "webhooks", PendingEvents: 5, OldestPendingSeconds: 9000}}
+	s.Topics = []driver.TopicReport{{Topic: "webhooks", PendingEvents: 5, OldestPendingSeconds: 9000}}
 	s.Relays = []Relay{{report: selfreport.Report{
 		Holdups: []selfreport.Holdup{{Topic: "other", Seconds: 700}, {Topic: "webhooks", Seconds: 600}},
 		Fleet:   &selfreport.Announcement{Addresses: []selfreport.Address{{Topic: "webhooks", Branches: []string{""}, Customers: true}}},

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
 )
 
 // Endpoint is a URL whose events fail, wait for an outage or a pause, or are dead letters.
@@ -38,7 +38,7 @@ func (s *Status) SchemasToSurvey(pattern bool) (schemas []string) {
 		return []string{""}
 	}
 	for _, t := range s.Topics {
-		schema, _ := relay.SplitTopic(t.Topic)
+		schema, _ := naming.SplitTopic(t.Topic)
 		if t.PendingEvents+t.DeadEvents > 0 && !slices.Contains(schemas, schema) {
 			schemas = append(schemas, schema)
 		}

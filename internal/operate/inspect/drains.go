@@ -6,8 +6,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/escape"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // This file is about drains: a former branch's copies have a route, and the new events of their
@@ -25,8 +27,8 @@ func (s *Status) drains(late time.Duration) (all []Concern) {
 		}
 	}
 	for _, copies := range slices.Sorted(maps.Keys(idle)) {
-		topic, branch := relay.CutBranch(copies)
-		pending := func(t relay.TopicReport) bool { return t.Topic == topic && t.Branch == branch && t.PendingEvents > 0 }
+		topic, branch := naming.CutBranch(copies)
+		pending := func(t driver.TopicReport) bool { return t.Topic == topic && t.Branch == branch && t.PendingEvents > 0 }
 		if !s.Estimated && !slices.ContainsFunc(s.allTopics(), pending) || s.only != "" && !slices.Contains(s.Branches.Known(topic), s.only) {
 			continue
 		}
@@ -57,12 +59,12 @@ func formerBranchReasons(topic string, recorded []string, r Relay) (reasons []Re
 		})
 	}
 	for _, stored := range r.report.NoRoute {
-		if of, branch := relay.CutBranch(stored); of == topic && slices.Contains(recorded, branch) {
-			add(branch, relay.MissingBranch(topic, branch).Hint)
+		if of, branch := naming.CutBranch(stored); of == topic && slices.Contains(recorded, branch) {
+			add(branch, advice.MissingBranch(topic, branch).Hint)
 		}
 	}
 	for _, d := range r.report.Drains {
-		if of, branch := relay.CutBranch(d.Copies); of == topic {
+		if of, branch := naming.CutBranch(d.Copies); of == topic {
 			add(branch, fmt.Sprintf(`they are delivered first; if that lasts, see "postrider events --topic %s%s"`, escape.Shell(topic), BranchFlag(branch)))
 		}
 	}

@@ -8,39 +8,42 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // slowBroker takes two seconds for each batch.
-type slowBroker struct{ relay.Broker }
+type slowBroker struct{ driver.Broker }
 
-func (b slowBroker) Publish(ctx context.Context, events []relay.Event) []error {
+func (b slowBroker) Publish(ctx context.Context, events []driver.Event) []error {
 	time.Sleep(2 * time.Second)
 	return b.Broker.Publish(ctx, events)
 }
 
 func TestStatusAndWhy_ShowATopicThatWaitsForAFormerBranch(t *testing.T) {
 	const waits = `The new events of topic "orders" wait until those for its former branch "old" are delivered`
-	former := relay.Route{Formerly: []string{"old"}}
-	for name, route := range map[string]relay.Route{"plain": former, "renamed": {Branches: []relay.Branch{{Name: "new", Route: former}}}} {
+	former := spec.Route{Formerly: []string{"old"}}
+	for name, route := range map[string]spec.Route{"plain": former, "renamed": {Branches: []spec.Branch{{Name: "new", Route: former}}}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				db, broker := memory.New(memory.Config{}), memory.NewBroker(memory.ServerConfig{})
-				copies, id := relay.CopyTopic("orders", "old"), outbox.NewID()
+				copies, id := naming.CopyTopic("orders", "old"), outbox.NewID()
 				_, err := db.SetBranches(t.Context(), "orders", []string{"old"})
 				testutil.Must(t, err)
 				for range 80 {
-					db.Insert(relay.Row{Key: relay.Key{Topic: copies, Key: "k"}})
+					db.Insert(storeapi.Row{Key: storeapi.Key{Topic: copies, Key: "k"}})
 				}
-				db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: "k"}, Ref: relay.Ref{EventID: id}})
+				db.Insert(storeapi.Row{Key: storeapi.Key{Topic: "orders", Key: "k"}, Ref: storeapi.Ref{EventID: id}})
 				for _, host := range []string{"one", "two"} { // only the owner of the key sees progress
-					runWith(t, relay.Config{
-						Databases: []relay.Database{{Name: "shop", Store: db.Connect(), Batch: 1}}, Brokers: map[string]relay.Broker{"default": slowBroker{broker.Connect()}},
-						Routes: []relay.Route{route}, Host: host, Active: 2,
+					runWith(t, spec.Config{
+						Databases: []spec.Database{{Name: "shop", Store: db.Connect(), Batch: 1}}, Brokers: map[string]driver.Broker{"default": slowBroker{broker.Connect()}},
+						Routes: []spec.Route{route}, Host: host, Active: 2,
 					})
 				}
 				want := func(when, kind string) {
@@ -70,10 +73,10 @@ func TestStatusAndWhy_ShowATopicThatWaitsForAFormerBranch(t *testing.T) {
 					t.Errorf("why: %+v", reasons)
 				}
 
-				db.Pause(relay.Control{Kind: relay.ControlBranch, Name: copies})
+				db.Pause(storeapi.Control{Kind: storeapi.ControlBranch, Name: copies})
 				time.Sleep(80 * time.Second)
 				want("without progress", "stuck")
-				db.Resume(relay.ControlBranch, copies)
+				db.Resume(storeapi.ControlBranch, copies)
 				time.Sleep(20 * time.Second)
 				want("with progress again", "note")
 				time.Sleep(2 * time.Minute)

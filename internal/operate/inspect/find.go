@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // ErrNoID is returned by [Outbox.Find] for a text that is no id at all.
@@ -122,7 +122,7 @@ func (l listFinder) Find(ctx context.Context, named operate.Filter) (found []Eve
 
 // eachOfKey is each for exactly one key, the empty one too; in all topics if the stored topic is "".
 func (l listFinder) eachOfKey(ctx context.Context, stored, key string, visit func(Event), states ...operate.State) error {
-	topic, branch := relay.CutBranch(stored)
+	topic, branch := naming.CutBranch(stored)
 	return l.each(ctx, operate.Filter{Topic: topic, Branch: branch, Key: key}, func(e Event) {
 		if e.Key == key && (stored == "" || storedTopic(e) == stored) {
 			visit(e)

@@ -13,7 +13,9 @@ import (
 
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // Outbox is one outbox to look at. Safe for concurrent use.
@@ -44,7 +46,7 @@ func (o Outbox) hubBackend() operate.Backend {
 }
 
 // Health is [operate.Monitor.Health].
-func (o Outbox) Health(ctx context.Context) (relay.Report, error) {
+func (o Outbox) Health(ctx context.Context) (driver.Report, error) {
 	report, err := o.Backend.Monitor().Health(ctx)
 	return report.WithBranches(), err
 }
@@ -61,7 +63,7 @@ func seconds(s float64) time.Duration {
 // those of the metrics and of the health view.
 type Status struct {
 	Name string `json:"name"`
-	relay.Report
+	driver.Report
 	Relays []Relay     `json:"relays"`
 	Lanes  []LaneGroup `json:"lanes"`
 	Paused []string    `json:"paused,omitempty"`
@@ -73,7 +75,7 @@ type Status struct {
 	// UnownedLanes counts the lanes that stay without an owner while relays run.
 	UnownedLanes int `json:"unowned_lanes,omitempty"`
 	// SchemaTroubles are those of a pattern of schemas.
-	SchemaTroubles []relay.SchemaTrouble `json:"schema_troubles,omitempty"`
+	SchemaTroubles []driver.SchemaTrouble `json:"schema_troubles,omitempty"`
 	// StalledOperations wait for somebody to continue or abort them.
 	StalledOperations []StalledOperation `json:"stalled_operations,omitempty"`
 	// Gaps are the periods whose events a SQL inbox may lack after a switchover.
@@ -95,17 +97,17 @@ type Status struct {
 	// Routed is nil if the caller has no routes. It gets the topics as Topics has them.
 	Routed Routed `json:"-"`
 	// Losses are the settings by which the database deletes undelivered events.
-	Losses []relay.Finding `json:"-"`
+	Losses []driver.Finding `json:"-"`
 	// Capture is nil without captured tables.
-	Capture *relay.CaptureStatus `json:"capture,omitempty"`
+	Capture *spec.CaptureStatus `json:"capture,omitempty"`
 
-	only  string              // the branch of [Status.Narrow]
-	whole []relay.TopicReport // Topics before that
-	hosts map[string]string   // by the name of a destination
+	only  string               // the branch of [Status.Narrow]
+	whole []driver.TopicReport // Topics before that
+	hosts map[string]string    // by the name of a destination
 }
 
 // AllLosses returns Losses, and the tables whose rows do not reach the outbox.
-func (s *Status) AllLosses() []relay.Finding {
+func (s *Status) AllLosses() []driver.Finding {
 	if s.Capture == nil {
 		return s.Losses
 	}
@@ -130,7 +132,7 @@ func (p Pause) Target() operate.Target {
 }
 
 // AddPauses adds to Pauses. schema is "" except for one schema of a pattern.
-func (s *Status) AddPauses(schema string, paused []relay.Control) {
+func (s *Status) AddPauses(schema string, paused []storeapi.Control) {
 	for _, c := range paused {
 		t := operate.TargetOf(c)
 		s.Pauses = append(s.Pauses, Pause{Schema: schema, Kind: t.Kind, Name: t.Name, Branch: t.Branch, By: c.By, Reason: c.Reason})
@@ -157,14 +159,14 @@ type StalledOperation struct {
 
 // NewStatus returns the status of a database of which nothing is known yet.
 func NewStatus(name string) Status {
-	return Status{Name: name, Report: relay.Report{Topics: []relay.TopicReport{}}, Relays: []Relay{}, Lanes: []LaneGroup{}}
+	return Status{Name: name, Report: driver.Report{Topics: []driver.TopicReport{}}, Relays: []Relay{}, Lanes: []LaneGroup{}}
 }
 
 // Complete adds relays, lanes, pauses, stalled operations and gaps to a status that has its report.
 // After an error the status has what was read until then.
 func (o Outbox) Complete(ctx context.Context, s *Status) error {
 	if s.Topics == nil {
-		s.Topics = []relay.TopicReport{}
+		s.Topics = []driver.TopicReport{}
 	}
 	if finder, ok := o.Backend.Monitor().(operate.LossFinder); ok {
 		s.Losses, _ = finder.Losses(ctx) // a role that may not look still gets the rest

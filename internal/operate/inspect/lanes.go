@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
 )
 
 // Lanes says who owns the lanes of the keys.
@@ -109,7 +109,7 @@ func (s *Status) Unassigned() []Concern {
 					Kind: "stuck", Text: fmt.Sprintf("No route matches %s in the relay on %s, although the relay on %s has one", describeStored(topic), r.Host, other.Host),
 					State: "pending", Hint: "Its events wait in the outbox. Give all relays the same routes, and reload or restart them.",
 				}
-				c.Topic, c.Branch = relay.CutBranch(topic)
+				c.Topic, c.Branch = naming.CutBranch(topic)
 				all = append(all, c)
 			}
 		}

@@ -8,11 +8,14 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/fault"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 func outboxOf(db *memory.Store) inspect.Outbox {
@@ -42,14 +45,14 @@ func concerns(t *testing.T, db *memory.Store) string {
 }
 
 // run starts a relay on a host, and gives it the time to join.
-func run(t *testing.T, db *memory.Store, host string, broker relay.Broker, routes ...relay.Route) {
+func run(t *testing.T, db *memory.Store, host string, broker driver.Broker, routes ...spec.Route) {
 	t.Helper()
-	runWith(t, relay.Config{
-		Databases: []relay.Database{{Name: "shop", Store: db.Connect()}}, Brokers: map[string]relay.Broker{"default": broker}, Routes: routes, Host: host,
+	runWith(t, spec.Config{
+		Databases: []spec.Database{{Name: "shop", Store: db.Connect()}}, Brokers: map[string]driver.Broker{"default": broker}, Routes: routes, Host: host,
 	})
 }
 
-func runWith(t *testing.T, cfg relay.Config) (stop func()) {
+func runWith(t *testing.T, cfg spec.Config) (stop func()) {
 	t.Helper()
 	r, err := relay.New(cfg)
 	testutil.Must(t, err)
@@ -64,14 +67,14 @@ func runWith(t *testing.T, cfg relay.Config) (stop func()) {
 func TestStatus_ShowsLanesThatStayWithoutAnOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := memory.New(memory.Config{})
-		fence, err := db.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "older"}, Claim: relay.ClaimLanes})
+		fence, err := db.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "older"}, Claim: spec.ClaimLanes})
 		testutil.Must(t, err)
-		_, err = db.Claim(t.Context(), fence, relay.Lanes{^uint64(0), ^uint64(0)})
+		_, err = db.Claim(t.Context(), fence, driver.Lanes{^uint64(0), ^uint64(0)})
 		testutil.Must(t, err)
 		if got := concerns(t, db); got != "down: 128 lanes have no owner, so their events wait" {
 			t.Error(got)
 		}
-		time.AfterFunc(2*time.Second, func() { _, _ = db.Claim(t.Context(), fence, relay.AllLanes) })
+		time.AfterFunc(2*time.Second, func() { _, _ = db.Claim(t.Context(), fence, storeapi.AllLanes) })
 		if got := concerns(t, db); got != "" {
 			t.Errorf("lanes that were only moving: %s", got)
 		}
@@ -81,9 +84,9 @@ func TestStatus_ShowsLanesThatStayWithoutAnOwner(t *testing.T) {
 func TestStatus_GoesByARelaysOwnLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := memory.New(memory.Config{})
-		fence, err := db.Join(t.Context(), relay.Member{Fence: relay.Fence{Instance: "patient"}, Claim: relay.ClaimLanes, Host: "h"})
+		fence, err := db.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "patient"}, Claim: spec.ClaimLanes, Host: "h"})
 		testutil.Must(t, err)
-		_, err = db.Claim(t.Context(), fence, relay.AllLanes)
+		_, err = db.Claim(t.Context(), fence, storeapi.AllLanes)
 		testutil.Must(t, err)
 		_, err = db.Renew(t.Context(), fence, selfreport.Report{Fleet: &selfreport.Announcement{LeaseMillis: 60000}}.Attach(nil))
 		testutil.Must(t, err)
@@ -99,9 +102,9 @@ func TestStatus_GoesByARelaysOwnLease(t *testing.T) {
 func TestStatus_ShowsARouteThatOnlyAStandbyHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, broker := memory.New(memory.Config{}), memory.NewBroker(memory.ServerConfig{})
-		db.Insert(relay.Row{Key: relay.Key{Topic: "audit"}}, relay.Row{Key: relay.Key{Topic: "typo"}})
-		run(t, db, "old", broker.Connect(), relay.Route{Topic: "orders"})
-		run(t, db, "new", broker.Connect(), relay.Route{Topic: "orders"}, relay.Route{Topic: "aud*"})
+		db.Insert(storeapi.Row{Key: storeapi.Key{Topic: "audit"}}, storeapi.Row{Key: storeapi.Key{Topic: "typo"}})
+		run(t, db, "old", broker.Connect(), spec.Route{Topic: "orders"})
+		run(t, db, "new", broker.Connect(), spec.Route{Topic: "orders"}, spec.Route{Topic: "aud*"})
 		want := `stuck: No route matches topic "audit" in the relay on old, although the relay on new has one` + "\n" + `stuck: No route matches topic "typo"`
 		if got := concerns(t, db); got != want {
 			t.Error(got)
@@ -112,8 +115,8 @@ func TestStatus_ShowsARouteThatOnlyAStandbyHas(t *testing.T) {
 func TestStatus_ShowsAStandbyThatCannotReachItsBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, broker := memory.New(memory.Config{}), memory.NewBroker(memory.ServerConfig{})
-		run(t, db, "old", broker.Connect(), relay.Route{})
-		run(t, db, "new", fault.NewBroker(broker.Connect(), fault.New(fault.Script{{Method: "Check", Fault: fault.Fault{Err: fault.ErrHung}}}.Plan())), relay.Route{})
+		run(t, db, "old", broker.Connect(), spec.Route{})
+		run(t, db, "new", fault.NewBroker(broker.Connect(), fault.New(fault.Script{{Method: "Check", Fault: fault.Fault{Err: fault.ErrHung}}}.Plan())), spec.Route{})
 		if got := concerns(t, db); got != "note: The relay on new cannot reach a broker\nnote: The relay on new is not ready" {
 			t.Error(got)
 		}

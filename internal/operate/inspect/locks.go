@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
 )
 
 // lockedRows returns a concern for each topic and session for whose locks a live relay waits.
@@ -17,7 +17,7 @@ func lockedRows(relays []Relay) (all []Concern) {
 	for _, r := range relays {
 		for _, lock := range r.report.Locks {
 			cause, hint := selfreport.ExplainLock(lock.Holder)
-			topic, branch := relay.CutBranch(lock.Topic)
+			topic, branch := naming.CutBranch(lock.Topic)
 			obstacle := "A lock"
 			if lock.Holder == selfreport.FullDisk {
 				obstacle = capital(lock.Holder)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
 )
 
 // operated returns the outbox with the caller's routes.
@@ -26,7 +26,7 @@ func (o Outbox) AddDestination(ctx context.Context, e *Event) {
 }
 
 // topicPauses explains the pauses of an event's topic and branch.
-func topicPauses(e Event, exit selfreport.Exit, paused []relay.Control) (reasons []Reason) {
+func topicPauses(e Event, exit selfreport.Exit, paused []storeapi.Control) (reasons []Reason) {
 	for _, c := range paused {
 		t := operate.TargetOf(c)
 		ofTopic := t.Name == e.Topic || t.Name == "" && t.Branch != ""
@@ -39,7 +39,7 @@ func topicPauses(e Event, exit selfreport.Exit, paused []relay.Control) (reasons
 }
 
 // destinationPauses explains the pauses of an event's destination, which it looks up if there are any.
-func (o Outbox) destinationPauses(ctx context.Context, e *Event, paused []relay.Control) (reasons []Reason, err error) {
+func (o Outbox) destinationPauses(ctx context.Context, e *Event, paused []storeapi.Control) (reasons []Reason, err error) {
 	var directory *operate.Directory
 	doubtful := 0
 	for _, c := range paused {
@@ -87,7 +87,7 @@ func holds(pause string, e Event, directory *operate.Directory) (held, known boo
 	return name == e.Topic || pause == e.Topic, false
 }
 
-func pauseReason(c relay.Control, t operate.Target, host string) Reason {
+func pauseReason(c storeapi.Control, t operate.Target, host string) Reason {
 	if _, name := destination.Split(t.Name); name == host {
 		host = ""
 	}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
 )
 
 // policyReasons says how the retries end for which an event waits, as the owner of its lane announces it.
@@ -15,8 +15,8 @@ func (o Outbox) policyReasons(e Event, reasons []Reason, relays []Relay, owner s
 		return nil
 	}
 	for _, p := range relays[at].report.Fleet.Policies {
-		ofSchema := relay.MatchTopic(cmp.Or(p.Schema, "*"), o.Backend.Traits().Schema)
-		if ofSchema && p.Branch == e.Branch && relay.MatchTopic(p.Topic, e.Topic) {
+		ofSchema := naming.MatchTopic(cmp.Or(p.Schema, "*"), o.Backend.Traits().Schema)
+		if ofSchema && p.Branch == e.Branch && naming.MatchTopic(p.Topic, e.Topic) {
 			return []Reason{{Code: "failure_policy", Text: "by its route, a failing event is " + p.Text, Relay: owner}}
 		}
 	}

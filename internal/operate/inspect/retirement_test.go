@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestStance_GoesByTheRouteAndByTheListOfLacks(t *testing.T) {
-	fleet := &selfreport.Announcement{Seals: true, Lacks: []string{relay.CopyTopic("listed", "a")}, Names: []selfreport.RouteNames{
+	fleet := &selfreport.Announcement{Seals: true, Lacks: []string{naming.CopyTopic("listed", "a")}, Names: []selfreport.RouteNames{
 		{Topic: "bills", Exits: []selfreport.Exit{{}}},
 		{Topic: "orders", Schema: "eu_*", Exits: []selfreport.Exit{{Name: "c"}}},
 		{Topic: "ord*", Exits: []selfreport.Exit{{Name: "a", Formerly: []string{"old"}}, {Name: "b", Retired: true}}},
@@ -55,10 +55,10 @@ func TestStatus_FailsForSkippedBranchesThatAreNotListed(t *testing.T) {
 }
 
 func TestStatus_MovesOnToTheNextTopicThatAStandbyLacks(t *testing.T) {
-	permitted := selfreport.Standby{Reason: selfreport.NoRoute, Subject: relay.CopyTopic("bills", "search")}
+	permitted := selfreport.Standby{Reason: selfreport.NoRoute, Subject: naming.CopyTopic("bills", "search")}
 	for want, lacks := range map[string][]string{
 		"--topic bills --branch search":  nil,
-		"--topic orders --branch search": {relay.CopyTopic("orders", "search")},
+		"--topic orders --branch search": {naming.CopyTopic("orders", "search")},
 	} {
 		r := Relay{report: selfreport.Report{Fleet: &selfreport.Announcement{Standby: permitted, Lacks: lacks}}}
 		if got := (&Status{Relays: []Relay{r}}).standbys(); len(got) != 1 || !strings.Contains(got[0].Hint, want) {

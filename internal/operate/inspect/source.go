@@ -8,7 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/stored/sourcereport"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // atSource returns what the processes of a consumer report of their broker. Each knows the whole
@@ -50,7 +50,7 @@ func (s *Status) fullIntake(late time.Duration) []Concern {
 	if len(s.allTopics()) == 0 || !slices.ContainsFunc(s.Relays, func(r Relay) bool { return !r.expired && r.report.IntakeFull }) {
 		return nil
 	}
-	t := slices.MaxFunc(s.allTopics(), func(a, b relay.TopicReport) int { // counts stop at a limit, so they can be equal
+	t := slices.MaxFunc(s.allTopics(), func(a, b driver.TopicReport) int { // counts stop at a limit, so they can be equal
 		return cmp.Or(cmp.Compare(a.PendingEvents, b.PendingEvents), cmp.Compare(a.OldestPendingSeconds, b.OldestPendingSeconds))
 	})
 	c := Concern{

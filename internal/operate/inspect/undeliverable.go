@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
 )
 
 // undeliverable is about events that wait because the running relays are set up wrongly. Unlike an
@@ -81,7 +81,7 @@ func (r Relay) missingBranches() map[string][]string {
 func branchesByTopic(stored []string) map[string][]string {
 	all := map[string][]string{}
 	for _, name := range stored {
-		if topic, branch := relay.CutBranch(name); branch != "" {
+		if topic, branch := naming.CutBranch(name); branch != "" {
 			all[topic] = append(all[topic], branch)
 		}
 	}
@@ -112,7 +112,7 @@ func remarks(relays []Relay) (all []Concern) {
 // lackedRoutes is about topics for which no live relay has a route.
 func (s *Status) lackedRoutes(r Relay) (all []Concern) {
 	for _, stored := range s.current(r.report).NoRoute {
-		if topic, branch := relay.CutBranch(stored); branch == "" && s.routing(stored) == nil {
+		if topic, branch := naming.CutBranch(stored); branch == "" && s.routing(stored) == nil {
 			all = append(all, unroutedTopic(topic))
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
 )
 
 // Verdict answers "is anything late, lost or stuck, and what do I do?" for "status" and the page.
@@ -129,7 +129,7 @@ func (a *Assessment) AddReport(database string, r selfreport.Report) {
 		a.failing.add(database, f, a.hosts[f.Name])
 	}
 	for _, stored := range r.NoRoute {
-		topic, branch := relay.CutBranch(stored)
+		topic, branch := naming.CutBranch(stored)
 		if branch != "" {
 			a.Add(database, missingBranch(topic, branch))
 			continue

@@ -6,10 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/sql/sqlops"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func reporting(o Outbox, outages ...selfreport.Outage) Relay {
@@ -25,7 +26,7 @@ func TestVerdict_WeighsTheReportsOfRelays(t *testing.T) {
 	a, b := reporting(Outbox{}, downFor("a")), reporting(Outbox{}, downFor("b"))
 	standby, dead, older := a, a, a
 	standby.Lanes, dead.expired, dead.SilentSeconds = 0, true, 60
-	_, older.report = Outbox{}.readRenewal([]string{relay.HashKey("bus")})
+	_, older.report = Outbox{}.readRenewal([]string{naming.HashKey("bus")})
 	for want, relays := range map[string][]Relay{
 		`down: Destination "a" of broker "bus" has been down for 1m30s`:       {a, a, older},
 		`down: 2 destinations of broker "bus" have been down for up to 1m30s`: {a, b},
@@ -35,8 +36,8 @@ func TestVerdict_WeighsTheReportsOfRelays(t *testing.T) {
 		"": {reporting(Outbox{}, downFor("emptied"))},
 	} {
 		all := Assessment{LateAfter: time.Minute}
-		all.AddStatus(&Status{Name: "shop", Relays: relays, RelaysRead: true, Report: relay.Report{
-			PendingEvents: 2, Topics: []relay.TopicReport{{Topic: "a", PendingEvents: 1}, {Topic: "b", PendingEvents: 1}},
+		all.AddStatus(&Status{Name: "shop", Relays: relays, RelaysRead: true, Report: driver.Report{
+			PendingEvents: 2, Topics: []driver.TopicReport{{Topic: "a", PendingEvents: 1}, {Topic: "b", PendingEvents: 1}},
 		}})
 		var got []string
 		for _, c := range all.Verdict().Concerns {
@@ -50,7 +51,7 @@ func TestVerdict_WeighsTheReportsOfRelays(t *testing.T) {
 
 func TestWhy_NamesOnlyTheDestinationOfTheEvent(t *testing.T) {
 	r := reporting(Outbox{Hub: "hub", Backend: sqlops.New(nil, outbox.Postgres, outbox.Names{Schema: "mine"})}, downFor("other/b"), downFor("mine/a"),
-		selfreport.Outage{Destination: "shard", Keys: map[string][]string{"mine/c": {relay.HashKey("k")}}})
+		selfreport.Outage{Destination: "shard", Keys: map[string][]string{"mine/c": {naming.HashKey("k")}}})
 	for e, want := range map[Event]string{{Topic: "a"}: "mine/a", {Topic: "b"}: "", {Topic: "c", Key: "k"}: "shard", {Topic: "c", Key: "j"}: ""} {
 		var got []string
 		for _, reason := range reportedReasons(e, []Relay{r}, "one") {

@@ -10,9 +10,10 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // Reason is one thing that keeps an event from leaving, or says that it left.
@@ -119,18 +120,18 @@ func headReasons(e, head Event) []Reason {
 	subject := "it"
 	if head.ID != e.ID {
 		subject = "event " + head.EventID + " before it"
-		if head.Held == "" && head.Cause == "" || head.Held == string(relay.HeldBehind) {
+		if head.Held == "" && head.Cause == "" || head.Held == string(storeapi.HeldBehind) {
 			return []Reason{{Code: "behind", Text: fmt.Sprintf("behind event %s of its key, pending for %s", head.EventID, length(head.QueuedSeconds))}}
 		}
 	}
-	switch relay.Held(head.Held) {
-	case relay.HeldBlocked:
+	switch storeapi.Held(head.Held) {
+	case storeapi.HeldBlocked:
 		return []Reason{{
 			Code: code + "_blocked",
 			Text: fmt.Sprintf("%s blocks the key after %s, queued %s: %s", subject, english.Plural(head.Attempts, "attempt", ""), ago(head.QueuedSeconds), head.Cause),
 			Hint: advice.RetryOrSkip(advised(head)),
 		}}
-	case relay.HeldRetry:
+	case storeapi.HeldRetry:
 		if waitnote.Runs(head.Cause) && head.DueInSeconds > 0 {
 			return []Reason{{Code: code + "_retry", Text: subject + " is held: " + head.Cause, Hint: "wait for that call to end"}}
 		}
@@ -178,7 +179,7 @@ func laneReason(e Event, relays []Relay, lanes Lanes) (Reason, error) {
 	if err != nil {
 		return Reason{}, fmt.Errorf("event id: %w", err)
 	}
-	lane := relay.LaneOf(e.Key, id)
+	lane := storeapi.LaneOf(e.Key, id)
 	owner, name := lanes.OwnerOf(lane), fmt.Sprintf("lane %d", lane)
 	if len(lanes.Owner) == 1 {
 		name = "the outbox, which has one lane,"
@@ -189,7 +190,7 @@ func laneReason(e Event, relays []Relay, lanes Lanes) (Reason, error) {
 	for _, r := range relays {
 		if r.Instance == owner {
 			text := fmt.Sprintf("%s is owned by relay %s on %s", name, r.Instance, r.Host)
-			if why, fellBack := strings.CutPrefix(r.Read, relay.ReadPoll+": "); fellBack {
+			if why, fellBack := strings.CutPrefix(r.Read, spec.ReadPoll+": "); fellBack {
 				text += " (not tailing: " + why + ")"
 			}
 			return Reason{Code: "lane_owned", Text: text, Relay: owner}, nil

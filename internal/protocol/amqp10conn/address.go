@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // The prefixes of destinations.
@@ -40,9 +40,9 @@ func (c *Conn) Address(destination string) (Address, error) {
 	name, topic := strings.CutPrefix(destination, topicPrefix)
 	switch {
 	case name == "" || len(name) > maxAddress || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
-		return Address{}, relay.Permanent(fmt.Errorf("the name must be 1 to %d bytes of text", maxAddress))
+		return Address{}, errclass.Permanent(fmt.Errorf("the name must be 1 to %d bytes of text", maxAddress))
 	case strings.HasPrefix(name, "$") || strings.HasPrefix(name, "activemq."):
-		return Address{}, relay.Permanent(errReserved)
+		return Address{}, errclass.Permanent(errReserved)
 	case c.Server == RabbitMQ:
 		return rabbitMQAddress(destination)
 	case c.Server == ServiceBus:
@@ -67,15 +67,15 @@ func rabbitMQAddress(destination string) (Address, error) {
 	switch {
 	case parts[0] == "" || strings.HasPrefix(parts[0], "/") || strings.HasPrefix(destination, topicPrefix):
 		// Values of an event are escaped, so the route is at fault.
-		return a, relay.Hint(errors.New("RabbitMQ has no address of this form"), "write the name of a queue, or /exchanges/NAME/KEY")
+		return a, errclass.Hint(errors.New("RabbitMQ has no address of this form"), "write the name of a queue, or /exchanges/NAME/KEY")
 	case strings.HasPrefix(parts[0], "amq.rabbitmq."):
-		return a, relay.Permanent(errReserved)
+		return a, errclass.Permanent(errReserved)
 	case prefix == queuePrefix:
 		a.Queue = parts[0]
 	}
 	for i, part := range parts {
 		if len(part) > maxRabbitMQName {
-			return Address{}, relay.Permanent(fmt.Errorf("a name or routing key is longer than %d bytes", maxRabbitMQName))
+			return Address{}, errclass.Permanent(fmt.Errorf("a name or routing key is longer than %d bytes", maxRabbitMQName))
 		}
 		parts[i] = strings.ReplaceAll(url.QueryEscape(part), "+", "%20")
 	}
@@ -87,11 +87,11 @@ func (c *Conn) entity(name string) (Address, error) {
 	only, lower := strings.ToLower(c.target.entity), strings.ToLower(name) // Service Bus ignores case
 	switch {
 	case strings.HasSuffix(lower, "/$management"):
-		return Address{}, relay.Permanent(errReserved)
+		return Address{}, errclass.Permanent(errReserved)
 	case strings.Contains(name, "%") || len(name) > maxEntityPath && !strings.Contains(lower, "/subscriptions/"):
-		return Address{}, relay.Permanent(fmt.Errorf("a Service Bus name has at most %d letters, digits, periods, hyphens, underscores and slashes", maxEntityPath))
+		return Address{}, errclass.Permanent(fmt.Errorf("a Service Bus name has at most %d letters, digits, periods, hyphens, underscores and slashes", maxEntityPath))
 	case only != "" && lower != only && !strings.HasPrefix(lower, only+"/"):
-		return Address{}, relay.Hint(fmt.Errorf("the connection string is only for %q", c.target.entity),
+		return Address{}, errclass.Hint(fmt.Errorf("the connection string is only for %q", c.target.entity),
 			"set the route's destination, or the consumer's queue, to that name, or use a connection string without EntityPath")
 	}
 	return Address{Name: name, Queue: name}, nil

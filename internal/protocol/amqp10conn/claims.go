@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // Service Bus uses claims-based security. The client connects anonymously, and sends a token
@@ -114,7 +114,7 @@ func (c *Conn) entraToken() (string, time.Time, error) {
 	}()
 	token, expires, err := c.settings.Token(ctx)
 	if err != nil {
-		err = relay.Hint(fmt.Errorf("get a token from Entra ID: %w", err), "give the process an Azure identity, or use a connection string with a key")
+		err = errclass.Hint(fmt.Errorf("get a token from Entra ID: %w", err), "give the process an Azure identity, or use a connection string with a key")
 	}
 	return token, expires, err
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/postrider/postrider/internal/conn/failover"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // Server is a kind of server.
@@ -73,7 +73,7 @@ func Dial(ctx context.Context, s Settings) (*Conn, error) {
 		errs = append(errs, err)
 	}
 	err = errors.Join(errs...)
-	return nil, relay.Hint(err, dialHint(err))
+	return nil, errclass.Hint(err, dialHint(err))
 }
 
 func (c *Conn) open(ctx context.Context, host string) (err error) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // The error conditions of Service Bus that the adapters tell apart.
@@ -57,20 +57,20 @@ func Explain(err error) error {
 		if text == "" || strings.HasPrefix(string(e.Condition), "com.microsoft:session-") {
 			explained = errors.New(string(e.Condition))
 		} else {
-			explained = errors.New(string(e.Condition) + ": " + relay.CleanText(text, 500))
+			explained = errors.New(string(e.Condition) + ": " + errclass.CleanText(text, 500))
 		}
 	}
 	switch condition, status := Condition(err), Status(err); {
 	case condition == amqp.ErrCondNotFound, condition == amqp.ErrCondResourceDeleted, status == http.StatusNotFound:
-		return relay.Hint(explained, "create the queue, topic or exchange, or correct its name")
+		return errclass.Hint(explained, "create the queue, topic or exchange, or correct its name")
 	case condition == amqp.ErrCondUnauthorizedAccess, status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return relay.Hint(explained, "check the credentials and their permissions; Service Bus needs the claim Send or Listen, or the role Data Sender or Data Receiver")
+		return errclass.Hint(explained, "check the credentials and their permissions; Service Bus needs the claim Send or Listen, or the role Data Sender or Data Receiver")
 	case condition == amqp.ErrCondResourceLimitExceeded:
-		return relay.Hint(explained, "the destination is full or a quota is used up: consume its messages, or raise the limit")
+		return errclass.Hint(explained, "the destination is full or a quota is used up: consume its messages, or raise the limit")
 	case condition == EntityDisabled:
-		return relay.Hint(explained, "set the status of the queue, topic or subscription to Active")
+		return errclass.Hint(explained, "set the status of the queue, topic or subscription to Active")
 	case condition == ServerBusy:
-		return relay.Hint(explained, "Service Bus is throttling the namespace: lower the load, or add capacity")
+		return errclass.Hint(explained, "Service Bus is throttling the namespace: lower the load, or add capacity")
 	}
 	return explained
 }

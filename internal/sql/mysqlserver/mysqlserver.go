@@ -13,8 +13,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/relay"
 )
 
 // Version is a server's product and release number.
@@ -61,7 +61,7 @@ func (v Version) Check() error {
 	if !v.before(oldest) {
 		return nil
 	}
-	return relay.Hint(fmt.Errorf("%s: older than %d.%d.%d: %s", v, oldest[0], oldest[1], oldest[2], why), "upgrade the database server")
+	return errclass.Hint(fmt.Errorf("%s: older than %d.%d.%d: %s", v, oldest[0], oldest[1], oldest[2], why), "upgrade the database server")
 }
 
 // Explain puts the server's age in front of err if the server is too old for Postrider. An old

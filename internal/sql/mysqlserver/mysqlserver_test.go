@@ -6,7 +6,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // S08: before these versions a server forgets its counter when it restarts, and ids
@@ -21,7 +21,7 @@ func TestS08_VersionsBelowTheFloorAreRefused(t *testing.T) {
 		if (v.Product() == "MariaDB") != strings.Contains(text, "MariaDB") {
 			t.Errorf("%s: taken for %s", text, v)
 		}
-		if err := v.Check(); (err == nil) != ok || err != nil && relay.HintOf(err) == "" {
+		if err := v.Check(); (err == nil) != ok || err != nil && errclass.HintOf(err) == "" {
 			t.Errorf("%s: %v", text, err)
 		}
 	}

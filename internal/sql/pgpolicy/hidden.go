@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // ErrHidden is wrapped by the refusals of [CheckVisible].
@@ -39,6 +39,6 @@ func CheckVisible(ctx context.Context, db *sql.DB, relations ...string) error {
 	} else if err != nil {
 		return err
 	}
-	return relay.Hint(fmt.Errorf("table %s: %w from role %s", table, ErrHidden, role),
+	return errclass.Hint(fmt.Errorf("table %s: %w from role %s", table, ErrHidden, role),
 		fmt.Sprintf("CREATE POLICY postrider ON %s TO %s USING (true), with no restrictive policy for that role; or ALTER ROLE %[2]s BYPASSRLS", table, role))
 }

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // Catalog lists the tables in the schema of one outbox. Its methods name a table by its token
@@ -93,7 +93,7 @@ func (c Catalog) recorded(ctx context.Context, s Session) (map[string]bool, erro
 func (c Catalog) refuseForeign(applied map[string]bool) error {
 	prefix := c.names.Prefix
 	if c.Has("inbox") && !c.HasOurInbox() && !applied["2"] {
-		return relay.Hint(fmt.Errorf("table %q exists and is not a Postrider inbox", c.names.Inbox), "choose another name with Names.Inbox")
+		return errclass.Hint(fmt.Errorf("table %q exists and is not a Postrider inbox", c.names.Inbox), "choose another name with Names.Inbox")
 	}
 	hasRecord, hasVersion := c.Has("outbox_schema"), c.Has("version")
 	switch {
@@ -102,13 +102,13 @@ func (c Catalog) refuseForeign(applied map[string]bool) error {
 	case !c.dialect.TransactionalDDL && applied["0"] && !c.Has("hold"):
 		return nil // the first migration was interrupted, and the database kept the tables that it had created
 	case hasVersion && hasRecord:
-		return relay.Hint(fmt.Errorf("the tables of prefix %q exist, but %s_schema records no migration", prefix, prefix),
+		return errclass.Hint(fmt.Errorf("the tables of prefix %q exist, but %s_schema records no migration", prefix, prefix),
 			`after a schema-only dump or a test cleaner, "postrider migrate up" restores the missing rows`)
 	case c.Complete():
 		return nil // another tool created the tables, and the migrations skip what it has applied
 	}
 	if tables, _ := c.Taken(); len(tables) > 0 {
-		return relay.Hint(fmt.Errorf("table %q exists and is not a Postrider table", tables[0]), "choose other names with Names.Prefix")
+		return errclass.Hint(fmt.Errorf("table %q exists and is not a Postrider table", tables[0]), "choose other names with Names.Prefix")
 	}
 	return nil
 }

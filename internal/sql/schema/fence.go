@@ -3,7 +3,8 @@ package schema
 import (
 	"fmt"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // # The version fence
@@ -24,7 +25,7 @@ const (
 	Raised = `(` + Fences + ` > count(CASE version WHEN 5 THEN 1 END))`
 
 	// Unfenced finds the topic and the reason of one record of branches, unless the fence is [Raised].
-	Unfenced = `SELECT name, reason FROM {{control}} WHERE kind = '` + relay.ControlBranches + `'
+	Unfenced = `SELECT name, reason FROM {{control}} WHERE kind = '` + storeapi.ControlBranches + `'
 		AND NOT (SELECT ` + Raised + ` FROM {{version}}) LIMIT 1`
 
 	// IntoFence completes an INSERT of the fence.
@@ -42,17 +43,17 @@ const (
 // the fence, they would skip a migration that is pending.
 const branchesVersion = 5
 
-// CheckBranches returns a [relay.Misconfigured] error if tables of this version cannot get the fence.
+// CheckBranches returns a [errclass.Misconfigured] error if tables of this version cannot get the fence.
 func CheckBranches(version int) error {
 	if version >= branchesVersion {
 		return nil
 	}
-	return relay.Misconfigured(relay.Hint(
+	return errclass.Misconfigured(errclass.Hint(
 		fmt.Errorf("tables of version %d: branches need version %d", version, branchesVersion), `run "postrider migrate up"`))
 }
 
 // FenceDenied returns the error for a role that may not write the fence in a table.
 func FenceDenied(table string) error {
-	return relay.Misconfigured(relay.Hint(
+	return errclass.Misconfigured(errclass.Hint(
 		fmt.Errorf("table %s: the role lacks INSERT or DELETE, which branches need", table), `run "postrider grants"`))
 }

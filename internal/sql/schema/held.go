@@ -13,7 +13,7 @@ package schema
 const (
 	// IsCopy is true of a copy for a branch.
 	IsCopy = "topic LIKE '%\x1f@_%'"
-	// HeldState is the relay.Held of a row, or NULL.
+	// HeldState is the storeapi.Held of a row, or NULL.
 	HeldState = `(CASE WHEN held = 'blocked' AND ` + IsCopy + ` THEN CASE WHEN retry_at IS NOT NULL THEN 'retry'
 		WHEN available_at IS NOT NULL THEN 'behind' ELSE held END ELSE held END)`
 	// AvailableWhenBlocked is the available_at of a row that is being blocked.

@@ -3,11 +3,11 @@ package schema
 import (
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
 )
 
 func TestIsCopy_HasTheRelaysMark(t *testing.T) {
-	if want := "topic LIKE '" + relay.CopyTopic("%", "_%") + "'"; IsCopy != want {
+	if want := "topic LIKE '" + naming.CopyTopic("%", "_%") + "'"; IsCopy != want {
 		t.Errorf("got %q, want %q", IsCopy, want)
 	}
 }

@@ -7,9 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestResolve_SeesTheWrittenTopicOfACopy(t *testing.T) {
@@ -40,7 +42,7 @@ func TestResolve_SeesTheWrittenTopicOfACopy(t *testing.T) {
 func (d database) resolvesCopies(t *testing.T, home, asked, function string, queries ...string) {
 	d.atVersion5(t) // A relay needs no migration for this.
 	d.exec(t, "ALTER TABLE outbox ADD COLUMN added integer",
-		"INSERT INTO outbox (topic, type) VALUES ('größe', 'größe'), ('"+relay.CopyTopic("größe", "a")+"', 'größe')",
+		"INSERT INTO outbox (topic, type) VALUES ('größe', 'größe'), ('"+naming.CopyTopic("größe", "a")+"', 'größe')",
 		"CREATE TABLE kinds AS SELECT topic, type AS kind FROM outbox WHERE id = 1",
 		"CREATE VIEW built AS SELECT id, type, CASE topic WHEN 'other' THEN type END AS payload FROM outbox")
 	store, err := d.store(outbox.Names{})
@@ -49,7 +51,7 @@ func (d database) resolvesCopies(t *testing.T, home, asked, function string, que
 	opensChecked(t, store, true)
 	resolve := func(query string, id int64) (got string, err error) {
 		query = strings.NewReplacer("HOME", home, "ASKED", asked).Replace(query)
-		_, err = store.(relay.Resolver).Resolve(t.Context(), query, []relay.RowID{relay.IntID(id)}, func(_ relay.RowID, payload []byte) error {
+		_, err = store.(storeapi.Resolver).Resolve(t.Context(), query, []storeapi.RowID{storeapi.IntID(id)}, func(_ storeapi.RowID, payload []byte) error {
 			got += string(payload)
 			return nil
 		})
@@ -90,7 +92,7 @@ func (d database) resolvesCopies(t *testing.T, home, asked, function string, que
 	}
 	// A relay probes its queries with an id that no row has, and this mark stops a rollout.
 	for _, typo := range []string{"SELECT id, tpye FROM outbox", "SELECT id, type FROM otubox", "SELCT id, type FROM outbox"} {
-		if _, err := resolve(typo+" WHERE id ASKED", 0); !relay.IsMisconfigured(err) {
+		if _, err := resolve(typo+" WHERE id ASKED", 0); !errclass.IsMisconfigured(err) {
 			t.Errorf("%s: %v", typo, err)
 		}
 	}

@@ -9,15 +9,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/storeapi"
 	current "github.com/postrider/postrider/internal/stored/release"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/mysql"
 	"github.com/postrider/postrider/store/postgres"
 )
@@ -54,7 +56,7 @@ func TestVersion6_PrintedMigrationsKeepALoneFenceAndTheReport(t *testing.T) {
 	t.Parallel()
 	test := func(t *testing.T, d database) {
 		upgrade := d.atVersion5(t)
-		topics := []string{"größe", relay.CopyTopic("größe", "a"), relay.CopyTopic("größe", "b"), "x@y"}
+		topics := []string{"größe", naming.CopyTopic("größe", "a"), naming.CopyTopic("größe", "b"), "x@y"}
 		d.exec(t, "UPDATE outbox_version SET version = 1000", "INSERT INTO outbox (topic) VALUES ('"+strings.Join(topics, "'), ('")+"')")
 		reportsTopics := func() {
 			t.Helper()
@@ -105,7 +107,7 @@ func TestRelease_AStoreRefusesAnOutboxThatNeedsALaterOne(t *testing.T) {
 		d.exec(t, fmt.Sprintf("INSERT INTO outbox_release VALUES ('known', %d)", current.Number))
 		opensChecked(t, store, true)
 		d.exec(t, fmt.Sprintf("INSERT INTO outbox_release VALUES ('later', %d)", current.Number+1))
-		if _, err := store.Open(t.Context()); !relay.IsMisconfigured(err) || !strings.Contains(relay.HintOf(err), "newer release") {
+		if _, err := store.Open(t.Context()); !errclass.IsMisconfigured(err) || !strings.Contains(errclass.HintOf(err), "newer release") {
 			t.Errorf("got %v, want a refusal", err)
 		}
 		d.exec(t, "DROP TABLE outbox_release")
@@ -114,7 +116,7 @@ func TestRelease_AStoreRefusesAnOutboxThatNeedsALaterOne(t *testing.T) {
 }
 
 // opensChecked requires that a store opens, and that it warns unless it has checked the release.
-func opensChecked(t *testing.T, store relay.Store, checked bool) {
+func opensChecked(t *testing.T, store storeapi.Store, checked bool) {
 	t.Helper()
 	server, err := store.Open(t.Context())
 	if err != nil || strings.Contains(fmt.Sprint(server.Findings), "outbox_release") == checked {

@@ -5,15 +5,15 @@ package seeds
 import (
 	"fmt"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // Lanes returns a finding if the table of lanes has fewer rows than it should.
-func Lanes(table string, have, want int64) []relay.Finding {
+func Lanes(table string, have, want int64) []driver.Finding {
 	if have >= want {
 		return nil
 	}
-	return []relay.Finding{{
+	return []driver.Finding{{
 		Problem: fmt.Sprintf("table %s has %d of its %d rows: events of the missing lanes are not delivered", table, have, want),
 		Hint:    `run "postrider migrate up", which restores them`,
 	}}

@@ -16,9 +16,9 @@ import (
 
 	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/internal/sql/sqldoctor"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/mysql"
 	"github.com/postrider/postrider/store/postgres"
 	"github.com/postrider/postrider/store/sqlite"
@@ -57,7 +57,7 @@ func newPatient(t *testing.T, d outbox.Dialect, owner *sql.DB, grants []string) 
 	return p
 }
 
-func (p *patient) use(db *sql.DB, store relay.Store) {
+func (p *patient) use(db *sql.DB, store storeapi.Store) {
 	p.DB, p.Store = db, store
 	p.t.Cleanup(func() { db.Close(); store.Close() })
 }

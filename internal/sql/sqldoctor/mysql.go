@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
-	"github.com/postrider/postrider/relay"
 )
 
 var mysqlChecks = []check{
@@ -40,7 +40,7 @@ func (e *exam) mysqlRights(ctx context.Context) error {
 	} {
 		prepared, err := e.DB.PrepareContext(ctx, e.Names.Expand(e.Dialect, need.statement))
 		if err != nil && strings.Contains(err.Error(), "max_prepared_stmt_count") {
-			return relay.Hint(err, "raise max_prepared_stmt_count, or find the client that leaves its statements open")
+			return errclass.Hint(err, "raise max_prepared_stmt_count, or find the client that leaves its statements open")
 		}
 		if err != nil {
 			e.find(doctor.Action, grantHint, "the user %s (%v)", need.without, err)
@@ -110,7 +110,7 @@ WHERE t.trx_mysql_thread_id <> CONNECTION_ID() HAVING seconds >= ? ORDER BY seco
 		e.blame(s, fmt.Sprintf("let its owner end it, or KILL %d, which rolls it back; events are delivered meanwhile, but ever more slowly", s.PID), "holds purge back")
 	})
 	if err != nil {
-		return relay.Hint(err, "run doctor as a user with the right PROCESS, which may read everybody's statements; replicas are hidden without it too")
+		return errclass.Hint(err, "run doctor as a user with the right PROCESS, which may read everybody's statements; replicas are hidden without it too")
 	}
 	return nil
 }

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/internal/stored/heartbeat"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // A writer that disagrees with its relay about a name fills another outbox, while the relay's own
@@ -48,7 +48,7 @@ func otherOutboxes(query string) func(*exam, context.Context) error {
 		var n neighbor
 		err := e.each(ctx, query, []any{e.Names.Schema}, []any{&n.Schema, &n.Prefix, &n.estimate}, func() {
 			n.Prefix = strings.TrimSuffix(n.Prefix, "_relay")
-			ownSchema := n.Schema == e.Names.Schema || e.Schemas != "" && relay.MatchTopic(e.Schemas, n.Schema)
+			ownSchema := n.Schema == e.Names.Schema || e.Schemas != "" && naming.MatchTopic(e.Schemas, n.Schema)
 			if !ownSchema || n.Prefix != e.Names.Prefix {
 				all = append(all, n)
 			}

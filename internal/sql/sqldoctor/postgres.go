@@ -5,8 +5,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate/doctor"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 var postgresChecks = []check{
@@ -140,11 +141,11 @@ func (e *exam) postgresDoorbell(ctx context.Context) error {
 	if checks, rings, err := e.postgresFiring(ctx); err != nil || !checks && !rings { // postgresTriggers reports that
 		return err
 	}
-	if waker, ok := e.Store.(relay.Waker); ok && e.Doorbell {
+	if waker, ok := e.Store.(storeapi.Waker); ok && e.Doorbell {
 		listening, heard := context.WithCancel(ctx)
 		defer heard()
 		if err := waker.Listen(listening, heard); !errors.Is(listening.Err(), context.Canceled) {
-			e.find(doctor.Note, cmp.Or(relay.HintOf(err), `"postrider migrate print" has the trigger, "postrider grants" the right; or set doorbell: off`),
+			e.find(doctor.Note, cmp.Or(errclass.HintOf(err), `"postrider migrate print" has the trigger, "postrider grants" the right; or set doorbell: off`),
 				"an idle relay is not woken, so events wait for its next poll: %v", err)
 		}
 	}

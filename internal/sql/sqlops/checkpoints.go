@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
 )
 
 // A checkpoint is a row of the table of progress, with its text in the column writers. The column
@@ -72,7 +72,7 @@ func (m monitor) swapCheckpoint(ctx context.Context, key string, change func(str
 // unsupported marks the errors that last until an operator migrates or grants.
 func (m monitor) unsupported(err error) error {
 	if err != nil && m.Lacks(err) {
-		return relay.Hint(fmt.Errorf("%w: %w", errors.ErrUnsupported, err), operate.CheckpointHint)
+		return errclass.Hint(fmt.Errorf("%w: %w", errors.ErrUnsupported, err), operate.CheckpointHint)
 	}
 	return err
 }

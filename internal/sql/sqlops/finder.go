@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // finder adds [operate.Finder] to the reader of Postrider's own tables.
@@ -126,9 +127,9 @@ func (f finder) events(ctx context.Context, q sqldialect.Conn, query string, arg
 		err := scan(&e.Place, &e.EventID, &e.Generation, &e.Topic, &e.Key, &e.Type, &e.State, &e.Held,
 			&e.QueuedSeconds, &e.DueInSeconds, &e.Attempts, &e.Cause, &e.CauseClass, &e.EndedSeconds)
 		e.ID, e.UUID = strconv.FormatInt(e.Place, 10), e.EventID
-		e.Topic, e.Branch = relay.CutBranch(e.Topic)
+		e.Topic, e.Branch = naming.CutBranch(e.Topic)
 		if e.State == string(operate.Delivered) {
-			if e.Cause == relay.DroppedNote {
+			if e.Cause == storeapi.DroppedNote {
 				e.State = string(operate.Dropped)
 			}
 			e.Cause = ""

@@ -10,8 +10,8 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // history implements [operate.HistoryReader].
@@ -29,7 +29,7 @@ func (h history) Deliveries(ctx context.Context, since, until time.Time, limit i
 	from := "{{delivered}} WHERE delivered_at >= " + h.sql().Time(since) + " AND delivered_at <= " + h.sql().Time(until)
 	text := "SELECT topic, coalesce(" + h.micros(due) + ", " + h.micros("delivered_at") + "), " + h.micros("delivered_at") +
 		", coalesce(last_error, '') = $1 FROM " + ownTables{Database: h.Database}.ordered(operate.Delivered, from, " ORDER BY delivered_at DESC LIMIT "+strconv.Itoa(limit))
-	all, err := collect(ctx, h.Database, q, func(d *operate.Delivery) []any { return []any{&d.Topic, &d.Due, &d.At, &d.Dropped} }, text, relay.DroppedNote)
+	all, err := collect(ctx, h.Database, q, func(d *operate.Delivery) []any { return []any{&d.Topic, &d.Due, &d.At, &d.Dropped} }, text, storeapi.DroppedNote)
 	if err != nil {
 		return nil, fmt.Errorf("history: %w", err)
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/postrider/postrider/internal/sql/pgpolicy"
 	"github.com/postrider/postrider/internal/stored/heartbeat"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // selectPrivileges finds a relay's role by the advisory lock of its session, and lists what the
@@ -29,7 +29,7 @@ SELECT a.usename::text, coalesce((
 FROM pg_catalog.pg_locks l JOIN pg_catalog.pg_stat_activity a USING (pid)
 WHERE l.locktype = 'advisory' AND l.mode = 'ExclusiveLock' AND l.granted AND (l.classid::bigint << 32 | l.objid::bigint) = $1::bigint`
 
-func (m monitor) Privileges(ctx context.Context, f relay.Fence) (role, lacks string, err error) {
+func (m monitor) Privileges(ctx context.Context, f driver.Fence) (role, lacks string, err error) {
 	if m.Dialect != outbox.Postgres {
 		return "", "", errors.ErrUnsupported
 	}

@@ -1,7 +1,7 @@
 // Package heartbeat reads the beat of a lease row.
 //
 // A renewal writes the database's clock into the beat, and in the lowest bit whether the
-// relay attends (see relay.Attender):
+// relay attends (see storeapi.Attender):
 //
 //	beat = max(beat/2 + 1, Unix milliseconds) * 2 + attends
 //

@@ -8,18 +8,18 @@ package release
 import (
 	"fmt"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // Number is the place of this release in scripts/releases.txt, counted from 1.
 const Number = 9
 
-// Check returns a [relay.Misconfigured] error if an outbox needs a later release than this one.
+// Check returns a [errclass.Misconfigured] error if an outbox needs a later release than this one.
 func Check(lowest int) error {
 	if lowest <= Number {
 		return nil
 	}
-	return relay.Misconfigured(relay.Hint(
+	return errclass.Misconfigured(errclass.Hint(
 		fmt.Errorf("the outbox uses a feature that needs release number %d, and this is number %d", lowest, Number),
 		"use a newer release of postrider"))
 }

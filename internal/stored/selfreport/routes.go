@@ -78,7 +78,7 @@ func (c Conflict) String() string {
 }
 
 // Compare finds a conflict between the routes of two relays, an exclusive one if there is any. A
-// topic for which one of them has no route is no conflict. match is relay.MatchTopic.
+// topic for which one of them has no route is no conflict. match is naming.MatchTopic.
 func Compare(a, b []Route, match func(pattern, topic string) bool) (c Conflict, found bool) {
 	if slices.Equal(a, b) {
 		return c, false

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
 )
 
 type routes = []selfreport.Route
@@ -42,10 +42,10 @@ func TestCompare(t *testing.T) {
 		},
 	} {
 		got := ""
-		if conflict, found := selfreport.Compare(c.a, c.b, relay.MatchTopic); found {
+		if conflict, found := selfreport.Compare(c.a, c.b, naming.MatchTopic); found {
 			got = conflict.String()
 		}
-		if _, mirrored := selfreport.Compare(c.b, c.a, relay.MatchTopic); got != c.want || mirrored != (got != "") {
+		if _, mirrored := selfreport.Compare(c.b, c.a, naming.MatchTopic); got != c.want || mirrored != (got != "") {
 			t.Errorf("%s: got %q (the other way round: %v), want %q", name, got, mirrored, c.want)
 		}
 	}
@@ -70,11 +70,11 @@ func TestCompare_AgreesWithRoutingEachTopic(t *testing.T) {
 	for range 2000 {
 		a, b := some(), some()
 		splits := func(topic string) bool {
-			takes := func(r selfreport.Route) bool { return relay.MatchTopic(r.Topic, topic) }
+			takes := func(r selfreport.Route) bool { return naming.MatchTopic(r.Topic, topic) }
 			i, j := slices.IndexFunc(a, takes), slices.IndexFunc(b, takes)
 			return i >= 0 && j >= 0 && a[i].Kind != b[j].Kind
 		}
-		conflict, found := selfreport.Compare(a, b, relay.MatchTopic)
+		conflict, found := selfreport.Compare(a, b, naming.MatchTopic)
 		if found && !splits(strings.ReplaceAll(conflict.Topic, "*", "c")) || !found && slices.ContainsFunc(topics[1:], splits) {
 			t.Fatalf("%v and %v: %v, %v", a, b, conflict, found)
 		}

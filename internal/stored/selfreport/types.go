@@ -33,7 +33,7 @@ func NewTypes(handler string, rules []TypeRule) Types {
 }
 
 // MayHandle reports whether the table has a handler for a type, or is too large to tell.
-// match is relay.MatchTopic.
+// match is naming.MatchTopic.
 func (t Types) MayHandle(eventType string, match func(pattern, name string) bool) bool {
 	for _, rule := range t.Rules {
 		if match(rule.Type, eventType) {

@@ -11,9 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -49,7 +50,7 @@ const patience = 4 * time.Minute
 
 // Run publishes events in both CloudEvents formats, and checks every attribute and the
 // data that the SDK finds in them. read returns all messages at the destination, in order.
-func Run(t *testing.T, binding Binding, b relay.Broker, destination string, read func() []Message) {
+func Run(t *testing.T, binding Binding, b driver.Broker, destination string, read func() []Message) {
 	t.Helper()
 	python := testenv.Cached(t, "cloudevents/bin/python3")
 	var want []sdkEvent
@@ -70,13 +71,13 @@ func Run(t *testing.T, binding Binding, b relay.Broker, destination string, read
 	}
 }
 
-func publish(t *testing.T, b relay.Broker, destination, format string, e *wire.Event) {
+func publish(t *testing.T, b driver.Broker, destination, format string, e *wire.Event) {
 	t.Helper()
 	enc, err := wire.New(format, "")
 	testutil.Must(t, err)
 	m, err := enc.Encode(e)
 	testutil.Must(t, err)
-	events := []relay.Event{{
+	events := []driver.Event{{
 		Identity: e.Identity, DedupID: e.Identity, Topic: destination, Key: e.Key, Destination: destination,
 		Headers: m.Headers, ContentType: m.ContentType, Payload: m.Payload,
 	}}
@@ -85,7 +86,7 @@ func publish(t *testing.T, b relay.Broker, destination, format string, e *wire.E
 		if err == nil {
 			return
 		}
-		if !relay.IsUnavailable(err) || time.Now().After(deadline) {
+		if !errclass.IsUnavailable(err) || time.Now().After(deadline) {
 			t.Fatalf("publish %s: %v", e.Identity, err)
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // workTopic sorts between the other topics, so that a scan in either direction meets some.
@@ -106,7 +106,7 @@ func (s *script) whole(n int, err error) {
 	}
 }
 
-func (s *script) write() []relay.Row {
+func (s *script) write() []storeapi.Row {
 	s.schedule(time.Time{})
 	return s.readyRows()
 }
@@ -118,7 +118,7 @@ func (s *script) schedule(at time.Time) {
 	s.Write(s.t, s.events)
 }
 
-func (s *script) readyRows() []relay.Row {
+func (s *script) readyRows() []storeapi.Row {
 	s.t.Helper()
 	return s.ready(s.t, len(s.events))
 }

@@ -3,7 +3,7 @@ package costtest
 import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 var actor = operate.Actor{Name: "ann"}
@@ -37,7 +37,7 @@ func (s *script) lists(state operate.State) {
 	})
 }
 
-func (s *script) questions(r relay.Row) {
+func (s *script) questions(r storeapi.Row) {
 	ctx, o := s.t.Context(), inspect.Outbox{Backend: s.Backend}
 	s.measure("status", func() { s.ok(o.Complete(ctx, &inspect.Status{})) }) // the rest is Report
 	s.measure("why", func() {
@@ -82,7 +82,7 @@ func (s *script) controls() {
 	s.measure("audit", func() { s.ok(s.operator.Audit(ctx, 0, 5)) })
 }
 
-func byRows(rows []relay.Row) (f operate.Filter) {
+func byRows(rows []storeapi.Row) (f operate.Filter) {
 	for _, r := range rows {
 		f.Rows = append(f.Rows, r.ID.Int())
 	}

@@ -6,9 +6,9 @@ import (
 	"math"
 	"testing"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // These are the sizes before they grow by factor.
@@ -19,8 +19,8 @@ const (
 )
 
 // MarkBehindSQL returns an [Outbox].MarkBehind.
-func MarkBehindSQL(db *sql.DB, dialect outbox.Dialect, names outbox.Names) func(testing.TB, []relay.Row) func() {
-	return func(t testing.TB, rows []relay.Row) func() {
+func MarkBehindSQL(db *sql.DB, dialect outbox.Dialect, names outbox.Names) func(testing.TB, []storeapi.Row) func() {
+	return func(t testing.TB, rows []storeapi.Row) func() {
 		t.Helper()
 		tx, err := db.BeginTx(t.Context(), nil)
 		testutil.Must(t, err)
@@ -54,10 +54,10 @@ func (o Outbox) fetchBesideMarks(t *testing.T, size int) map[string]int64 {
 		events[i] = outbox.Event{Topic: workTopic, Key: fmt.Sprint("busy-", size, "-", i%busyKeys), Payload: []byte("1")}
 	}
 	o.Write(t, events)
-	o.fetch(t, relay.FetchQuery{Rows: len(events)}) // a store may limit its first read of a topic
+	o.fetch(t, storeapi.FetchQuery{Rows: len(events)}) // a store may limit its first read of a topic
 	rows := o.ready(t, len(events))
 	marked := rows[:size*openMarks]
-	var skip []relay.RowID
+	var skip []storeapi.RowID
 	for _, r := range marked {
 		skip = append(skip, r.ID)
 	}
@@ -65,7 +65,7 @@ func (o Outbox) fetchBesideMarks(t *testing.T, size int) map[string]int64 {
 	defer o.MarkBehind(t, marked)()
 
 	work := map[string]int64{}
-	for call, q := range map[string]relay.FetchQuery{
+	for call, q := range map[string]storeapi.FetchQuery{
 		"Fetch":                 {},
 		"Fetch peek":            {Peek: true},
 		"Fetch without a topic": {Without: []string{backlogTopic}},

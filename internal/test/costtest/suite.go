@@ -7,23 +7,23 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // Outbox is a new, empty outbox.
 type Outbox struct {
 	// Store is open. Meter counts what it and Backend do.
-	Store   relay.Store
+	Store   storeapi.Store
 	Backend operate.Backend
 	Meter   Meter
 	// Write commits events.
 	Write func(t testing.TB, events []outbox.Event)
 	// MarkBehind holds the given rows as a settlement does, in a transaction that it leaves open until
 	// the caller rolls it back. The rows have consecutive ids.
-	MarkBehind func(t testing.TB, rows []relay.Row) (rollback func())
+	MarkBehind func(t testing.TB, rows []storeapi.Row) (rollback func())
 	// Analyze, if set, is called after the tables have grown.
 	Analyze func(t testing.TB)
 }

@@ -21,6 +21,8 @@ import (
 	natsclient "github.com/postrider/postrider/consumer/nats"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/mysql"
 	"github.com/postrider/postrider/store/postgres"
 )
@@ -73,13 +75,13 @@ func transfer(ctx context.Context, db *sql.DB, w *outbox.Writer, end func(*sql.T
 }
 
 // relay runs a relay with the rest of cfg until ctx ends.
-func (b bank) relay(ctx context.Context, cfg relay.Config) error {
+func (b bank) relay(ctx context.Context, cfg spec.Config) error {
 	store, err := postgres.New(postgres.Config{URL: b.Source})
 	if err != nil {
 		return err
 	}
 	defer store.Close()
-	var broker relay.Broker
+	var broker driver.Broker
 	if b.onKafka() {
 		broker, err = kafka.New(kafka.Config{URL: b.Broker, CreateTopic: true, Topic: kafka.Topic{Partitions: 3}})
 	} else {
@@ -89,8 +91,8 @@ func (b bank) relay(ctx context.Context, cfg relay.Config) error {
 		return err
 	}
 	defer broker.Close(context.WithoutCancel(ctx))
-	cfg.Databases = []relay.Database{{Name: "bank", Store: store}}
-	cfg.Brokers, cfg.Routes = map[string]relay.Broker{"default": broker}, []relay.Route{{Destination: b.Topic}}
+	cfg.Databases = []spec.Database{{Name: "bank", Store: store}}
+	cfg.Brokers, cfg.Routes = map[string]driver.Broker{"default": broker}, []spec.Route{{Destination: b.Topic}}
 	r, err := relay.New(cfg)
 	if err != nil {
 		return err

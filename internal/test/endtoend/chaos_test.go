@@ -18,7 +18,7 @@ import (
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // Producers, relays and consumers, two processes of each, are killed with SIGKILL and started
@@ -98,7 +98,7 @@ func play(ctx context.Context, part string) error {
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})).With("part", part)
 	switch part {
 	case "relay":
-		return b.relay(ctx, relay.Config{Logger: log})
+		return b.relay(ctx, spec.Config{Logger: log})
 	case "consumer":
 		return b.consume(ctx, consumer.Config{Logger: log}, func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
 			defer time.Sleep(rand.N(2 * linger() / 5)) // so that kills find open transactions

@@ -20,6 +20,8 @@ import (
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/postgres"
 )
 
@@ -95,8 +97,8 @@ func relayTo(b *testing.B, database, receiver string) (stop func()) {
 	testutil.Must(b, err)
 	broker, err := webhook.New(webhook.Config{URL: receiver + "/{destination}", AllowPrivate: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}})
 	testutil.Must(b, err)
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: store}}, Brokers: map[string]relay.Broker{"default": broker}, Routes: []relay.Route{{}},
+	r, err := relay.New(spec.Config{
+		Databases: []spec.Database{{Name: "db", Store: store}}, Brokers: map[string]driver.Broker{"default": broker}, Routes: []spec.Route{{}},
 	})
 	testutil.Must(b, err)
 	ctx, cancel := context.WithCancel(b.Context())

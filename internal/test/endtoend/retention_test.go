@@ -12,7 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // A consumer is down for a week, its inbox is pruned meanwhile, and the broker has lost its
@@ -26,7 +26,7 @@ func TestS108_WhatTheBrokerStillHasIsNotForgotten(t *testing.T) {
 		}
 		before, after := w.bank, w.bank
 		after.Group += "anew"
-		background(t, func(ctx context.Context) error { return before.relay(ctx, relay.Config{}) })
+		background(t, func(ctx context.Context) error { return before.relay(ctx, spec.Config{}) })
 		stop := background(t, func(ctx context.Context) error { return before.consume(ctx, consumer.Config{}, book) })
 		w.applied(t, 20)
 		stop()

@@ -13,7 +13,7 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/tracing"
 )
 
@@ -32,7 +32,7 @@ func TestTrace_OneFromTheRequestThroughOutboxAndBrokerToTheHandler(t *testing.T)
 		testutil.Must(t, errors.Join(writer.Write(ctx, tx, e), tx.Commit()))
 
 		var handled atomic.Int64
-		background(t, func(ctx context.Context) error { return w.relay(ctx, relay.Config{Trace: tracer.Publish}) })
+		background(t, func(ctx context.Context) error { return w.relay(ctx, spec.Config{Trace: tracer.Publish}) })
 		background(t, func(ctx context.Context) error {
 			return w.consume(ctx, consumer.Config{Trace: tracer.Apply}, func(ctx context.Context, _ *sql.Tx, _ consumer.Event) error {
 				if got := trace.SpanContextFromContext(ctx); !got.WithRemote(false).Equal(request) {

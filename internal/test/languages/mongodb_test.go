@@ -15,13 +15,14 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/mongoinbox"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/mongodb"
 )
 
@@ -75,16 +76,16 @@ func TestMongoDB_LanguagesShareTheOutboxAndTheInbox(t *testing.T) {
 		}
 		_, err := store.Open(t.Context())
 		testutil.Must(t, err)
-		fetched, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 100, Bytes: 1 << 20})
+		fetched, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 100, Bytes: 1 << 20})
 		if err != nil || len(fetched.Rows) != len(want) {
 			t.Fatalf("fetched %d events, want the %d that are due: %v", len(fetched.Rows), len(want), err)
 		}
 		for i, row := range fetched.Rows {
 			checkRow(t, row, want[i])
-			var lanes relay.Lanes
-			lanes.Add(relay.LaneOf(row.Key.Key, row.EventID))
-			inLane, err := store.Fetch(t.Context(), relay.FetchQuery{Lanes: &lanes, Rows: 100, Bytes: 1 << 20})
-			if err != nil || !slices.ContainsFunc(inLane.Rows, func(r relay.Row) bool { return r.ID == row.ID }) {
+			var lanes driver.Lanes
+			lanes.Add(storeapi.LaneOf(row.Key.Key, row.EventID))
+			inLane, err := store.Fetch(t.Context(), storeapi.FetchQuery{Lanes: &lanes, Rows: 100, Bytes: 1 << 20})
+			if err != nil || !slices.ContainsFunc(inLane.Rows, func(r storeapi.Row) bool { return r.ID == row.ID }) {
 				t.Errorf("event %d is not in the lane of its key (error: %v)", i, err)
 			}
 		}
@@ -167,7 +168,7 @@ func awkwardDocuments() (due []document, scheduled document) {
 	return append(due, full), scheduled
 }
 
-func checkRow(t *testing.T, row relay.Row, want document) {
+func checkRow(t *testing.T, row storeapi.Row, want document) {
 	t.Helper()
 	describe := func(d document) string {
 		return fmt.Sprintf("%q %q %d %d", []string{d.ID, d.Topic, d.Key, d.Type, d.ContentType}, d.Headers, d.SchemaVersion, d.SubjectVersion)

@@ -40,6 +40,19 @@ func TestArrows_PointDownwardsOnly(t *testing.T) {
 	}
 }
 
+func TestArrows_OnlyThoseWhoRunARelayLinkTheEngine(t *testing.T) {
+	for _, p := range packages(t) {
+		if suite(p.path()) || under(p.path(), "internal/test") {
+			continue
+		}
+		for _, dir := range []string{"store", "internal", "consumer"} {
+			if under(p.path(), dir) && slices.Contains(ours(p), enginePath) {
+				t.Errorf("%s reaches the engine; use internal/storeapi, internal/errclass, relay/driver or relay/spec", p.path())
+			}
+		}
+	}
+}
+
 func TestArrows_SiblingsDoNotImportEachOther(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, kind := range []string{"store", "broker"} {

@@ -14,9 +14,9 @@ var (
 
 	// mayBranch matches the other paths that may compare a dialect with a constant.
 	mayBranch = regexp.MustCompile(strings.Join([]string{
-		`^outbox/`,          // it cannot import internal/sql/sqldialect
-		`^examples/`,        // they use only the public API
-		`^store/storetest/`, // it checks the stores with SQL of its own
+		`^outbox/`,                  // it cannot import internal/sql/sqldialect
+		`^examples/`,                // they use only the public API
+		`^internal/test/storetest/`, // it checks the stores with SQL of its own
 		// "postrider adopt" words its advice for each database.
 		`^cmd/postrider/internal/adopt/`,
 	}, "|"))

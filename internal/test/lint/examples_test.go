@@ -21,7 +21,7 @@ var withoutOutput = []string{
 	"broker/aws/consumer/sqs", "consumer/kafka", "consumer/nats", "consumer/rabbitmq", "consumer/webhook",
 	"broker/pubsub/consumer/pubsub", "consumer/redis",
 	"broker/amqp10", "consumer/amqp10",
-	"broker/brokertest", "consumer/consumertest", "store/storetest",
+	"broker/brokertest", "consumer/consumertest",
 }
 
 func TestExamples_EachImportablePackageHasOne(t *testing.T) {

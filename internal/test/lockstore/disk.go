@@ -7,11 +7,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // ErrNoSpace is the refusal of a full disk.
-var ErrNoSpace = relay.Trouble(errors.New("could not extend file"), "database: no space left")
+var ErrNoSpace = errclass.Trouble(errors.New("could not extend file"), "database: no space left")
 
 // Fullness says which writes a full disk refuses. Each level includes those before it.
 type Fullness int
@@ -61,11 +63,11 @@ func (d *Disk) refuses(level Fullness) bool {
 	return d.level >= level && time.Now().Before(d.until)
 }
 
-func (d *Disk) refusesSettlement(b relay.Settlement) bool {
+func (d *Disk) refusesSettlement(b storeapi.Settlement) bool {
 	return len(b.Marks)+len(b.Dead) > 0 && d.refuses(NoMarks) || len(b.Delivered) > 0 && d.refuses(NoCommits)
 }
 
-func (s *store) HoldSpare(context.Context) (bool, []relay.Member, error) {
+func (s *store) HoldSpare(context.Context) (bool, []driver.Member, error) {
 	d := &s.locks.Disk
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -88,12 +90,12 @@ func (s *store) DropSpare(context.Context) error {
 	return nil
 }
 
-func (s *store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (int, error) {
+func (s *store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (int, error) {
 	var refusal error
-	n, err := s.Store.Compete(ctx, limit, without, func(ctx context.Context, rows []relay.Row) relay.Settlement {
+	n, err := s.Store.Compete(ctx, limit, without, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
 		b := publish(ctx, rows)
 		if s.locks.Disk.refusesSettlement(b) {
-			b, refusal = relay.Settlement{}, ErrNoSpace
+			b, refusal = storeapi.Settlement{}, ErrNoSpace
 		}
 		return b
 	})
@@ -107,42 +109,42 @@ func (s *store) Promote(ctx context.Context, limit int) (int, error) {
 	return s.Store.Promote(ctx, limit)
 }
 
-func (s *store) Join(ctx context.Context, m relay.Member) (relay.Fence, error) {
+func (s *store) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	if s.locks.Disk.refuses(OnlyDeletes) {
-		return relay.Fence{}, ErrNoSpace
+		return driver.Fence{}, ErrNoSpace
 	}
 	return s.Store.Join(ctx, m)
 }
 
-func (s *store) Renew(ctx context.Context, f relay.Fence, lines []string) ([]relay.Member, error) {
+func (s *store) Renew(ctx context.Context, f driver.Fence, lines []string) ([]driver.Member, error) {
 	if s.locks.Disk.refuses(OnlyDeletes) {
 		return nil, ErrNoSpace
 	}
 	return s.Store.Renew(ctx, f, lines)
 }
 
-func (s *store) Claim(ctx context.Context, f relay.Fence, lanes relay.Lanes) (relay.Lanes, error) {
+func (s *store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
 	if s.locks.Disk.refuses(NoLanes) {
-		return relay.Lanes{}, ErrNoSpace
+		return driver.Lanes{}, ErrNoSpace
 	}
 	return s.Store.Claim(ctx, f, lanes)
 }
 
-func (s *store) Evict(ctx context.Context, f relay.Fence, dead relay.Member) (bool, error) {
+func (s *store) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
 	if s.locks.Disk.refuses(NoLanes) {
 		return false, ErrNoSpace
 	}
 	return s.Store.Evict(ctx, f, dead)
 }
 
-func (s *store) Release(ctx context.Context, f relay.Fence, lanes relay.Lanes) error {
+func (s *store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
 	if s.locks.Disk.refuses(NoLanes) {
 		return ErrNoSpace
 	}
 	return s.Store.Release(ctx, f, lanes)
 }
 
-func (s *store) Leave(ctx context.Context, f relay.Fence) error {
+func (s *store) Leave(ctx context.Context, f driver.Fence) error {
 	if s.locks.Disk.refuses(NoLanes) {
 		return ErrNoSpace
 	}

@@ -27,10 +27,11 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/database/postgres"
 	"github.com/postrider/postrider/database/sqlite"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/test/handlercases"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/typetable"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 func TestMain(m *testing.M) {
@@ -67,10 +68,10 @@ func (o options) config() postrider.Config {
 			c.Timeout = time.Duration(o.number("timeout")) * time.Millisecond
 			c.DrainTimeout = c.Timeout // as in the other libraries
 		},
-		Relay: func(c *relay.Config) {
+		Relay: func(c *spec.Config) {
 			c.Routes[0].OnFailure = o["on_failure"]
 			if o["config"] != "" { // the routes of the cases' file
-				c.Routes = []relay.Route{{Topic: "noise", Drop: true}, {Retry: relay.Retry{First: time.Hour}}}
+				c.Routes = []spec.Route{{Topic: "noise", Drop: true}, {Retry: spec.Retry{First: time.Hour}}}
 			}
 		},
 	}
@@ -130,7 +131,7 @@ func drain(svc *postrider.Service[*sql.Tx], limit time.Duration) error {
 	}
 	report, err := svc.Drain(ctx)
 	if errors.Is(err, context.Canceled) { // the other libraries report this among what is left
-		report.Left = append(report.Left, relay.Leftover{Database: "default", What: "an unknown number of events", Why: "the pass was interrupted"})
+		report.Left = append(report.Left, spec.Leftover{Database: "default", What: "an unknown number of events", Why: "the pass was interrupted"})
 	} else if err != nil {
 		return err
 	}
@@ -161,13 +162,13 @@ func askScript(url string, e postrider.Event) error {
 	case "error":
 		return errors.New("OrderError")
 	case "retry_later":
-		return relay.Unavailable(errors.New("RetryLater"))
+		return errclass.Unavailable(errors.New("RetryLater"))
 	case "refused":
 		return &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
 	case "slow_query":
 		return &pgconn.PgError{Code: "57014"}
 	case "never_retry":
-		return relay.Permanent(errors.New("NeverRetry"))
+		return errclass.Permanent(errors.New("NeverRetry"))
 	}
 	return err
 }

@@ -12,17 +12,20 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
+	"github.com/postrider/postrider/relay/spec"
 )
 
 // Store is what the stores of database servers implement.
 type Store interface {
-	relay.Store
-	relay.Leaser
-	relay.Claimer
+	storeapi.Store
+	storeapi.Leaser
+	storeapi.Claimer
 }
 
 // Outbox is an empty outbox.
@@ -54,33 +57,33 @@ func Run(t *testing.T, newOutbox func(*testing.T) Outbox) {
 	for name, call := range calls {
 		run("the server ends a silent "+name, name == "Renew" || name == "Compete", func(t *testing.T, o Outbox) { o.freeze(t, call) })
 	}
-	for _, claim := range []string{relay.ClaimLanes, relay.ClaimCompeting} {
-		run("a relay replaces silent connections, "+claim, claim == relay.ClaimLanes, func(t *testing.T, o Outbox) { o.mute(t, claim) })
+	for _, claim := range []string{spec.ClaimLanes, spec.ClaimCompeting} {
+		run("a relay replaces silent connections, "+claim, claim == spec.ClaimLanes, func(t *testing.T, o Outbox) { o.mute(t, claim) })
 	}
 }
 
 // state is a store with a lease and one pending row.
 type state struct {
 	Store
-	fence relay.Fence
-	row   relay.Row
+	fence driver.Fence
+	row   storeapi.Row
 }
 
-var member = relay.Member{Fence: relay.Fence{Instance: "a"}, Claim: relay.ClaimLanes}
+var member = driver.Member{Fence: driver.Fence{Instance: "a"}, Claim: spec.ClaimLanes}
 
 var calls = map[string]func(context.Context, state) (any, error){
 	"Join":  func(ctx context.Context, s state) (any, error) { return s.Join(ctx, member) },
 	"Renew": func(ctx context.Context, s state) (any, error) { return s.Renew(ctx, s.fence, nil) },
-	"Claim": func(ctx context.Context, s state) (any, error) { return s.Claim(ctx, s.fence, relay.AllLanes) },
+	"Claim": func(ctx context.Context, s state) (any, error) { return s.Claim(ctx, s.fence, storeapi.AllLanes) },
 	"ReadKeys": func(ctx context.Context, s state) (any, error) {
-		return s.ReadKeys(ctx, []relay.Key{s.row.Key}, 1)
+		return s.ReadKeys(ctx, []storeapi.Key{s.row.Key}, 1)
 	},
 	"Settle": func(ctx context.Context, s state) (any, error) {
-		return s.Settle(ctx, relay.Settlement{Fence: s.fence, Dead: []relay.Death{{Ref: s.row.Ref, Class: "permanent"}}})
+		return s.Settle(ctx, storeapi.Settlement{Fence: s.fence, Dead: []storeapi.Death{{Ref: s.row.Ref, Class: "permanent"}}})
 	},
 	"Compete": func(ctx context.Context, s state) (any, error) {
-		return s.Compete(ctx, 1, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
-			return relay.Settlement{Delivered: []relay.Ref{rows[0].Ref}}
+		return s.Compete(ctx, 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+			return storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}}
 		})
 	},
 }
@@ -97,7 +100,7 @@ func (o Outbox) freeze(t *testing.T, call func(context.Context, state) (any, err
 	if err != nil {
 		t.Fatal(err)
 	}
-	fetched, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 1, Bytes: 1 << 20})
+	fetched, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1, Bytes: 1 << 20})
 	if err != nil || len(fetched.Rows) != 1 {
 		t.Fatalf("fetched %d rows: %v", len(fetched.Rows), err)
 	}
@@ -121,10 +124,10 @@ func (o Outbox) mute(t *testing.T, claim string) {
 	const lease = 4 * time.Second
 	store, proxy := o.behindProxy(t, lease/2)
 	broker := memory.NewBroker(memory.ServerConfig{})
-	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "shop", Store: store, Claim: claim}},
-		Brokers:   map[string]relay.Broker{"default": broker},
-		Routes:    []relay.Route{{Topic: "*"}},
+	r, err := relay.New(spec.Config{
+		Databases: []spec.Database{{Name: "shop", Store: store, Claim: claim}},
+		Brokers:   map[string]driver.Broker{"default": broker},
+		Routes:    []spec.Route{{Topic: "*"}},
 		Lease:     lease, PublishTimeout: lease / 2,
 	})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -19,7 +20,6 @@ import (
 	"github.com/postrider/postrider/mongooutbox"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // The vectors of names are for SQL. MongoDB runs all others that need a database.
@@ -92,7 +92,7 @@ func rowOf(t *testing.T, doc bson.Raw) row {
 	}
 	testutil.Must(t, bson.Unmarshal(doc, &d))
 	id := outbox.ID(d.EventID.Data)
-	if want := relay.LaneOf(string(d.Key), id); d.Lane != int(want) {
+	if want := storeapi.LaneOf(string(d.Key), id); d.Lane != int(want) {
 		t.Errorf("lane %d, want %d", d.Lane, want)
 	}
 	r := row{

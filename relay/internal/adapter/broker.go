@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // ConcurrencyOf returns the concurrency of a [driver.Queuer], and 0 for other brokers.

@@ -6,8 +6,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"time"
-
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // Backoff doubles from base to cap, with jitter upwards only, so that a wait is
@@ -63,10 +61,6 @@ const (
 	// MaxRetryWait bounds Retry.Longest.
 	MaxRetryWait = 7 * 24 * time.Hour
 )
-
-// LongestWait is the default of Limits.LongestWait: more than the default retry
-// schedule or a destination's Retry-After ever asks an event to wait.
-const LongestWait = max(LongestRetry, errclass.LongestRetryAfter) * 11 / 10
 
 // Saturated is the next value of an attempt counter. It stops at the largest
 // the column can hold, because one row's overflow would fail a whole batch.

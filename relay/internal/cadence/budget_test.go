@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/instant"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // waitsAfter plays 200 rows a second with quick reads, and then some slow ones. It returns the waits
@@ -20,12 +20,12 @@ func waitsAfter(slowReads int, slow time.Duration) (waits []time.Duration) {
 		if i >= before && i < before+slowReads {
 			took = slow
 		}
-		var q driver.FetchQuery
+		var q storeapi.FetchQuery
 		s.BeginFetch(&q, false, sent)
 		rows := int(sent.Sub(last) / (5 * time.Millisecond))
 		last = last.Add(time.Duration(rows) * 5 * time.Millisecond)
 		end := sent.Add(took)
-		s.Fetched(Result{Query: &q, Reply: &driver.Fetched{Exempt: time.Millisecond}, Sent: sent, Taken: rows}, end)
+		s.Fetched(Result{Query: &q, Reply: &storeapi.Fetched{Exempt: time.Millisecond}, Sent: sent, Taken: rows}, end)
 		now = instant.Later(end, s.NextFetch(end))
 		now = instant.Later(now, s.NextFetch(now))
 		if i >= before+slowReads-1 {

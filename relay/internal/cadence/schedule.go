@@ -6,7 +6,7 @@ import (
 
 	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/pace"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/backoff"
 )
 
@@ -145,7 +145,7 @@ func (s *Schedule) NextFetch(now time.Time) time.Time {
 
 // BeginFetch completes the query of a fetch that is about to be sent. listening says that
 // notifications would reach the relay.
-func (s *Schedule) BeginFetch(q *driver.FetchQuery, listening bool, now time.Time) {
+func (s *Schedule) BeginFetch(q *storeapi.FetchQuery, listening bool, now time.Time) {
 	if listening && !s.pacer.Busy(now) && !s.backlog {
 		q.Arm = ArmFor
 	}
@@ -167,7 +167,7 @@ func (s *Schedule) BeginFetch(q *driver.FetchQuery, listening bool, now time.Tim
 // much. A peek is enough while rows arrive steadily, and right after a notification.
 // A full fetch follows a cut one, or peeks would mark a busy key's backlog a few rows at a time.
 // Notifications that keep coming do not put off a full fetch for more than poll_interval.
-func (s *Schedule) choosePeek(q *driver.FetchQuery, now time.Time) {
+func (s *Schedule) choosePeek(q *storeapi.FetchQuery, now time.Time) {
 	sinceFull := now.Sub(s.lastFull)
 	nothingDue := s.dueAt.IsZero() || now.Before(s.dueAt)
 	steady := q.Arm == 0 && sinceFull < s.fullSpacing() && nothingDue
@@ -194,8 +194,8 @@ func (s *Schedule) Failed(now time.Time) {
 
 // Result describes a fetch that has succeeded.
 type Result struct {
-	Query   *driver.FetchQuery
-	Reply   *driver.Fetched
+	Query   *storeapi.FetchQuery
+	Reply   *storeapi.Fetched
 	Sent    time.Time
 	Version Version // when it was sent
 	Taken   int     // the rows that the relay has kept
@@ -230,7 +230,7 @@ func (s *Schedule) Fetched(r Result, now time.Time) (ping bool) {
 }
 
 // dueAt returns when to fetch the next retry or scheduled row, or zero if none waits.
-func dueAt(f *driver.Fetched, now time.Time) time.Time {
+func dueAt(f *storeapi.Fetched, now time.Time) time.Time {
 	next := min(f.Next, time.Hour)
 	if next <= 0 {
 		return time.Time{}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/pace"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 const testPoll = 500 * time.Millisecond
@@ -16,7 +16,7 @@ func newTestSchedule(now time.Time) *Schedule {
 }
 
 // fetch plays a fetch that takes no time, and returns its query.
-func fetch(s *Schedule, reply driver.Fetched, taken int, now time.Time) (q driver.FetchQuery) {
+func fetch(s *Schedule, reply storeapi.Fetched, taken int, now time.Time) (q storeapi.FetchQuery) {
 	s.BeginFetch(&q, false, now)
 	s.Fetched(Result{Query: &q, Reply: &reply, Sent: now, Version: s.Version(), Taken: taken}, now)
 	return q
@@ -26,7 +26,7 @@ func fetch(s *Schedule, reply driver.Fetched, taken int, now time.Time) (q drive
 func inStep(now time.Time) *Schedule {
 	s := newTestSchedule(now)
 	s.Stream().Switch(true, now)
-	fetch(s, driver.Fetched{}, 0, now)
+	fetch(s, storeapi.Fetched{}, 0, now)
 	s.KeyScan().Returned(false, now, now)
 	return s
 }
@@ -64,11 +64,11 @@ func TestSchedule_DoesNotChargeTheWorkForEachRow(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
 	s := newTestSchedule(now)
-	reply := &driver.Fetched{Rows: make([]driver.Row, 250), Took: 7 * time.Millisecond, Exempt: 5 * time.Millisecond}
+	reply := &storeapi.Fetched{Rows: make([]storeapi.Row, 250), Took: 7 * time.Millisecond, Exempt: 5 * time.Millisecond}
 	for range 100 {
 		now = now.Add(25 * time.Millisecond)
 		want(t, "a fetch is allowed", s.budget.Next().Before(now), true)
-		s.charge(Result{Query: &driver.FetchQuery{Peek: true}, Reply: reply, Sent: now}, now)
+		s.charge(Result{Query: &storeapi.FetchQuery{Peek: true}, Reply: reply, Sent: now}, now)
 	}
 }
 
@@ -77,15 +77,15 @@ func TestSchedule_BacksOffUpToThePollIntervalOrTheNextDueRow(t *testing.T) {
 	now := time.Now()
 	s := newTestSchedule(now)
 	for _, wait := range []time.Duration{Shortest, Shortest, 2 * Shortest, 4 * Shortest} {
-		fetch(s, driver.Fetched{}, 0, now)
+		fetch(s, storeapi.Fetched{}, 0, now)
 		want(t, "wait", s.NextFetch(now).Sub(now), wait)
 		now = s.NextFetch(now)
 	}
 	want(t, "longest wait", s.pacer.Wait(now.Add(time.Hour), false), testPoll)
 	s.Note(FetchAwaited, now) // a peek would not tell what is due
-	fetch(s, driver.Fetched{Next: 3 * time.Millisecond}, 0, now)
+	fetch(s, storeapi.Fetched{Next: 3 * time.Millisecond}, 0, now)
 	want(t, "wait for a due row", s.NextFetch(now).Sub(now), 3*time.Millisecond)
-	fetch(s, driver.Fetched{More: true}, 1, now)
+	fetch(s, storeapi.Fetched{More: true}, 1, now)
 	want(t, "due after a full fetch", s.NextFetch(now), now)
 }
 
@@ -96,7 +96,7 @@ func TestSchedule_EndlessNotificationsDoNotPreventFullFetches(t *testing.T) {
 	s := newTestSchedule(now)
 	for end := now.Add(10 * testPoll); now.Before(end); now = now.Add(20 * time.Millisecond) {
 		s.Notify()
-		if !fetch(s, driver.Fetched{}, 0, now).Peek {
+		if !fetch(s, storeapi.Fetched{}, 0, now).Peek {
 			full++
 		}
 	}
@@ -110,7 +110,7 @@ func TestStream_IsReadOnlyAfterAFetchWithoutAGap(t *testing.T) {
 	stream := s.Stream()
 	stream.Switch(true, now)
 	for _, gap := range []bool{true, false} {
-		r := Result{Query: &driver.FetchQuery{}, Reply: &driver.Fetched{}, Sent: now, Version: s.Version()}
+		r := Result{Query: &storeapi.FetchQuery{}, Reply: &storeapi.Fetched{}, Sent: now, Version: s.Version()}
 		stream.BeginFetch(r.Query, now)
 		if gap {
 			s.Note(RowsLeftBehind, now)
@@ -125,9 +125,9 @@ func TestStream_AFailedFetchIsNoSweep(t *testing.T) {
 	t.Parallel()
 	began := time.Now()
 	s, now := inStep(began), began.Add(time.Minute)
-	s.Stream().BeginFetch(&driver.FetchQuery{}, now)
+	s.Stream().BeginFetch(&storeapi.FetchQuery{}, now)
 	s.Failed(now)
-	s.Stream().Streamed(&driver.Tailed{}, 1, now)
+	s.Stream().Streamed(&storeapi.Tailed{}, 1, now)
 	want(t, "the fetch is repeated at once", s.Stream().NextRead(true, now).Before(now), true)
 }
 
@@ -137,7 +137,7 @@ func TestStream_AFullReadIsFollowedAtOnceDespiteLinger(t *testing.T) {
 	s := inStep(now)
 	for _, more := range []bool{true, false} {
 		s.Stream().BeginRead(nil, now)
-		s.Stream().Streamed(&driver.Tailed{Fetched: driver.Fetched{More: more}}, pace.FullRows, now)
+		s.Stream().Streamed(&storeapi.Tailed{Fetched: storeapi.Fetched{More: more}}, pace.FullRows, now)
 		s.Notify()
 		want(t, "the next read is due", s.Stream().NextRead(false, now).Equal(now), more)
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/instant"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // Stream decides, while the log is tailed, when the next read is due and whether it is a fetch or
@@ -18,7 +18,7 @@ import (
 // that it is visible, unchanged, and neither held nor paused. This costs a round trip, but needs
 // no stored position and no cache of held or paused keys. The stream carries only inserts, so a
 // scheduled row is reinserted when it becomes due. MongoDB's stream has only what queries can
-// see, so its store continues the last fetch instead ([driver.FetchQuery].Tailing).
+// see, so its store continues the last fetch instead ([storeapi.FetchQuery].Tailing).
 //
 // A fetch is always correct. Two rules make a read of the stream correct too:
 //
@@ -121,7 +121,7 @@ func (t *Stream) BeginRead(excluded []string, now time.Time) bool {
 
 // BeginFetch completes the query of a read that does not come from the stream. Beside a stream, it
 // counts as a sweep only if it succeeds.
-func (t *Stream) BeginFetch(q *driver.FetchQuery, now time.Time) {
+func (t *Stream) BeginFetch(q *storeapi.FetchQuery, now time.Time) {
 	s := t.schedule
 	if !t.attached {
 		s.choosePeek(q, now)
@@ -138,7 +138,7 @@ func (t *Stream) NeedsScan(now time.Time) bool {
 }
 
 // Streamed is told of a read of the stream, of which taken rows entered the buffer.
-func (t *Stream) Streamed(read *driver.Tailed, taken int, now time.Time) {
+func (t *Stream) Streamed(read *storeapi.Tailed, taken int, now time.Time) {
 	s, due := t.schedule, now.Add(read.Next)
 	if read.Next > 0 && (s.dueAt.IsZero() || due.Before(s.dueAt)) {
 		s.dueAt = due

@@ -5,15 +5,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 )
 
 func TestSettler_WritesTheOutcomesThatDoNotFitOneSettlement(t *testing.T) {
 	t.Parallel()
 	const rows = 40_001
-	settled, largest := map[driver.RowID]bool{}, 0
-	p := wired(t, &stubStore{settle: func(s driver.Settlement) error {
+	settled, largest := map[storeapi.RowID]bool{}, 0
+	p := wired(t, &stubStore{settle: func(s storeapi.Settlement) error {
 		largest = max(largest, len(s.Delivered))
 		for _, ref := range s.Delivered {
 			settled[ref.ID] = true
@@ -34,12 +34,14 @@ func TestSettler_WritesTheOutcomesThatDoNotFitOneSettlement(t *testing.T) {
 func TestHeldKeys_TakesNoRowWhileAnEarlierOneAwaitsItsMark(t *testing.T) {
 	t.Parallel()
 	p := wired(t, &stubStore{
-		readKeys: func([]driver.Key) []driver.KeyRead { return []driver.KeyRead{{Rows: []driver.Row{testRow(2, "a")}}} },
-		settle:   func(driver.Settlement) error { return nil },
+		readKeys: func([]storeapi.Key) []storeapi.KeyRead {
+			return []storeapi.KeyRead{{Rows: []storeapi.Row{testRow(2, "a")}}}
+		},
+		settle: func(storeapi.Settlement) error { return nil },
 	})
 	p.registry.Check().BeginFetch()
 	p.registry.Check().Fetched()
-	p.heldKeys.RequestRead(driver.Key{Topic: "t", Key: "a"})
+	p.heldKeys.RequestRead(storeapi.Key{Topic: "t", Key: "a"})
 	p.heldKeys.Step(time.Now())
 	p.heldKeys.MarkBehind(&buffer.Item{Row: testRow(1, "a")}) // it committed after the read's snapshot
 	finish(p)

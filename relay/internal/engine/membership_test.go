@@ -5,15 +5,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/liveness"
 )
 
 // soleLeaser is the lease table of an outbox with one relay.
 type soleLeaser struct {
-	driver.Store
-	driver.Leaser
+	storeapi.Store
+	storeapi.Leaser
 	self driver.Member
 	err  error
 }

@@ -5,31 +5,32 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/cadence"
 )
 
 func TestReader_DropsRowsThatChangedDuringTheFetch(t *testing.T) {
 	t.Parallel()
-	rows := []driver.Row{testRow(1, "a"), testRow(2, "b"), testRow(3, "c"), testRow(4, "d")}
+	rows := []storeapi.Row{testRow(1, "a"), testRow(2, "b"), testRow(3, "c"), testRow(4, "d")}
 	for fetched, added := range map[int]int{2: 0, 4: 1} {
-		p := wired(t, &stubStore{fetched: &driver.Fetched{Rows: rows[:fetched]}})
+		p := wired(t, &stubStore{fetched: &storeapi.Fetched{Rows: rows[:fetched]}})
 		buffered(p, "a")
 		p.reader.Step(time.Now())
-		p.buffer.Changes.Touch(driver.Key{Topic: "t", Key: "b"})
+		p.buffer.Changes.Touch(storeapi.Key{Topic: "t", Key: "b"})
 		var lost driver.Lanes
-		lost.Add(driver.LaneOf("c", [16]byte{}))
+		lost.Add(storeapi.LaneOf("c", [16]byte{}))
 		p.buffer.DropLanes(lost)
 		finish(p)
 		want(t, "taken", p.buffer.Len()-1, added)
 		want(t, "a row is still due", p.reader.DueSince().IsZero(), false)
-		want(t, "the unchanged key is buffered", p.buffer.Item(driver.IntID(4)) != nil, added > 0)
+		want(t, "the unchanged key is buffered", p.buffer.Item(storeapi.IntID(4)) != nil, added > 0)
 	}
 }
 
 func TestReader_AFetchIsEmptyOnlyIfNothingChangedMeanwhile(t *testing.T) {
 	t.Parallel()
-	p := wired(t, &stubStore{fetched: &driver.Fetched{}})
+	p := wired(t, &stubStore{fetched: &storeapi.Fetched{}})
 	for _, changed := range []bool{true, false} {
 		p.poller.ReadAgain(cadence.FetchAwaited)
 		p.reader.Step(time.Now())
@@ -54,8 +55,8 @@ func TestLoop_AResetDropsTheResultsOfQueries(t *testing.T) {
 
 // ringingStore rings once, on the goroutine that listens.
 type ringingStore struct {
-	driver.Store
-	driver.Waker
+	storeapi.Store
+	storeapi.Waker
 }
 
 func (ringingStore) Listen(ctx context.Context, ring func()) error {

@@ -5,23 +5,23 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 func TestSettler_KeepsRowsBufferedUntilTheirOutcomeCommits(t *testing.T) {
 	t.Parallel()
 	var written []string
 	answer := error(errclass.ErrLeaseLost)
-	p := wired(t, &stubStore{settle: func(s driver.Settlement) error {
+	p := wired(t, &stubStore{settle: func(s storeapi.Settlement) error {
 		written = append(written, fmt.Sprint(len(s.Delivered), len(s.Dead)))
 		return answer
 	}})
 	items := buffered(p, "ab")
 	p.settler.Deliver(items[0])
-	p.settler.Add(items[1], buffer.Verdict{Death: &driver.Death{}}, nil)
+	p.settler.Add(items[1], buffer.Verdict{Death: &storeapi.Death{}}, nil)
 	commit(p)
 	want(t, "buffered after a failure", p.buffer.Len(), 2)
 	answer = nil
@@ -33,8 +33,8 @@ func TestSettler_KeepsRowsBufferedUntilTheirOutcomeCommits(t *testing.T) {
 
 func TestHeldKeys_HoldsAllRowsOfAKeyInOneSettlement(t *testing.T) {
 	t.Parallel()
-	var marks []driver.Held
-	p := wired(t, &stubStore{settle: func(s driver.Settlement) error {
+	var marks []storeapi.Held
+	p := wired(t, &stubStore{settle: func(s storeapi.Settlement) error {
 		for _, m := range s.Marks {
 			marks = append(marks, m.Held)
 		}
@@ -51,12 +51,14 @@ func TestHeldKeys_HoldsAllRowsOfAKeyInOneSettlement(t *testing.T) {
 
 func TestHeldKeys_ReadsAgainIfTheLaneWasAwayDuringTheRead(t *testing.T) {
 	t.Parallel()
-	p := wired(t, &stubStore{readKeys: func([]driver.Key) []driver.KeyRead { return []driver.KeyRead{{Rows: []driver.Row{testRow(1, "a")}}} }})
+	p := wired(t, &stubStore{readKeys: func([]storeapi.Key) []storeapi.KeyRead {
+		return []storeapi.KeyRead{{Rows: []storeapi.Row{testRow(1, "a")}}}
+	}})
 	p.registry.Check().BeginFetch()
 	p.registry.Check().Fetched()
-	p.heldKeys.RequestRead(driver.Key{Topic: "t", Key: "a"})
+	p.heldKeys.RequestRead(storeapi.Key{Topic: "t", Key: "a"})
 	p.heldKeys.Step(time.Now())
-	p.heldKeys.LoseLanes(driver.AllLanes)
+	p.heldKeys.LoseLanes(storeapi.AllLanes)
 	finish(p)
 	want(t, "buffered from the stale read", p.buffer.Len(), 0)
 	p.heldKeys.Step(time.Now())
@@ -67,11 +69,11 @@ func TestHeldKeys_ReadsAgainIfTheLaneWasAwayDuringTheRead(t *testing.T) {
 func TestKeyScan_StartsOverAfterAChangeInMidScan(t *testing.T) {
 	t.Parallel()
 	var pages []string
-	p := wired(t, &stubStore{heldKeys: func(after driver.Key) ([]driver.Key, driver.Key) {
+	p := wired(t, &stubStore{heldKeys: func(after storeapi.Key) ([]storeapi.Key, storeapi.Key) {
 		if pages = append(pages, after.Key); after.Key == "" {
-			return nil, driver.Key{Topic: "t", Key: "m"}
+			return nil, storeapi.Key{Topic: "t", Key: "m"}
 		}
-		return nil, driver.Key{}
+		return nil, storeapi.Key{}
 	}})
 	for p.heldKeys.Busy() {
 		p.heldKeys.Step(time.Now())
@@ -85,7 +87,9 @@ func TestKeyScan_StartsOverAfterAChangeInMidScan(t *testing.T) {
 // The race detector fails this test if a reset writes what the query's goroutine reads.
 func TestKeyScan_AResetDropsThePageInFlight(t *testing.T) {
 	t.Parallel()
-	p := wired(t, &stubStore{heldKeys: func(driver.Key) ([]driver.Key, driver.Key) { return []driver.Key{{Topic: "t", Key: "a"}}, driver.Key{} }})
+	p := wired(t, &stubStore{heldKeys: func(storeapi.Key) ([]storeapi.Key, storeapi.Key) {
+		return []storeapi.Key{{Topic: "t", Key: "a"}}, storeapi.Key{}
+	}})
 	p.heldKeys.Step(time.Now())
 	p.reset()
 	finish(p)
@@ -98,7 +102,7 @@ func TestMaintenance_RunsOneTaskAtATime(t *testing.T) {
 	due := 2
 	p := wired(t, &stubStore{
 		promote: func(limit int) int { n := min(due, 1); tasks, due = tasks+"p", due-n; return n * limit },
-		keep:    func() driver.Kept { tasks += "k"; return driver.Kept{} },
+		keep:    func() storeapi.Kept { tasks += "k"; return storeapi.Kept{} },
 	})
 	p.maintenance.PromoteSoon()
 	for now, i := time.Now(), 0; i < 6; i++ {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 )
@@ -16,7 +16,7 @@ type written struct {
 	delivered, dead int
 }
 
-func (w *written) settle(s driver.Settlement) error {
+func (w *written) settle(s storeapi.Settlement) error {
 	if w.err == nil {
 		w.delivered += len(s.Delivered)
 		w.dead += len(s.Dead)
@@ -29,13 +29,13 @@ func queueOutcomes(p *pump) []*buffer.Item {
 	head := buffered(p, "aa")[0]
 	items := p.buffer.Take(head.Dest, false, 0, 2, buffer.EventSet{})
 	p.settler.Deliver(items[0])
-	p.settler.Add(items[1], buffer.Verdict{Death: &driver.Death{Ref: items[1].Row.Ref}}, nil)
+	p.settler.Add(items[1], buffer.Verdict{Death: &storeapi.Death{Ref: items[1].Row.Ref}}, nil)
 	return items
 }
 
 // waitForLock sets the outcomes of some rows aside, as if the first were locked.
 func waitForLock(p *pump, items []*buffer.Item) {
-	p.settler.Locks().Begin(items, ability.Locks{items[0].Row.ID: "a session"})
+	p.settler.Locks().Begin(items, storeapi.Locks{items[0].Row.ID: "a session"})
 	commit(p)
 }
 
@@ -94,7 +94,7 @@ func TestSettler_ForgetsAWaitingDeliveryAfterItsBrokersSwitchover(t *testing.T) 
 func TestHeldKeys_TakesNoRowOfAReadDuringWhichALockHasEnded(t *testing.T) {
 	t.Parallel()
 	row := testRow(1, "a")
-	p := wired(t, &stubStore{readKeys: func([]driver.Key) []driver.KeyRead { return []driver.KeyRead{{Rows: []driver.Row{row}}} }})
+	p := wired(t, &stubStore{readKeys: func([]storeapi.Key) []storeapi.KeyRead { return []storeapi.KeyRead{{Rows: []storeapi.Row{row}}} }})
 	p.registry.Check().BeginFetch()
 	p.registry.Check().Fetched()
 	p.heldKeys.RequestRead(row.Key)
@@ -116,7 +116,7 @@ func TestSettler_ForgetsAWaitingDeadLetterWithItsLane(t *testing.T) {
 		var lost driver.Lanes
 		p := wired(t, &stubStore{settle: w.settle})
 		waitForLock(p, queueOutcomes(p))
-		lost.Add(driver.LaneOf(key, [16]byte{}))
+		lost.Add(storeapi.LaneOf(key, [16]byte{}))
 		events{p}.LanesLost(lost)
 		endWaits(t, p)
 		want(t, "delivered and dead rows without the lane of "+key, fmt.Sprint(w.delivered, w.dead), outcomes)
@@ -137,7 +137,7 @@ func TestSettler_ForgetsWaitingOutcomesWithItsServer(t *testing.T) {
 
 func TestReader_TakesNoRowOfAKeyThatWaitsForALock(t *testing.T) {
 	t.Parallel()
-	p := wired(t, &stubStore{fetched: &driver.Fetched{Rows: []driver.Row{testRow(2, "a"), testRow(3, "b")}}})
+	p := wired(t, &stubStore{fetched: &storeapi.Fetched{Rows: []storeapi.Row{testRow(2, "a"), testRow(3, "b")}}})
 	p.buffer.Locked.Begin([]*buffer.Item{{Row: testRow(1, "a")}})
 	p.reader.Step(time.Now())
 	finish(p)
@@ -146,8 +146,8 @@ func TestReader_TakesNoRowOfAKeyThatWaitsForALock(t *testing.T) {
 
 func TestHeldKeys_TakesNoLockedRowWithoutAKey(t *testing.T) {
 	t.Parallel()
-	rows := []driver.Row{testRow(1, ""), testRow(2, "")}
-	p := wired(t, &stubStore{readKeys: func([]driver.Key) []driver.KeyRead { return []driver.KeyRead{{Rows: rows}} }})
+	rows := []storeapi.Row{testRow(1, ""), testRow(2, "")}
+	p := wired(t, &stubStore{readKeys: func([]storeapi.Key) []storeapi.KeyRead { return []storeapi.KeyRead{{Rows: rows}} }})
 	p.registry.Check().BeginFetch()
 	p.registry.Check().Fetched()
 	p.buffer.Locked.Begin([]*buffer.Item{{Row: rows[0]}})
@@ -163,7 +163,7 @@ func TestSettler_KeepsALaneOnlyForAnUnrecordedDelivery(t *testing.T) {
 	p := wired(t, &stubStore{settle: w.settle})
 	items := queueOutcomes(p)
 	unsent := &buffer.Item{Row: testRow(9, "b")}
-	p.settler.Locks().Begin([]*buffer.Item{unsent}, ability.Locks{unsent.Row.ID: ""})
+	p.settler.Locks().Begin([]*buffer.Item{unsent}, storeapi.Locks{unsent.Row.ID: ""})
 	waitForLock(p, items)
 	want(t, "lanes during the locks", events{p}.LockedLanes().Len(), 1)
 	w.err = errDown

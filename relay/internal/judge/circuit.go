@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/instant"
 )
 
@@ -60,7 +61,7 @@ const (
 	// ProbesPerRound is how many events are tried after a pause, if first tries usually pass.
 	ProbesPerRound = 4
 	// LongestRetryAfter caps the pause that a destination may ask for.
-	LongestRetryAfter = time.Hour
+	LongestRetryAfter = errclass.LongestRetryAfter
 
 	outageRun     = 16
 	outageSilence = time.Second

@@ -1,4 +1,4 @@
-// Package archive implements [relay.Archive] for every store, over the backend that operators'
+// Package archive implements [storeapi.Archive] for every store, over the backend that operators'
 // commands read the history with.
 package archive
 
@@ -11,8 +11,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
@@ -29,7 +30,7 @@ type Archive struct {
 	Retention time.Duration
 	// Null is how the store reads a header that is null.
 	Null limits.Null
-	// Schemas lists the schemas of a [relay.MultiSchema]. Default: the backend has one outbox.
+	// Schemas lists the schemas of a [storeapi.MultiSchema]. Default: the backend has one outbox.
 	Schemas func() ([]string, error)
 	// Index is for a history that is not searched by the time of delivery alone.
 	Index Index
@@ -37,29 +38,29 @@ type Archive struct {
 
 // Index finds delivered events by their positions.
 type Index interface {
-	Position(relay.Ref) int64
+	Position(storeapi.Ref) int64
 	// Narrow changes a filter by time into one for the events from a position on. It returns why
 	// there is no such filter, or "".
 	Narrow(f *operate.Filter, lowest int64) (missing string)
 }
 
-// Update implements [relay.Archive].
+// Update implements [storeapi.Archive].
 func (a Archive) Update(ctx context.Context, broker string, change func(string, time.Time) string) error {
 	return a.Use(ctx, func(b operate.Backend) error {
 		return b.Monitor().(operate.Checkpoints).UpdateCheckpoint(ctx, broker, change)
 	})
 }
 
-// Position implements [relay.Archive].
-func (a Archive) Position(ref relay.Ref) int64 {
+// Position implements [storeapi.Archive].
+func (a Archive) Position(ref storeapi.Ref) int64 {
 	if a.Index == nil {
 		return 0
 	}
 	return a.Index.Position(ref)
 }
 
-// Recall implements [relay.Archive].
-func (a Archive) Recall(ctx context.Context, q relay.RecallQuery, each func(relay.Row) error) (missing string, err error) {
+// Recall implements [storeapi.Archive].
+func (a Archive) Recall(ctx context.Context, q storeapi.RecallQuery, each func(storeapi.Row) error) (missing string, err error) {
 	if a.Retention <= 0 {
 		return "the outbox keeps no history", nil
 	}
@@ -98,7 +99,7 @@ func (a Archive) outboxes(b operate.Backend) (map[string]operate.Backend, error)
 	schemas, err := a.Schemas()
 	all := map[string]operate.Backend{}
 	for _, schema := range schemas {
-		all[relay.SchemaPrefix(schema)] = b.InSchema(schema)
+		all[naming.SchemaPrefix(schema)] = b.InSchema(schema)
 	}
 	return all, err
 }
@@ -108,14 +109,14 @@ type recall struct {
 	Archive
 	outbox  operate.Outbox
 	prefix  string
-	query   relay.RecallQuery
+	query   storeapi.RecallQuery
 	missing string
 }
 
 // entry is a delivered event without its content.
 type entry struct {
 	ref                operate.Ref
-	key                relay.Key
+	key                storeapi.Key
 	identity, typeName string
 	place              int64
 	created            time.Time
@@ -130,7 +131,7 @@ const (
 	queryTimeout = 5 * time.Minute
 )
 
-func (r *recall) run(ctx context.Context, f operate.Filter, each func(relay.Row) error) error {
+func (r *recall) run(ctx context.Context, f operate.Filter, each func(storeapi.Row) error) error {
 	entries, err := r.list(ctx, f)
 	if err != nil {
 		return err
@@ -164,7 +165,7 @@ func (r *recall) list(ctx context.Context, f operate.Filter) (entries []entry, _
 			return nil, err
 		}
 		for _, e := range events {
-			if key := (relay.Key{Topic: r.prefix + e.StoredTopic(), Key: e.Key}); e.State != operate.Dropped && r.query.Topic(key.Topic) {
+			if key := (storeapi.Key{Topic: r.prefix + e.StoredTopic(), Key: e.Key}); e.State != operate.Dropped && r.query.Topic(key.Topic) {
 				entries = append(entries, entry{e.Ref, key, e.Identity, e.Type, e.Place, e.Created})
 			}
 		}
@@ -194,9 +195,9 @@ func (r *recall) load(ctx context.Context, refs []operate.Ref) (map[operate.Ref]
 	return r.outbox.Contents(ctx, refs)
 }
 
-func (r *recall) row(e entry, c operate.Content) relay.Row {
-	row := relay.Row{
-		Ref: relay.Ref{ID: e.ref.ID, EventID: e.ref.EventID, Generation: e.ref.Generation, Created: e.created},
+func (r *recall) row(e entry, c operate.Content) storeapi.Row {
+	row := storeapi.Row{
+		Ref: storeapi.Ref{ID: e.ref.ID, EventID: e.ref.EventID, Generation: e.ref.Generation, Created: e.created},
 		Key: e.key, Identity: e.identity, Type: e.typeName,
 		SchemaVersion: c.SchemaVersion, SubjectVersion: c.SubjectVersion, Payload: c.Payload, ContentType: c.ContentType,
 	}

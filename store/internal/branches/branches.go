@@ -1,4 +1,4 @@
-// Package branches holds the rules of [relay.Splitter] that are the same for every database. It
+// Package branches holds the rules of [storeapi.Splitter] that are the same for every database. It
 // contains no SQL, and leaves all I/O to the stores.
 package branches
 
@@ -7,17 +7,18 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // Record returns the reason that the record of these branches has.
-func Record(branches []string) string { return relay.BranchRecord("", branches).Reason }
+func Record(branches []string) string { return storeapi.BranchRecord("", branches).Reason }
 
 // Others returns, in ascending order, the names outside branches for which stored has a copy of
 // the topic. stored may repeat topics, and list unrelated ones.
 func Others(topic string, branches, stored []string) (names []string) {
 	for _, s := range stored {
-		if of, name := relay.CutBranch(s); of == topic && name != "" && !slices.Contains(branches, name) {
+		if of, name := naming.CutBranch(s); of == topic && name != "" && !slices.Contains(branches, name) {
 			names = append(names, name)
 		}
 	}
@@ -28,19 +29,19 @@ func Others(topic string, branches, stored []string) (names []string) {
 // Range returns bounds, both exclusive, between which the topics of a topic's copies lie in the
 // order of bytes.
 func Range(topic string) (above, below string) {
-	above = relay.CopyTopic(topic, "")
+	above = naming.CopyTopic(topic, "")
 	last := len(above) - 1
 	return above, above[:last] + string(above[last]+1)
 }
 
-// Digest returns the [relay.Ref].Digest of a row with a stored topic: for a copy the first eight
+// Digest returns the [storeapi.Ref].Digest of a row with a stored topic: for a copy the first eight
 // bytes of the topic's SHA-256, and otherwise 0.
 //
 // The copies of an event share its event id and generation. If a failover or a restore undoes a
 // split, the next one can give a copy's id to another branch. Without the digest, a late settlement
 // for the first branch would remove that copy unsent.
 func Digest(stored string) uint64 {
-	if _, branch := relay.CutBranch(stored); branch == "" {
+	if _, branch := naming.CutBranch(stored); branch == "" {
 		return 0
 	}
 	sum := sha256.Sum256([]byte(stored))
@@ -48,8 +49,8 @@ func Digest(stored string) uint64 {
 }
 
 // Dropped returns the set of a settlement's dropped rows.
-func Dropped(s relay.Settlement) map[relay.Ref]bool {
-	set := make(map[relay.Ref]bool, len(s.Dropped))
+func Dropped(s storeapi.Settlement) map[storeapi.Ref]bool {
+	set := make(map[storeapi.Ref]bool, len(s.Dropped))
 	for _, ref := range s.Dropped {
 		set[ref] = true
 	}

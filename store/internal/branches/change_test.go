@@ -4,7 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 func TestPlan_WaitsForOtherCopiesOnlyIfABranchIsGainedOrNoneIsLeft(t *testing.T) {
@@ -17,8 +18,8 @@ func TestPlan_WaitsForOtherCopiesOnlyIfABranchIsGainedOrNoneIsLeft(t *testing.T)
 		{"a c:retired", "a c c:retired", "b"},
 		{"a a:retired", "", "b"},
 	} {
-		records := []relay.Control{relay.BranchRecord("t", strings.Fields(c.recorded))}
-		change := Plan(Wanted{"t": strings.Fields(c.wanted)}, records, []string{relay.CopyTopic("t", "b")})
+		records := []storeapi.Control{storeapi.BranchRecord("t", strings.Fields(c.recorded))}
+		change := Plan(Wanted{"t": strings.Fields(c.wanted)}, records, []string{naming.CopyTopic("t", "b")})
 		if got := strings.Join(change.Results["t"].Waiting, " "); got != c.waitsFor || change.Waits != (got != "") {
 			t.Errorf("from %q to %q: %+v, want a wait for %q", c.recorded, c.wanted, change, c.waitsFor)
 		}

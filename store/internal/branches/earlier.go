@@ -3,7 +3,7 @@ package branches
 import (
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // # Earlier rows
@@ -13,10 +13,10 @@ import (
 // again without the rows that must wait. That happens only after a restore or a late commit.
 
 // Earlier has, by key, the lowest id of the ready or held rows that a part leaves in the outbox.
-type Earlier map[relay.Key]int64
+type Earlier map[storeapi.Key]int64
 
 // Note adds such a row. It ignores one without a key.
-func (e Earlier) Note(key relay.Key, id int64) {
+func (e Earlier) Note(key storeapi.Key, id int64) {
 	if lowest, known := e[key]; key.Key != "" && (!known || id < lowest) {
 		e[key] = id
 	}
@@ -37,20 +37,20 @@ func (e Earlier) Check(rows []Row) error {
 
 type overtakingError struct{ earlier Earlier }
 
-func (overtakingError) Error() string { return relay.ErrBehindEarlier.Error() }
+func (overtakingError) Error() string { return storeapi.ErrBehindEarlier.Error() }
 
 // Keys describes the rows of a part that have a key. Those of one key must ascend, as in a [Try].
 type Keys struct {
 	// Keys has each key once, and Last the id of its last row.
-	Keys []relay.Key
-	Last []relay.RowID
+	Keys []storeapi.Key
+	Last []storeapi.RowID
 	// Highest is the highest of those ids.
-	Highest relay.RowID
+	Highest storeapi.RowID
 }
 
 // KeysOf returns the keys of some rows.
 func KeysOf(rows []Row) (k Keys) {
-	seen := make(map[relay.Key]bool, len(rows))
+	seen := make(map[storeapi.Key]bool, len(rows))
 	for _, row := range slices.Backward(rows) {
 		if row.Key.Key == "" || seen[row.Key] {
 			continue
@@ -69,7 +69,7 @@ func (s *split) stopDescending() {
 	following := make(Earlier, len(s.Rows))
 	for i, row := range slices.Backward(s.Rows) {
 		if following.stops(row) {
-			s.refuse(i, relay.ErrBehindEarlier)
+			s.refuse(i, storeapi.ErrBehindEarlier)
 		}
 		following.Note(row.Key, row.ID.Int())
 	}
@@ -79,7 +79,7 @@ func (s *split) stopDescending() {
 func (s *split) stop(places []int, earlier Earlier) {
 	for _, i := range places {
 		if earlier.stops(s.Rows[i]) {
-			s.refuse(i, relay.ErrBehindEarlier)
+			s.refuse(i, storeapi.ErrBehindEarlier)
 		}
 	}
 }

@@ -5,7 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // Part is what one transaction splits.
@@ -18,19 +19,19 @@ type Part struct {
 
 // Row is one row of a [Part].
 type Row struct {
-	relay.Ref
-	Key      relay.Key
+	storeapi.Ref
+	Key      storeapi.Key
 	Branches []string
 }
 
 // PartOf returns the whole of some splits as one part.
-func PartOf(splits ...relay.Split) Part {
+func PartOf(splits ...storeapi.Split) Part {
 	p := Part{Records: make(map[string]string, len(splits))}
 	for _, s := range splits {
 		p.Records[s.Topic] = Record(s.Branches)
 		p.Rows = slices.Grow(p.Rows, len(s.Rows))
 		for _, row := range s.Rows {
-			p.Rows = append(p.Rows, Row{row.Ref, relay.Key{Topic: s.Topic, Key: row.Key}, row.Branches})
+			p.Rows = append(p.Rows, Row{row.Ref, storeapi.Key{Topic: s.Topic, Key: row.Key}, row.Branches})
 		}
 	}
 	return p
@@ -40,7 +41,7 @@ func PartOf(splits ...relay.Split) Part {
 func (p Part) Topics() []string { return slices.Sorted(maps.Keys(p.Records)) }
 
 // CheckRecords returns the error for a [Try] unless each topic has its record among the stored ones.
-func (p Part) CheckRecords(stored []relay.Control) error {
+func (p Part) CheckRecords(stored []storeapi.Control) error {
 	reasons := reasonsOf(stored)
 	var others otherRecordsError
 	for topic, reason := range p.Records {
@@ -56,8 +57,8 @@ func (p Part) CheckRecords(stored []relay.Control) error {
 
 type otherRecordsError struct{ topics []string }
 
-func (otherRecordsError) Error() string { return relay.ErrOtherBranches.Error() }
-func (otherRecordsError) Unwrap() error { return relay.ErrOtherBranches }
+func (otherRecordsError) Error() string { return storeapi.ErrOtherBranches.Error() }
+func (otherRecordsError) Unwrap() error { return storeapi.ErrOtherBranches }
 
 // ByTopics cuts the rows of a part into pieces of up to n topics.
 func ByTopics(rows []Row, n int) iter.Seq[[]Row] {
@@ -97,7 +98,7 @@ func ByBranch(p Part) (groups []Copies) {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(rows)) {
-		groups = append(groups, Copies{relay.CopyTopic("", name), rows[name]})
+		groups = append(groups, Copies{naming.CopyTopic("", name), rows[name]})
 	}
 	return groups
 }

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // # Refused copies
@@ -46,8 +47,8 @@ const maxTopicBytes = 255
 const maxTopics = 500
 
 // Split implements [Bulk].Split. A part has at most maxCopies copies, or a single row.
-func Split(splits []relay.Split, maxCopies int, try Try) []ability.SplitResult {
-	s := &split{Part: PartOf(splits...), maxCopies: maxCopies, firstRefused: map[relay.Key]int{}, failed: map[string]error{}}
+func Split(splits []storeapi.Split, maxCopies int, try Try) []storeapi.SplitResult {
+	s := &split{Part: PartOf(splits...), maxCopies: maxCopies, firstRefused: map[storeapi.Key]int{}, failed: map[string]error{}}
 	at := 0
 	for _, one := range splits {
 		if err := s.check(one, at); err != nil {
@@ -76,7 +77,7 @@ type split struct {
 	next         int      // the first row that is not decided
 	rowless      []string // topics without rows, whose records have yet to be checked
 	refused      []error  // nil until a row is
-	firstRefused map[relay.Key]int
+	firstRefused map[storeapi.Key]int
 	failed       map[string]error // by topic
 }
 
@@ -112,7 +113,7 @@ func (s *split) run(try Try) error {
 // leaveOut fails the topics that have other records.
 func (s *split) leaveOut(topics []string) {
 	for _, topic := range topics {
-		s.failed[topic] = relay.ErrOtherBranches
+		s.failed[topic] = storeapi.ErrOtherBranches
 		if s.next > 0 && s.Rows[s.next-1].Key.Topic == topic { // that error would promise that nothing has changed
 			s.failed[topic] = fmt.Errorf("the branches of topic %q were changed during the split", topic)
 		}
@@ -121,7 +122,7 @@ func (s *split) leaveOut(topics []string) {
 
 // check refuses the rows whose copies would have too long a topic. It fails if a row would vanish
 // without a copy, or get one that the record does not cover. at is the index of the topic's first row.
-func (s *split) check(one relay.Split, at int) error {
+func (s *split) check(one storeapi.Split, at int) error {
 	for i, row := range one.Rows {
 		if len(row.Branches) == 0 {
 			return fmt.Errorf("event %s of topic %q: no branch is named", row.EventID, one.Topic)
@@ -130,8 +131,8 @@ func (s *split) check(one relay.Split, at int) error {
 			if _, ok := slices.BinarySearch(one.Branches, name); !ok {
 				return fmt.Errorf("event %s of topic %q: branch %q is not among those of the route", row.EventID, one.Topic, name)
 			}
-			if room := maxTopicBytes - len(relay.CopyTopic("", "")); len(one.Topic)+len(name) > room {
-				s.refuse(at+i, relay.Hint(fmt.Errorf("the topic and the name of branch %q have more than %d bytes together", name, room),
+			if room := maxTopicBytes - len(naming.CopyTopic("", "")); len(one.Topic)+len(name) > room {
+				s.refuse(at+i, errclass.Hint(fmt.Errorf("the topic and the name of branch %q have more than %d bytes together", name, room),
 					"shorten the name of the branch"))
 			}
 		}
@@ -175,8 +176,8 @@ func (s *split) part(size int) (part Part, places []int) {
 	return part, places
 }
 
-func (s *split) results(splits []relay.Split) []ability.SplitResult {
-	results, refused := make([]ability.SplitResult, len(splits)), s.refusals()
+func (s *split) results(splits []storeapi.Split) []storeapi.SplitResult {
+	results, refused := make([]storeapi.SplitResult, len(splits)), s.refusals()
 	for i, one := range splits {
 		results[i].Err = s.failed[one.Topic]
 		if refused == nil {
@@ -194,10 +195,10 @@ func (s *split) refusals() []error {
 	for i := range s.refused {
 		switch {
 		case !s.behind(i):
-		case errors.Is(s.refused[s.firstRefused[s.Rows[i].Key]], relay.ErrBehindEarlier):
-			s.refused[i] = relay.ErrBehindEarlier
+		case errors.Is(s.refused[s.firstRefused[s.Rows[i].Key]], storeapi.ErrBehindEarlier):
+			s.refused[i] = storeapi.ErrBehindEarlier
 		default:
-			s.refused[i] = relay.ErrBehindRefused
+			s.refused[i] = storeapi.ErrBehindRefused
 		}
 	}
 	return s.refused

@@ -7,16 +7,16 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 var errConstraint = errors.New("constraint")
 
 // table is a database that refuses some rows, and counts its work.
 type table struct {
-	bad         map[relay.RowID]bool
+	bad         map[storeapi.RowID]bool
 	most        int // rows of one transaction
-	split       []relay.RowID
+	split       []storeapi.RowID
 	tries, rows int
 	largest     int // in copies
 }
@@ -33,16 +33,16 @@ func (x *table) try(part Part) (int, error) {
 	return len(rows), nil
 }
 
-func batch(n int, key func(int) string) relay.Split {
-	s := relay.Split{Topic: "t", Branches: []string{"a", "b"}}
+func batch(n int, key func(int) string) storeapi.Split {
+	s := storeapi.Split{Topic: "t", Branches: []string{"a", "b"}}
 	for i := range n {
-		s.Rows = append(s.Rows, relay.SplitRow{Ref: relay.Ref{ID: relay.IntID(int64(i))}, Key: key(i), Branches: s.Branches})
+		s.Rows = append(s.Rows, storeapi.SplitRow{Ref: storeapi.Ref{ID: storeapi.IntID(int64(i))}, Key: key(i), Branches: s.Branches})
 	}
 	return s
 }
 
-func splitOne(s relay.Split, maxCopies int, try Try) ([]error, error) {
-	result := Split([]relay.Split{s}, maxCopies, try)[0]
+func splitOne(s storeapi.Split, maxCopies int, try Try) ([]error, error) {
+	result := Split([]storeapi.Split{s}, maxCopies, try)[0]
 	return result.Refused, result.Err
 }
 
@@ -53,13 +53,13 @@ func TestSplit_EqualsSplittingRowByRow(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		keys, share, maxCopies := 1+random.IntN(30), random.Float64()*random.Float64(), 2+random.IntN(300)
 		s := batch(random.IntN(200), func(int) string { return fmt.Sprintf("%.d", random.IntN(keys)) })
-		x := &table{bad: map[relay.RowID]bool{}, most: 1 + random.IntN(200)}
-		var wantSplit []relay.RowID
+		x := &table{bad: map[storeapi.RowID]bool{}, most: 1 + random.IntN(200)}
+		var wantSplit []storeapi.RowID
 		want, stopped := make([]error, len(s.Rows)), map[string]bool{}
 		for i, row := range s.Rows {
 			switch x.bad[row.ID] = random.Float64() < share; {
 			case stopped[row.Key]:
-				want[i] = relay.ErrBehindRefused
+				want[i] = storeapi.ErrBehindRefused
 			case x.bad[row.ID]:
 				want[i], stopped[row.Key] = errConstraint, row.Key != ""
 			default:
@@ -79,9 +79,9 @@ func TestSplit_EqualsSplittingRowByRow(t *testing.T) {
 func TestSplit_RefusalsCostLinearWork(t *testing.T) {
 	const n = 20000
 	for every, tries := range map[int]int{1: n + 20, 2: 2*n + 20, 100: n / 4, n: 40, n + 1: 1} {
-		x := &table{bad: map[relay.RowID]bool{}, most: n}
+		x := &table{bad: map[storeapi.RowID]bool{}, most: n}
 		for i := every - 1; i < n; i += every {
-			x.bad[relay.IntID(int64(i))] = true
+			x.bad[storeapi.IntID(int64(i))] = true
 		}
 		if _, err := splitOne(batch(n, keyless), 2*n, x.try); err != nil || len(x.split) != n-len(x.bad) || x.tries > tries || x.rows > 8*n {
 			t.Errorf("one row in %d refused: %d split, in %d transactions over %d rows, %v", every, len(x.split), x.tries, x.rows, err)
@@ -98,7 +98,7 @@ func TestSplit_OtherBranchesMeansThatNothingHasChanged(t *testing.T) {
 			}
 			return 1, nil
 		})
-		if err == nil || errors.Is(err, relay.ErrOtherBranches) != (failAt == 1) {
+		if err == nil || errors.Is(err, storeapi.ErrOtherBranches) != (failAt == 1) {
 			t.Errorf("at transaction %d: %v", failAt, err)
 		}
 	}
@@ -120,14 +120,14 @@ func TestSplit_NoRowOvertakesAnEarlierOne(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		keys := 1 + random.IntN(30)
 		s := batch(2+random.IntN(100), func(int) string { return fmt.Sprintf("%.d", random.IntN(keys)) })
-		all, x := slices.Clone(s.Rows), &table{bad: map[relay.RowID]bool{s.Rows[random.IntN(len(s.Rows))].ID: true}, most: 1 + random.IntN(100)}
+		all, x := slices.Clone(s.Rows), &table{bad: map[storeapi.RowID]bool{s.Rows[random.IntN(len(s.Rows))].ID: true}, most: 1 + random.IntN(100)}
 		i, j := random.IntN(len(all)), random.IntN(len(all))
 		s.Rows[i], s.Rows[j] = s.Rows[j], s.Rows[i]
-		s.Rows = slices.DeleteFunc(s.Rows, func(relay.SplitRow) bool { return random.IntN(10) == 0 })
-		var want []relay.RowID
+		s.Rows = slices.DeleteFunc(s.Rows, func(storeapi.SplitRow) bool { return random.IntN(10) == 0 })
+		var want []storeapi.RowID
 		stopped := map[string]bool{}
 		for _, row := range s.Rows {
-			waits := slices.ContainsFunc(all[:row.ID.Int()], func(r relay.SplitRow) bool { return r.Key == row.Key && !slices.Contains(want, r.ID) })
+			waits := slices.ContainsFunc(all[:row.ID.Int()], func(r storeapi.SplitRow) bool { return r.Key == row.Key && !slices.Contains(want, r.ID) })
 			if stopped[row.Key] = row.Key != "" && (stopped[row.Key] || waits || x.bad[row.ID]); !stopped[row.Key] && !x.bad[row.ID] {
 				want = append(want, row.ID)
 			}
@@ -136,7 +136,7 @@ func TestSplit_NoRowOvertakesAnEarlierOne(t *testing.T) {
 			earlier := Earlier{}
 			for _, r := range all {
 				if !slices.Contains(x.split, r.ID) && !slices.ContainsFunc(part.Rows, func(p Row) bool { return p.ID == r.ID }) {
-					earlier.Note(relay.Key{Topic: s.Topic, Key: r.Key}, r.ID.Int())
+					earlier.Note(storeapi.Key{Topic: s.Topic, Key: r.Key}, r.ID.Int())
 				}
 			}
 			if err := earlier.Check(part.Rows); err != nil {
@@ -156,7 +156,7 @@ func TestSplit_NoRowOvertakesAnEarlierOne(t *testing.T) {
 }
 
 func TestSplit_AFailureSparesTheTopicsOfEarlierTransactions(t *testing.T) {
-	splits, tries := make([]relay.Split, 10*maxTopics), 0
+	splits, tries := make([]storeapi.Split, 10*maxTopics), 0
 	for i := range splits {
 		splits[i] = batch(2, keyless)
 		splits[i].Topic = fmt.Sprint("t", i)

@@ -12,7 +12,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 const (
@@ -24,7 +24,7 @@ const (
 )
 
 // Sample returns some of the rows, or nil if they are few. The same rows give the same sample.
-func Sample(rows []relay.RowID) (sample []relay.RowID) {
+func Sample(rows []storeapi.RowID) (sample []storeapi.RowID) {
 	if len(rows) < fewRows {
 		return nil
 	}

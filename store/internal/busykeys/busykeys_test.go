@@ -4,15 +4,15 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 func TestSample_HasEachBusyKeyTwice(t *testing.T) {
 	t.Parallel()
 	for _, keys := range []int{1, 2, stride, 10 * stride} {
-		rows := make([]relay.RowID, keys*4*fewRows)
+		rows := make([]storeapi.RowID, keys*4*fewRows)
 		for i := range rows {
-			rows[i] = relay.IntID(int64(i))
+			rows[i] = storeapi.IntID(int64(i))
 		}
 		sample, ofKey := Sample(rows), make([]int, keys)
 		for _, id := range sample {

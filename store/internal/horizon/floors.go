@@ -4,26 +4,27 @@ import (
 	"math"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // Floors say where the ready rows of some lanes begin. A nil *Floors rules out no row.
 type Floors struct {
 	// Topics has the lowest id worth reading for each topic that may have ready rows up to High.
-	Topics map[string]relay.RowID
+	Topics map[string]storeapi.RowID
 	// High is the horizon at which the floors were computed.
-	High relay.RowID
+	High storeapi.RowID
 	// Lanes is nil if the floors are those of all lanes.
-	Lanes *relay.Lanes
+	Lanes *driver.Lanes
 }
 
 // FloorsOf returns the floors of a fetch, or nil if it has none.
-func FloorsOf(q relay.FetchQuery) *Floors {
+func FloorsOf(q storeapi.FetchQuery) *Floors {
 	if q.Floors == nil {
 		return nil
 	}
 	f := &Floors{Topics: q.Floors, High: q.High}
-	if q.Lanes != nil && *q.Lanes != relay.AllLanes {
+	if q.Lanes != nil && *q.Lanes != storeapi.AllLanes {
 		f.Lanes = new(*q.Lanes)
 	}
 	return f
@@ -52,8 +53,8 @@ func (f *Floors) Behind(without []string) (topics []string) {
 }
 
 // ForKeys returns f if its lanes include all keys that are not empty, and otherwise nil.
-func (f *Floors) ForKeys(keys []relay.Key) *Floors {
-	foreign := func(k relay.Key) bool { return k.Key != "" && !f.Lanes.Has(relay.LaneOf(k.Key, [16]byte{})) }
+func (f *Floors) ForKeys(keys []storeapi.Key) *Floors {
+	foreign := func(k storeapi.Key) bool { return k.Key != "" && !f.Lanes.Has(storeapi.LaneOf(k.Key, [16]byte{})) }
 	if f == nil || f.Lanes != nil && slices.ContainsFunc(keys, foreign) {
 		return nil
 	}
@@ -68,8 +69,8 @@ func (f *Floors) ForAllLanes() *Floors {
 	return f
 }
 
-// High returns the horizon as the upTo of [relay.Floorer].
-func (h Horizon) High() relay.RowID { return relay.RowID{Hi: h.Epoch, Lo: uint64(h.ID)} }
+// High returns the horizon as the upTo of [storeapi.Floorer].
+func (h Horizon) High() storeapi.RowID { return storeapi.RowID{Hi: h.Epoch, Lo: uint64(h.ID)} }
 
 // Vouches reports whether the floors are valid as long as the horizon holds.
 func (h Horizon) Vouches(f *Floors) bool {

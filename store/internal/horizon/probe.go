@@ -1,16 +1,16 @@
 package horizon
 
-import "github.com/postrider/postrider/relay"
+import "github.com/postrider/postrider/internal/storeapi"
 
-// Absent returns a [relay.Fetched].Probed in which none of the ids has a row. A store then
+// Absent returns a [storeapi.Fetched].Probed in which none of the ids has a row. A store then
 // enters the rows that it finds.
-func Absent(ids []relay.RowID) map[relay.RowID]relay.Ref {
+func Absent(ids []storeapi.RowID) map[storeapi.RowID]storeapi.Ref {
 	if len(ids) == 0 {
 		return nil
 	}
-	probed := make(map[relay.RowID]relay.Ref, len(ids))
+	probed := make(map[storeapi.RowID]storeapi.Ref, len(ids))
 	for _, id := range ids {
-		probed[id] = relay.Ref{}
+		probed[id] = storeapi.Ref{}
 	}
 	return probed
 }

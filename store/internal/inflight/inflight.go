@@ -12,15 +12,15 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // Topics has the topic of some rows. It may be nil, and is never changed.
-type Topics map[relay.RowID]string
+type Topics map[storeapi.RowID]string
 
 // After returns the topics of the rows that the next fetch may skip. Those are the rows that a
 // fetch has skipped, and those that it has returned.
-func (t Topics) After(skip []relay.RowID, returned ...[]relay.Row) Topics {
+func (t Topics) After(skip []storeapi.RowID, returned ...[]storeapi.Row) Topics {
 	size := len(skip)
 	for _, rows := range returned {
 		size += len(rows)
@@ -40,8 +40,8 @@ func (t Topics) After(skip []relay.RowID, returned ...[]relay.Row) Topics {
 }
 
 // Divide sorts the ids of skip by their topics, and keeps their order. An unknown id may be of any topic.
-func (t Topics) Divide(skip []relay.RowID) (known map[string][]relay.RowID, unknown []relay.RowID) {
-	known = map[string][]relay.RowID{}
+func (t Topics) Divide(skip []storeapi.RowID) (known map[string][]storeapi.RowID, unknown []storeapi.RowID) {
+	known = map[string][]storeapi.RowID{}
 	for _, id := range skip {
 		if topic, ok := t[id]; ok {
 			known[topic] = append(known[topic], id)
@@ -53,16 +53,18 @@ func (t Topics) Divide(skip []relay.RowID) (known map[string][]relay.RowID, unkn
 }
 
 // Merge returns the ids of two lists in ascending order.
-func Merge(a, b []relay.RowID) []relay.RowID {
+func Merge(a, b []storeapi.RowID) []storeapi.RowID {
 	ids := slices.Concat(a, b)
 	slices.SortFunc(ids, compare)
 	return ids
 }
 
 // Has reports whether an id is in skip, which is ascending.
-func Has(skip []relay.RowID, id relay.RowID) bool {
+func Has(skip []storeapi.RowID, id storeapi.RowID) bool {
 	_, found := slices.BinarySearchFunc(skip, id, compare)
 	return found
 }
 
-func compare(a, b relay.RowID) int { return cmp.Or(cmp.Compare(a.Hi, b.Hi), cmp.Compare(a.Lo, b.Lo)) }
+func compare(a, b storeapi.RowID) int {
+	return cmp.Or(cmp.Compare(a.Hi, b.Hi), cmp.Compare(a.Lo, b.Lo))
+}

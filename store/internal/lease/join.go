@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // These ages apply to lease rows that no relay watches. All others are evicted after a lease.
@@ -19,30 +20,30 @@ const (
 type Table struct {
 	// Insert writes the member's lease row and returns its epoch. If there are rivals, which
 	// are rows of another claim mode, it returns them instead.
-	Insert func() (epoch int64, rivals []relay.Member, err error)
+	Insert func() (epoch int64, rivals []driver.Member, err error)
 	// Remove deletes a lease row and frees its lanes, unless its epoch or beat has changed.
-	Remove func(relay.Member) error
+	Remove func(driver.Member) error
 }
 
-// Join implements [relay.Leaser].Join. It removes the rivals that have not renewed for age,
+// Join implements [storeapi.Leaser].Join. It removes the rivals that have not renewed for age,
 // because a relay that may not join could never evict them, and joins if none is left.
-func (w *Watcher) Join(m relay.Member, age time.Duration, table Table) (relay.Fence, error) {
+func (w *Watcher) Join(m driver.Member, age time.Duration, table Table) (driver.Fence, error) {
 	epoch, rivals, err := table.Insert()
 	if err != nil {
-		return relay.Fence{}, err
+		return driver.Fence{}, err
 	}
 	if stale := w.Stale(rivals, age); len(stale) > 0 {
 		for _, rival := range stale {
 			if err := table.Remove(rival); err != nil {
-				return relay.Fence{}, err
+				return driver.Fence{}, err
 			}
 		}
 		if epoch, rivals, err = table.Insert(); err != nil {
-			return relay.Fence{}, err
+			return driver.Fence{}, err
 		}
 	}
 	if len(rivals) > 0 {
-		return relay.Fence{}, fmt.Errorf("claim mode %q, relay %q uses %q: %w", m.Claim, rivals[0].Instance, rivals[0].Claim, relay.ErrClaimMode)
+		return driver.Fence{}, fmt.Errorf("claim mode %q, relay %q uses %q: %w", m.Claim, rivals[0].Instance, rivals[0].Claim, errclass.ErrClaimMode)
 	}
-	return relay.Fence{Instance: m.Instance, Epoch: epoch}, nil
+	return driver.Fence{Instance: m.Instance, Epoch: epoch}, nil
 }

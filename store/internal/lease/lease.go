@@ -8,7 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // Watcher detects stale lease rows, whose relay has stopped renewing them. It measures with
@@ -28,7 +29,7 @@ type observation struct {
 }
 
 // Stale records the rows, and returns those that have been unchanged for at least age.
-func (w *Watcher) Stale(rows []relay.Member, age time.Duration) (stale []relay.Member) {
+func (w *Watcher) Stale(rows []driver.Member, age time.Duration) (stale []driver.Member) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.seen == nil {
@@ -51,16 +52,16 @@ func (w *Watcher) Stale(rows []relay.Member, age time.Duration) (stale []relay.M
 }
 
 // Sweep is Stale for the complete list of lease rows. It also forgets rows that no longer exist.
-func (w *Watcher) Sweep(all []relay.Member, age time.Duration) []relay.Member {
+func (w *Watcher) Sweep(all []driver.Member, age time.Duration) []driver.Member {
 	w.mu.Lock()
 	maps.DeleteFunc(w.seen, func(instance string, _ observation) bool {
-		return !slices.ContainsFunc(all, func(m relay.Member) bool { return m.Instance == instance })
+		return !slices.ContainsFunc(all, func(m driver.Member) bool { return m.Instance == instance })
 	})
 	w.mu.Unlock()
 	return w.Stale(all, age)
 }
 
 // Lost returns the error for a fencing token whose lease has ended.
-func Lost(f relay.Fence) error {
-	return fmt.Errorf("relay %q, epoch %d: %w", f.Instance, f.Epoch, relay.ErrLeaseLost)
+func Lost(f driver.Fence) error {
+	return fmt.Errorf("relay %q, epoch %d: %w", f.Instance, f.Epoch, errclass.ErrLeaseLost)
 }

@@ -5,16 +5,16 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestWatcher_ReportsRowsThatStayUnchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		row := func(instance string, epoch, beat int64) relay.Member {
-			return relay.Member{Fence: relay.Fence{Instance: instance, Epoch: epoch}, Beat: beat}
+		row := func(instance string, epoch, beat int64) driver.Member {
+			return driver.Member{Fence: driver.Fence{Instance: instance, Epoch: epoch}, Beat: beat}
 		}
 		var w Watcher
-		rows := []relay.Member{row("idle", 1, 1), row("renewed", 1, 1), row("rejoined", 1, 1), row("removed", 1, 1)}
+		rows := []driver.Member{row("idle", 1, 1), row("renewed", 1, 1), row("rejoined", 1, 1), row("removed", 1, 1)}
 		w.Stale(rows, time.Minute)
 		time.Sleep(time.Minute - 1)
 		if stale := w.Sweep(rows[:3], time.Minute); len(stale) != 0 {
@@ -33,7 +33,7 @@ func TestWatcher_ReportsRowsThatStayUnchanged(t *testing.T) {
 func TestWatcher_CountsReportedSilenceAtFirstSightOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var w Watcher
-		rows := []relay.Member{{Fence: relay.Fence{Instance: "a"}, Beat: 1, Silent: 50 * time.Second}}
+		rows := []driver.Member{{Fence: driver.Fence{Instance: "a"}, Beat: 1, Silent: 50 * time.Second}}
 		if stale := w.Stale(rows, time.Minute); len(stale) != 0 {
 			t.Errorf("stale too early: %v", stale)
 		}

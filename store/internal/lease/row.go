@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/stored/heartbeat"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // Row is a lease row as a store reads it.
@@ -19,10 +19,10 @@ type Row struct {
 }
 
 // Member returns the relay that the row describes, without its lanes.
-func (r Row) Member() relay.Member {
+func (r Row) Member() driver.Member {
 	read := heartbeat.Decode(r.Beat, r.Started, r.Now)
-	m := relay.Member{
-		Fence: relay.Fence{Instance: r.Instance, Epoch: r.Epoch}, Beat: r.Beat, Silent: read.Silent, Attends: read.Attends,
+	m := driver.Member{
+		Fence: driver.Fence{Instance: r.Instance, Epoch: r.Epoch}, Beat: r.Beat, Silent: read.Silent, Attends: read.Attends,
 		Host: r.Host, Version: r.Version, Claim: r.Claim,
 	}
 	if r.Lines != "" {

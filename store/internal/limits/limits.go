@@ -1,4 +1,4 @@
-// Package limits holds what the SQL stores share to enforce [relay.Limits]: the bounds on
+// Package limits holds what the SQL stores share to enforce [storeapi.Limits]: the bounds on
 // rows, headers and waits.
 package limits
 
@@ -6,12 +6,12 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // Unload marks r as unloaded if its largest part exceeds limit, and reports whether it did.
 // Such a row keeps nothing large, so it costs almost nothing in a batch.
-func Unload(r *relay.Row, largest, limit int64) bool {
+func Unload(r *storeapi.Row, largest, limit int64) bool {
 	if largest <= limit {
 		return false
 	}
@@ -30,18 +30,18 @@ const shortText = 255
 
 // Rewritable is the size of the largest value with which a row may be written in SQLite.
 // Any UPDATE or copy of a row loads all of it into the process, about twice.
-func Rewritable(ctx context.Context) int64 { return RewritableUnder(relay.LimitsOf(ctx).RowBytes) }
+func Rewritable(ctx context.Context) int64 { return RewritableUnder(storeapi.LimitsOf(ctx).RowBytes) }
 
-// RewritableUnder is [Rewritable] for a given value of [relay.Limits].RowBytes.
+// RewritableUnder is [Rewritable] for a given value of [storeapi.Limits].RowBytes.
 func RewritableUnder(rowBytes int64) int64 { return max(rowBytes, 64<<20) }
 
 // LongestWait returns how far ahead a retry time may lie before it counts as due. A store's
 // own maxBackoff takes precedence over the relay's limit unless it is the default.
 func LongestWait(ctx context.Context, maxBackoff time.Duration) time.Duration {
-	if maxBackoff != relay.LongestWait {
+	if maxBackoff != storeapi.LongestWait {
 		return maxBackoff
 	}
-	return relay.LimitsOf(ctx).LongestWait
+	return storeapi.LimitsOf(ctx).LongestWait
 }
 
 // LongestNext bounds the waits that a store returns. A time.Duration ends at 292 years.
@@ -53,7 +53,7 @@ func Wait(n int64, unit time.Duration) time.Duration {
 }
 
 // Publish calls the publish function of a competing claim with a context that ends after timeout.
-func Publish(ctx context.Context, timeout time.Duration, rows []relay.Row, publish func(context.Context, []relay.Row) relay.Settlement) relay.Settlement {
+func Publish(ctx context.Context, timeout time.Duration, rows []storeapi.Row, publish func(context.Context, []storeapi.Row) storeapi.Settlement) storeapi.Settlement {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return publish(ctx, rows)

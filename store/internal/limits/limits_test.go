@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 func TestHeaders_Values(t *testing.T) {
@@ -91,8 +91,8 @@ func TestWait_DoesNotOverflow(t *testing.T) {
 
 func TestLongestWait_ASetMaxBackoffWins(t *testing.T) {
 	t.Parallel()
-	ctx := relay.WithLimits(t.Context(), relay.Limits{LongestWait: time.Minute})
-	if byDefault, set := LongestWait(ctx, relay.LongestWait), LongestWait(ctx, time.Hour); byDefault != time.Minute || set != time.Hour {
+	ctx := storeapi.WithLimits(t.Context(), storeapi.Limits{LongestWait: time.Minute})
+	if byDefault, set := LongestWait(ctx, storeapi.LongestWait), LongestWait(ctx, time.Hour); byDefault != time.Minute || set != time.Hour {
 		t.Errorf("%v by default, %v if set", byDefault, set)
 	}
 }

@@ -6,9 +6,8 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // PostgresHolder is an expression that names the session which has locked the row t, or is empty.
@@ -42,13 +41,13 @@ type Promotions struct{ wary atomic.Bool }
 
 // Row is a scheduled row that is due.
 type Row struct {
-	relay.Ref
-	relay.Key
+	storeapi.Ref
+	storeapi.Key
 }
 
 // Promote calls promote with what it must leave out. due returns the rows that promote would take
 // with the same argument.
-func (p *Promotions) Promote(ctx context.Context, finder ability.LockFinder,
+func (p *Promotions) Promote(ctx context.Context, finder storeapi.LockFinder,
 	due func(Locked) ([]Row, error), promote func(Locked) (int, error),
 ) (promoted int, err error) {
 	wary := p.wary.Load()
@@ -68,14 +67,14 @@ func (p *Promotions) Promote(ctx context.Context, finder ability.LockFinder,
 }
 
 // search leaves out more and more, until a page of due rows has no further lock.
-func search(ctx context.Context, finder ability.LockFinder, due func(Locked) ([]Row, error)) (locked Locked, _ error) {
-	known := map[relay.RowID]bool{}
+func search(ctx context.Context, finder storeapi.LockFinder, due func(Locked) ([]Row, error)) (locked Locked, _ error) {
+	known := map[storeapi.RowID]bool{}
 	for {
 		rows, err := due(locked)
 		if err != nil {
 			return locked, err
 		}
-		refs := make([]relay.Ref, len(rows))
+		refs := make([]storeapi.Ref, len(rows))
 		for i, row := range rows {
 			refs[i] = row.Ref
 		}
@@ -83,7 +82,7 @@ func search(ctx context.Context, finder ability.LockFinder, due func(Locked) ([]
 		if err != nil {
 			return locked, err
 		}
-		ability.NoteLocks(ctx, locks)
+		storeapi.NoteLocks(ctx, locks)
 		before := len(known)
 		for _, row := range rows {
 			if _, found := locks[row.ID]; found {
@@ -124,8 +123,8 @@ func (l *Locked) widen() {
 }
 
 // Names lists the rows, the keys by topic, and the whole topics. No list is nil.
-func (l *Locked) Names() (ids []relay.RowID, keys map[string][]string, topics []string) {
-	ids, keys, topics = []relay.RowID{}, map[string][]string{}, []string{}
+func (l *Locked) Names() (ids []storeapi.RowID, keys map[string][]string, topics []string) {
+	ids, keys, topics = []storeapi.RowID{}, map[string][]string{}, []string{}
 	for _, row := range l.Topics {
 		topics = append(topics, row.Topic)
 	}

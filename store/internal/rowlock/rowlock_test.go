@@ -7,8 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // schedule has due rows without keys, of which all but the last are locked.
@@ -18,11 +17,11 @@ type schedule struct {
 }
 
 func (s *schedule) add(topic string) {
-	s.rows = append(s.rows, Row{relay.Ref{ID: relay.IntID(int64(len(s.rows)))}, relay.Key{Topic: topic}})
+	s.rows = append(s.rows, Row{storeapi.Ref{ID: storeapi.IntID(int64(len(s.rows)))}, storeapi.Key{Topic: topic}})
 }
 
-func (s *schedule) FindLocks(_ context.Context, rows []relay.Ref) (ability.Locks, error) {
-	locks := ability.Locks{}
+func (s *schedule) FindLocks(_ context.Context, rows []storeapi.Ref) (storeapi.Locks, error) {
+	locks := storeapi.Locks{}
 	for _, row := range rows {
 		locks[row.ID] = ""
 	}
@@ -31,7 +30,7 @@ func (s *schedule) FindLocks(_ context.Context, rows []relay.Ref) (ability.Locks
 }
 
 func (s *schedule) due(locked Locked) (rows []Row, _ error) {
-	ids, topics := map[relay.RowID]bool{}, map[string]bool{}
+	ids, topics := map[storeapi.RowID]bool{}, map[string]bool{}
 	for _, row := range locked.Keys {
 		ids[row.ID] = true
 	}

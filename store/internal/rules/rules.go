@@ -11,8 +11,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // RetryWait returns how long a retry still waits if its time lies ahead by the given amount. A
@@ -38,7 +40,7 @@ func (h Held) Waits() bool { return h.Blocked || h.Wait > 0 }
 
 // Admit reports whether the row may be sent after n earlier rows of its key were admitted.
 // If not, it records the reason in read, and no later row of the key may be sent either.
-func (h Held) Admit(read *relay.KeyRead, n, limit int) bool {
+func (h Held) Admit(read *storeapi.KeyRead, n, limit int) bool {
 	switch {
 	case h.Waits():
 		if n == 0 {
@@ -52,7 +54,7 @@ func (h Held) Admit(read *relay.KeyRead, n, limit int) bool {
 	return true
 }
 
-// ReadKeysBytes bounds the payloads of one [relay.Store].ReadKeys.
+// ReadKeysBytes bounds the payloads of one [storeapi.Store].ReadKeys.
 const ReadKeysBytes = 16 << 20
 
 // Budget bounds the bytes of one read. The first row always fits, or a large row would never
@@ -72,7 +74,7 @@ func (b *Budget) Take(size int64) bool {
 }
 
 // RowSize estimates the memory of a row, without its topic, which rows may share.
-func RowSize(r *relay.Row) int64 {
+func RowSize(r *storeapi.Row) int64 {
 	n := 256 + len(r.Payload) + len(r.Key.Key) + len(r.Type) + len(r.ContentType)
 	for name, value := range r.Headers {
 		n += len(name) + len(value) + 32
@@ -85,7 +87,7 @@ func Saturate(n int) int32 { return int32(min(max(n, 0), math.MaxInt32)) }
 
 // LockOrder returns pointers to the items in ascending order of id, so that two settlements
 // never lock the same rows in different orders.
-func LockOrder[T any](items []T, ref func(*T) *relay.Ref) []*T {
+func LockOrder[T any](items []T, ref func(*T) *storeapi.Ref) []*T {
 	out := make([]*T, len(items))
 	for i := range items {
 		out[i] = &items[i]
@@ -95,7 +97,7 @@ func LockOrder[T any](items []T, ref func(*T) *relay.Ref) []*T {
 }
 
 // Integers returns the ids as integers.
-func Integers(ids []relay.RowID) []int64 {
+func Integers(ids []storeapi.RowID) []int64 {
 	out := make([]int64, len(ids))
 	for i, id := range ids {
 		out[i] = id.Int()
@@ -104,7 +106,7 @@ func Integers(ids []relay.RowID) []int64 {
 }
 
 // UUIDTexts returns four texts for each id: with and without hyphens, in lower and upper case.
-func UUIDTexts(ids []relay.RowID) []string {
+func UUIDTexts(ids []storeapi.RowID) []string {
 	list := make([]string, 0, 4*len(ids))
 	for _, id := range ids {
 		var uuid outbox.ID
@@ -118,7 +120,7 @@ func UUIDTexts(ids []relay.RowID) []string {
 }
 
 // AddTopic appends a topic to a report and updates the report's totals.
-func AddTopic(r *relay.Report, t relay.TopicReport) {
+func AddTopic(r *driver.Report, t driver.TopicReport) {
 	r.PendingEvents += t.PendingEvents
 	r.HeldEvents += t.HeldEvents
 	r.ScheduledEvents += t.ScheduledEvents
@@ -132,17 +134,17 @@ const postponement = 10 * time.Second
 
 // PostponeDead turns the dead letters of a settlement into retries, for use while their table is
 // locked. Waiting for that lock would stop the outcomes of all other keys too.
-func PostponeDead(ctx context.Context, s relay.Settlement) relay.Settlement {
-	dying := map[relay.RowID]bool{}
+func PostponeDead(ctx context.Context, s storeapi.Settlement) storeapi.Settlement {
+	dying := map[storeapi.RowID]bool{}
 	for _, d := range s.Dead {
 		dying[d.ID] = true
-		relay.NotePostponed(ctx, d.Ref)
+		storeapi.NotePostponed(ctx, d.Ref)
 	}
-	s.Marks = slices.DeleteFunc(slices.Clone(s.Marks), func(m relay.Mark) bool { return dying[m.ID] })
+	s.Marks = slices.DeleteFunc(slices.Clone(s.Marks), func(m storeapi.Mark) bool { return dying[m.ID] })
 	for _, d := range s.Dead {
-		s.Marks = append(s.Marks, relay.Mark{
-			Ref: d.Ref, Held: relay.HeldRetry, After: postponement, Attempts: d.Attempts,
-			Error: relay.CleanText("not a dead letter yet, because their table is locked: "+d.Cause, 1000),
+		s.Marks = append(s.Marks, storeapi.Mark{
+			Ref: d.Ref, Held: storeapi.HeldRetry, After: postponement, Attempts: d.Attempts,
+			Error: errclass.CleanText("not a dead letter yet, because their table is locked: "+d.Cause, 1000),
 		})
 	}
 	s.Dead = nil

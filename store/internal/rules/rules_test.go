@@ -6,7 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func equal[T any](t *testing.T, got, want T) {
@@ -27,18 +28,18 @@ func TestHeld_Admit(t *testing.T) {
 		row      Held
 		n        int
 		admitted bool
-		read     relay.KeyRead
+		read     storeapi.KeyRead
 	}{
 		"due":                  {n: 1, admitted: true},
-		"blocked head":         {row: Held{Blocked: true}, read: relay.KeyRead{Blocked: true}},
-		"waiting head":         {row: Held{Wait: time.Second}, read: relay.KeyRead{Wait: time.Second}},
+		"blocked head":         {row: Held{Blocked: true}, read: storeapi.KeyRead{Blocked: true}},
+		"waiting head":         {row: Held{Wait: time.Second}, read: storeapi.KeyRead{Wait: time.Second}},
 		"blocked later row":    {row: Held{Blocked: true}, n: 1},
-		"due at the limit":     {n: 2, read: relay.KeyRead{More: true}},
+		"due at the limit":     {n: 2, read: storeapi.KeyRead{More: true}},
 		"waiting at the limit": {row: Held{Wait: time.Second}, n: 2},
-		"behind an unheld row": {row: Held{BehindUnheld: true}, read: relay.KeyRead{More: true}},
+		"behind an unheld row": {row: Held{BehindUnheld: true}, read: storeapi.KeyRead{More: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var read relay.KeyRead
+			var read storeapi.KeyRead
 			equal(t, c.row.Admit(&read, c.n, 2), c.admitted)
 			equal(t, read, c.read)
 		})
@@ -53,7 +54,7 @@ func TestBudget_OnlyTheFirstRowMayExceedIt(t *testing.T) {
 }
 
 func TestRowSize_CountsPayloadAndHeaders(t *testing.T) {
-	equal(t, RowSize(&relay.Row{Payload: make([]byte, 100), Headers: map[string]string{"a": "bc"}}), 256+100+35)
+	equal(t, RowSize(&storeapi.Row{Payload: make([]byte, 100), Headers: map[string]string{"a": "bc"}}), 256+100+35)
 }
 
 func TestSaturate_StaysWithinTheColumn(t *testing.T) {
@@ -61,24 +62,24 @@ func TestSaturate_StaysWithinTheColumn(t *testing.T) {
 }
 
 func TestLockOrder_LeavesItsInputUnchanged(t *testing.T) {
-	refs := []relay.Ref{{ID: relay.IntID(2)}, {ID: relay.IntID(1)}}
-	got := LockOrder(refs, func(r *relay.Ref) *relay.Ref { return r })
-	equal(t, Integers([]relay.RowID{got[0].ID, got[1].ID, refs[0].ID}), []int64{1, 2, 2})
+	refs := []storeapi.Ref{{ID: storeapi.IntID(2)}, {ID: storeapi.IntID(1)}}
+	got := LockOrder(refs, func(r *storeapi.Ref) *storeapi.Ref { return r })
+	equal(t, Integers([]storeapi.RowID{got[0].ID, got[1].ID, refs[0].ID}), []int64{1, 2, 2})
 }
 
 func TestUUIDTexts_HasAllFourForms(t *testing.T) {
-	equal(t, UUIDTexts([]relay.RowID{{Hi: 0xa, Lo: 0xb}}), []string{
+	equal(t, UUIDTexts([]storeapi.RowID{{Hi: 0xa, Lo: 0xb}}), []string{
 		"00000000-0000-000a-0000-00000000000b", "000000000000000a000000000000000b",
 		"00000000-0000-000A-0000-00000000000B", "000000000000000A000000000000000B",
 	})
 }
 
 func TestAddTopic_SumsCountsAndKeepsTheOldest(t *testing.T) {
-	topic := relay.TopicReport{PendingEvents: 1, HeldEvents: 2, ScheduledEvents: 3, DeadEvents: 4, OldestPendingSeconds: 5}
-	var r relay.Report
+	topic := driver.TopicReport{PendingEvents: 1, HeldEvents: 2, ScheduledEvents: 3, DeadEvents: 4, OldestPendingSeconds: 5}
+	var r driver.Report
 	AddTopic(&r, topic)
 	AddTopic(&r, topic)
-	equal(t, r, relay.Report{
-		PendingEvents: 2, HeldEvents: 4, ScheduledEvents: 6, DeadEvents: 8, OldestPendingSeconds: 5, Topics: []relay.TopicReport{topic, topic},
+	equal(t, r, driver.Report{
+		PendingEvents: 2, HeldEvents: 4, ScheduledEvents: 6, DeadEvents: 8, OldestPendingSeconds: 5, Topics: []driver.TopicReport{topic, topic},
 	})
 }

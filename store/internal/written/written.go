@@ -16,8 +16,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/internal/sqlscan"
 )
 
@@ -38,9 +39,9 @@ type Outbox struct {
 }
 
 // Row takes a row of the query's result.
-type Row = func(id relay.RowID, payload []byte) error
+type Row = func(id storeapi.RowID, payload []byte) error
 
-var errIndirect = relay.Hint(
+var errIndirect = errclass.Hint(
 	errors.New("it returned NULL for a branch's copy through a view or a function, which may have read the copy's topic in place of the written one"),
 	"select from the outbox table in the query itself, and pass its columns to your function or join them to your view")
 
@@ -67,7 +68,7 @@ func (o Outbox) Resolve(query string, row Row, run func(query string, row Row) (
 // topic may have caused.
 func (o Outbox) resolveIndirect(query string, row Row, run func(string, Row) (string, error)) (server string, err error) {
 	var tombstones bool
-	server, err = run(query, func(id relay.RowID, payload []byte) error {
+	server, err = run(query, func(id storeapi.RowID, payload []byte) error {
 		tombstones = tombstones || payload == nil
 		return row(id, payload)
 	})

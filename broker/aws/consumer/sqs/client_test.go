@@ -15,7 +15,7 @@ import (
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestMain(m *testing.M) { os.Exit(awstest.Run(m)) }
@@ -30,16 +30,16 @@ func TestClient_StandardQueue(t *testing.T) {
 }
 
 // way is how events reach a queue: a broker and what they are addressed to.
-type way func(t testing.TB, server string, queue *awstest.Queue) (relay.Broker, string)
+type way func(t testing.TB, server string, queue *awstest.Queue) (driver.Broker, string)
 
-func byQueue(t testing.TB, server string, queue *awstest.Queue) (relay.Broker, string) {
+func byQueue(t testing.TB, server string, queue *awstest.Queue) (driver.Broker, string) {
 	b, err := broker.New(reach(server))
 	testutil.Must(t, err)
 	return b, queue.URL
 }
 
 func byTopic(raw bool) way {
-	return func(t testing.TB, server string, queue *awstest.Queue) (relay.Broker, string) {
+	return func(t testing.TB, server string, queue *awstest.Queue) (driver.Broker, string) {
 		b, err := sns.New(reach(server))
 		testutil.Must(t, err)
 		return b, awstest.NewTopic(t, server, queue, raw)

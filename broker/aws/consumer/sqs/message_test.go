@@ -14,9 +14,10 @@ import (
 
 	"github.com/postrider/postrider/broker/aws/internal/awstest"
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -47,7 +48,7 @@ func TestMessage_ArrivesAsWrittenByEachWay(t *testing.T) {
 			testutil.Must(t, err)
 			m, err := enc.Encode(&sent)
 			testutil.Must(t, err)
-			if err := errors.Join(b.Publish(t.Context(), []relay.Event{{
+			if err := errors.Join(b.Publish(t.Context(), []driver.Event{{
 				Identity: sent.Identity, DedupID: sent.Identity, Key: sent.Key, Destination: destination,
 				ContentType: m.ContentType, Payload: m.Payload, Headers: m.Headers,
 			}})...); err != nil {
@@ -120,8 +121,8 @@ func TestClient_AQueueThatIsMissingIsNamed(t *testing.T) {
 	c := open(t, "orders-nobody-made", testenv.Moto(t).URL())
 	defer c.Close(t.Context())
 	_, err := c.Receive(t.Context(), 1)
-	if err == nil || !strings.Contains(err.Error(), `"orders-nobody-made"`) || relay.HintOf(err) == "" {
-		t.Errorf("%v (hint: %s)", err, relay.HintOf(err))
+	if err == nil || !strings.Contains(err.Error(), `"orders-nobody-made"`) || errclass.HintOf(err) == "" {
+		t.Errorf("%v (hint: %s)", err, errclass.HintOf(err))
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
 	"github.com/postrider/postrider/broker/aws/internal/session"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // most is how many messages SQS has in one request.
@@ -113,7 +113,7 @@ func (c *Client) request(ctx context.Context, do func(client *sqs.Client, url st
 		c.session.Forget(l)
 	}
 	if session.Denied(err) {
-		meaning = relay.Hint(meaning, "allow the consumer's role sqs:GetQueueUrl, sqs:ReceiveMessage, sqs:ChangeMessageVisibility and sqs:DeleteMessage")
+		meaning = errclass.Hint(meaning, "allow the consumer's role sqs:GetQueueUrl, sqs:ReceiveMessage, sqs:ChangeMessageVisibility and sqs:DeleteMessage")
 	}
 	return meaning
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
@@ -146,7 +147,7 @@ type Burdener interface {
 	// TruncateOutbox frees the space of the outbox's deleted rows.
 	TruncateOutbox(ctx context.Context) error
 	// Hold gives a state to all events that are not held yet.
-	Hold(ctx context.Context, state relay.Held) error
+	Hold(ctx context.Context, state storeapi.Held) error
 	CountHeld(ctx context.Context) (int, error)
 	// OpenSnapshot keeps a snapshot open until end is called.
 	OpenSnapshot(ctx context.Context) (end func() error, err error)
@@ -196,9 +197,9 @@ func (d Drain) hold(ctx context.Context, e *Env) error {
 	e.Log("writing %d held events", d.Held)
 	keys := min(d.Held, heldKeys)
 	for _, part := range []struct {
-		state  relay.Held
+		state  storeapi.Held
 		events int
-	}{{relay.HeldBlocked, keys}, {relay.HeldBehind, d.Held - keys}} {
+	}{{storeapi.HeldBlocked, keys}, {storeapi.HeldBehind, d.Held - keys}} {
 		if err := (batch{events: part.events, keys: keys, keyPrefix: "held-", payload: d.Payload}).fill(ctx, e); err != nil {
 			return err
 		}

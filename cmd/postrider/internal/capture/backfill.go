@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
@@ -188,7 +189,7 @@ func (b *Backfill) knownEvents(ctx context.Context) (map[TableName]map[string]kn
 			b.generation = max(b.generation, generation+1)
 			table := b.selection.sourceTable(source)
 			events := known[table]
-			if _, branch := relay.CutBranch(topic); events != nil && branch != "" {
+			if _, branch := naming.CutBranch(topic); events != nil && branch != "" {
 				copies.add(table, id, branch, token == "dead")
 			} else if events != nil {
 				events[id] = knownEvent{count: events[id].count + 1, dead: token == "dead"}

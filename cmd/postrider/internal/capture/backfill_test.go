@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/capture"
 	"github.com/postrider/postrider/cmd/postrider/internal/capture/capturetest"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
@@ -368,7 +369,7 @@ func TestBackfill_TheCopiesOfAnEventAnswerForOneRow(t *testing.T) {
 		rollOut(t, d, events())
 		insertRows(d, "a", 1, 1)
 		for _, branch := range []string{"a", "b"} {
-			d.Exec("INSERT INTO postrider (topic, event_id, headers) SELECT '" + relay.CopyTopic("t", branch) + "', event_id, headers FROM postrider WHERE topic = 't'")
+			d.Exec("INSERT INTO postrider (topic, event_id, headers) SELECT '" + naming.CopyTopic("t", branch) + "', event_id, headers FROM postrider WHERE topic = 't'")
 		}
 		d.Exec("DELETE FROM postrider WHERE topic = 't'")
 		dropTriggers(t, d)

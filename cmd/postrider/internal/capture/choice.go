@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
@@ -133,7 +134,7 @@ func (c *choice) refuseRemovedKeys(removed removals) error {
 	if i < 0 {
 		return nil
 	}
-	return relay.Hint(fmt.Errorf("an operator has removed the events of the key with the hash %s, and nothing tells whether its row %.40q was among them", relay.HashKey(c.rows[i].key), c.rows[i].id),
+	return relay.Hint(fmt.Errorf("an operator has removed the events of the key with the hash %s, and nothing tells whether its row %.40q was among them", naming.HashKey(c.rows[i].key), c.rows[i].id),
 		"delete the erased rows from the table, or select the missed rows with --where")
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/relay"
 )
@@ -61,7 +62,7 @@ func (d *Database) eachEvent(ctx context.Context, token string, limit int, more 
 		if err := json.Unmarshal(headers, &e.Headers); err != nil {
 			return fmt.Errorf("headers of event %s: %w", e.Identity, err)
 		}
-		e.Topic, e.Branch = relay.CutBranch(e.Topic)
+		e.Topic, e.Branch = naming.CutBranch(e.Topic)
 		if e.Created = time.Unix(created, 0); !more(&e) {
 			return errEnough
 		}

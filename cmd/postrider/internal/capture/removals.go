@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/sql/sqlops"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // removals are the events that operators have taken out of the outbox. Their rows look like missed
@@ -68,7 +68,7 @@ func (r removals) mayHave(id, key string) bool {
 	if len(r.keys) == 0 {
 		return false
 	}
-	listed, removed := r.keys[relay.HashKey(key)]
+	listed, removed := r.keys[naming.HashKey(key)]
 	return removed && (!listed || !isEventID(id))
 }
 

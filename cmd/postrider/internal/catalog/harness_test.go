@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
 )
 
 // event is a row of a history. Without a topic, it is an order.placed of the topic orders.
@@ -59,7 +59,7 @@ func (h *history) OlderEvents(_ context.Context, state operate.State, last *oper
 		}
 		listed := operate.Event{
 			Identity: e.id, Topic: e.topic, Type: e.typ, Key: e.key, SchemaVersion: e.version,
-			Bytes: int64(len(e.payload)) >> h.shrink, Ref: operate.Ref{ID: relay.IntID(int64(i))},
+			Bytes: int64(len(e.payload)) >> h.shrink, Ref: operate.Ref{ID: storeapi.IntID(int64(i))},
 		}
 		if !slices.Contains(except, listed.Kind()) {
 			page = append(page, listed)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/stored/selfreport"
@@ -50,7 +51,7 @@ func routedBy(cfg *config.Config, d config.Database) inspect.Routed {
 		if !d.IsPattern() {
 			return routes(cfg, d, topic, branch)
 		}
-		schema, topic := relay.SplitTopic(topic)
+		schema, topic := naming.SplitTopic(topic)
 		return routes(cfg, d.WithSchema(schema), topic, branch)
 	}
 }

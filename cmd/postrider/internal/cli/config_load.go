@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/handlerstream"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
 )
 
 // configLoader reads the configuration, and selects the databases that a command works on.
@@ -191,7 +191,7 @@ func (l *configLoader) refusePatterns(databases []config.Database) error {
 // command then works on that schema. Topics may have slashes of their own, so the schema
 // has to exist.
 func (l *configLoader) takeSchemaOff(ctx context.Context, topic *string) error {
-	schema, rest := relay.SplitTopic(*topic)
+	schema, rest := naming.SplitTopic(*topic)
 	if schema == "" || rest == "" {
 		return nil
 	}
@@ -207,7 +207,7 @@ func (l *configLoader) takeSchemaOff(ctx context.Context, topic *string) error {
 	}
 	var owners []string
 	for _, d := range databases {
-		if !d.IsPattern() || !relay.MatchTopic(d.Schema, schema) {
+		if !d.IsPattern() || !naming.MatchTopic(d.Schema, schema) {
 			continue
 		}
 		schemas, err := l.conn.schemas(ctx, d)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/operate/inspect"
@@ -186,7 +187,7 @@ func (c connector) schemas(ctx context.Context, d config.Database) (matching []s
 		return nil, err
 	}
 	for _, schema := range all {
-		if schema != d.Hub && relay.MatchTopic(d.Schema, schema) {
+		if schema != d.Hub && naming.MatchTopic(d.Schema, schema) {
 			matching = append(matching, schema)
 		}
 	}

@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
 )
 
 // routesCheck finds the branches that the configured routes lack, as with an outdated file: those that
@@ -28,7 +30,7 @@ func (c routesCheck) run(ctx context.Context) (found doctor.Findings, unread err
 	add := func(topic string, branches []string, problem, hint string) {
 		before := len(named)
 		for _, branch := range branches {
-			named[relay.CopyTopic(topic, branch)] = true
+			named[naming.CopyTopic(topic, branch)] = true
 		}
 		if len(named) > before {
 			found = append(found, doctor.Finding{Severity: doctor.Action, Problem: "with this configuration, " + problem, Hint: hint})
@@ -40,7 +42,7 @@ func (c routesCheck) run(ctx context.Context) (found doctor.Findings, unread err
 		unread = cmp.Or(unread, err, uncounted)
 		for _, record := range controls {
 			topic := prefix + record.Name
-			if record.Kind != relay.ControlBranches || !c.routed(topic, "") {
+			if record.Kind != storeapi.ControlBranches || !c.routed(topic, "") {
 				continue
 			}
 			record.Reason = branchrecord.At(record.Reason, time.Now())
@@ -52,7 +54,7 @@ func (c routesCheck) run(ctx context.Context) (found doctor.Findings, unread err
 		}
 		for _, t := range report.Topics {
 			if topic := prefix + t.Topic; t.PendingEvents > 0 && c.routed(topic, "") && !c.routed(topic, t.Branch) {
-				missing := relay.MissingBranch(topic, t.Branch)
+				missing := advice.MissingBranch(topic, t.Branch)
 				add(t.Topic, []string{t.Branch}, missing.Problem, missing.Hint)
 			}
 		}
@@ -63,7 +65,7 @@ func (c routesCheck) run(ctx context.Context) (found doctor.Findings, unread err
 	}
 	schemas, err := c.conn.schemas(ctx, c.database)
 	for _, schema := range schemas {
-		examine(c.outbox.Tenant(schema), relay.SchemaPrefix(schema))
+		examine(c.outbox.Tenant(schema), naming.SchemaPrefix(schema))
 	}
 	return found, cmp.Or(err, unread)
 }

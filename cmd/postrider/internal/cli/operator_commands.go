@@ -21,6 +21,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
@@ -53,7 +54,7 @@ func (l *configLoader) withSessionOn(ctx context.Context, d config.Database, cfg
 func (s operatorSession) hideKeys(events []operate.Event) {
 	for i := range events {
 		if !s.plainKeys {
-			events[i].Key = relay.HashKey(events[i].Key)
+			events[i].Key = naming.HashKey(events[i].Key)
 		}
 	}
 }

@@ -12,9 +12,9 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
 )
 
 // child is a relay that runs as a library starts it.
@@ -114,7 +114,7 @@ func TestRelayChild_ReportsOnceForSeveralDatabases(t *testing.T) {
 	if out.Len() > 0 {
 		t.Errorf("before each database was tried: %q", &out)
 	}
-	report.opened("b", relay.Misconfigured(errors.New("no table")))
+	report.opened("b", errclass.Misconfigured(errors.New("no table")))
 	report.opened("a", down)
 	report.opened("a", nil)
 	report.opened("b", nil)
@@ -132,7 +132,7 @@ func TestRelayChild_TellsAnOutageFromAWrongSetting(t *testing.T) {
 		var out strings.Builder
 		report := startReport{term: &terminal{stdout: &out, secrets: new(config.Scrubber)}, databases: 1, failures: map[string]error{}}
 		what, _ := kind.Trouble()
-		report.opened("a", relay.Trouble(errors.New("failed"), what))
+		report.opened("a", errclass.Trouble(errors.New("failed"), what))
 		if !strings.HasPrefix(out.String(), "waiting: ") || strings.HasSuffix(out.String(), " [outage]\n") != outage {
 			t.Errorf("%s: %q", what, &out)
 		}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
@@ -98,7 +99,7 @@ func TestDryRun_ChangesNothingAndShowsWhatIsThenSent(t *testing.T) {
 
 				before := everyRow(t, d)
 				clitest.Contains(t, clitest.Must(t, env, "relay", "--dry-run", "--limit", "2"),
-					"destination   to.orders", "key           "+relay.HashKey("k"), "tenant: ***", "7 bytes", "listed 2, would send 2", "pending 3,")
+					"destination   to.orders", "key           "+naming.HashKey("k"), "tenant: ***", "7 bytes", "listed 2, would send 2", "pending 3,")
 				shown := dryRunOf(t, env, clitest.ExitFine, "--payload", "--plain-keys").Messages
 				if after := everyRow(t, d); after != before {
 					t.Errorf("the tables changed from\n%s\nto\n%s", before, after)
@@ -186,7 +187,7 @@ func TestDryRun_NamesRefusalsAndShowsNoSecret(t *testing.T) {
 	for _, topic := range []string{"keyed", "broken", "made", "lost"} {
 		clitest.Must(t, env, clitest.SecretEvent(topic, clitest.Whisper+" key", 1)...)
 	}
-	clitest.Contains(t, clitest.Program(t, env, "relay", "--dry-run").Shown(), "keyed."+relay.HashKey(clitest.Whisper+" key")+".***", "x-token: ***", "size          12 bytes",
+	clitest.Contains(t, clitest.Program(t, env, "relay", "--dry-run").Shown(), "keyed."+naming.HashKey(clitest.Whisper+" key")+".***", "x-token: ***", "size          12 bytes",
 		`refused: header "none": header missing`, "no_route: no route takes", "2 of the listed events would be refused or have no route")
 	if r := dryRunOf(t, env, clitest.ExitFailed); r.count(relay.OutcomeSend) != 2 {
 		t.Errorf("listed %+v", r.Messages)

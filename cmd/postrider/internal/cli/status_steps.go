@@ -11,8 +11,10 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay"
 )
@@ -144,7 +146,7 @@ func (a adviser) locate(c inspect.Concern) (targets []adviceTarget) {
 	if !d.IsPattern() {
 		return []adviceTarget{{d, scope, c.Topic}}
 	}
-	named, topic := relay.SplitTopic(c.Topic)
+	named, topic := naming.SplitTopic(c.Topic)
 	if c.Pause != nil {
 		named = cmp.Or(c.Pause.Schema, d.Hub)
 	} else if c.Resume != "" {
@@ -168,7 +170,7 @@ func (a adviser) locate(c inspect.Concern) (targets []adviceTarget) {
 func schemasWith(state string, topics []relay.TopicReport) (schemas []string) {
 	for _, t := range topics {
 		counts := map[string]int64{"held": t.HeldEvents, "scheduled": t.ScheduledEvents, "dead": t.DeadEvents}
-		if schema, _ := relay.SplitTopic(t.Topic); schema != "" && counts[state] > 0 {
+		if schema, _ := naming.SplitTopic(t.Topic); schema != "" && counts[state] > 0 {
 			schemas = append(schemas, schema)
 		}
 	}
@@ -202,7 +204,7 @@ func (a adviser) example(ctx context.Context, d config.Database, c inspect.Conce
 	if err != nil || len(events) == 0 { // a role for monitoring may not read events
 		return operate.Event{}
 	}
-	return events[max(slices.IndexFunc(events, func(e operate.Event) bool { return e.Held == relay.HeldBlocked }), 0)]
+	return events[max(slices.IndexFunc(events, func(e operate.Event) bool { return e.Held == storeapi.HeldBlocked }), 0)]
 }
 
 // isAbout reports whether a concern speaks of an event. A failing destination has no topic but that in its error.

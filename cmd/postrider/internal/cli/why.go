@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/relay"
@@ -108,7 +109,7 @@ func (c *whyCommand) run(cmd *cobra.Command, args []string) error {
 func hideKeys(all []finding, l config.Log) {
 	for i := range all {
 		if e := all[i].Event; e != nil && l.Keys != "plain" {
-			e.Key = relay.HashKey(e.Key)
+			e.Key = naming.HashKey(e.Key)
 		}
 	}
 }
@@ -168,7 +169,7 @@ func whyKey(ctx context.Context, o inspect.Outbox, d config.Database, cfg *confi
 	why := explainer{o, d, cfg, map[string]bool{}}
 	for _, stored := range topics {
 		f := finding{Database: d.Name}
-		if f.Topic, f.Branch = relay.CutBranch(stored); topic != "" && f.Topic != topic {
+		if f.Topic, f.Branch = naming.CutBranch(stored); topic != "" && f.Topic != topic {
 			continue
 		}
 		if f.Pending, f.Dead, err = o.Finder().Waiting(ctx, stored, key); err != nil {

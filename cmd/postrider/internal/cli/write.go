@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/cli/eventinput"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -184,7 +185,7 @@ func checkLine(ctx context.Context, e outbox.Event) error {
 
 // refuseCopy refuses an event that would bypass its route, and reach one branch alone.
 func refuseCopy(e outbox.Event) error {
-	if _, branch := relay.CutBranch(e.Topic); branch != "" {
+	if _, branch := naming.CutBranch(e.Topic); branch != "" {
 		return &outbox.ValidationError{Field: "topic", Reason: "has U+001F before @, which marks a relay's copies for a branch"}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -60,11 +61,11 @@ func misplaced(name string, section reflect.Type) string {
 // Takes reports whether the branch takes a new event. The zero condition takes all.
 func (c Condition) Takes(eventType string, headers map[string]string) bool {
 	for name, pattern := range c.WhenHeaders {
-		if value, ok := headers[name]; !ok || !relay.MatchTopic(pattern, value) {
+		if value, ok := headers[name]; !ok || !naming.MatchTopic(pattern, value) {
 			return false
 		}
 	}
-	return !c.Retired && (c.Type == "" || relay.MatchTopic(c.Type, eventType))
+	return !c.Retired && (c.Type == "" || naming.MatchTopic(c.Type, eventType))
 }
 
 // overlaps reports whether two branches can take the same event.
@@ -83,10 +84,10 @@ func patternsOverlap(a, b string) bool {
 	headA, _, openA := strings.Cut(a, "*")
 	headB, _, openB := strings.Cut(b, "*")
 	if !openA {
-		return relay.MatchTopic(b, a)
+		return naming.MatchTopic(b, a)
 	}
 	if !openB {
-		return relay.MatchTopic(a, b)
+		return naming.MatchTopic(a, b)
 	}
 	tailA, tailB := a[strings.LastIndex(a, "*")+1:], b[strings.LastIndex(b, "*")+1:]
 	return (strings.HasPrefix(headA, headB) || strings.HasPrefix(headB, headA)) && (strings.HasSuffix(tailA, tailB) || strings.HasSuffix(tailB, tailA))
@@ -112,8 +113,8 @@ func (r Route) checkBranches(path string, problems *Problems) {
 			problems.add(at+".name", badBranchName)
 		case taken[b.Name]:
 			problems.add(at+".name", "%q is used twice", b.Name)
-		case len(relay.CopyTopic(strings.ReplaceAll(r.Topic, "*", ""), b.Name)) > maxTopic:
-			problems.add(at+".name", "too long for this topic: the two may have %d bytes together", maxTopic-len(relay.CopyTopic("", "")))
+		case len(naming.CopyTopic(strings.ReplaceAll(r.Topic, "*", ""), b.Name)) > maxTopic:
+			problems.add(at+".name", "too long for this topic: the two may have %d bytes together", maxTopic-len(naming.CopyTopic("", "")))
 		}
 		taken[b.Name] = true
 		if _, ok := b.WhenHeaders[""]; ok {

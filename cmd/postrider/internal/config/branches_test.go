@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
 )
 
 const branched = `
@@ -187,7 +187,7 @@ func TestPatternsOverlap_IfSomeTextFitsBoth(t *testing.T) {
 	}
 	for range 500 {
 		a, b := draw(), draw()
-		want := slices.ContainsFunc(texts, func(text string) bool { return relay.MatchTopic(a, text) && relay.MatchTopic(b, text) })
+		want := slices.ContainsFunc(texts, func(text string) bool { return naming.MatchTopic(a, text) && naming.MatchTopic(b, text) })
 		if patternsOverlap(a, b) != want {
 			t.Errorf("%q and %q: want %t", a, b, want)
 		}

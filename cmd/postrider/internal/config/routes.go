@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -154,6 +154,6 @@ func (r Route) Serves(database string) bool { return r.Database == "" || r.Datab
 // Takes reports whether the route takes the events of a topic in a database, which
 // may be one schema of a pattern.
 func (r Route) Takes(topic string, d Database) bool {
-	return r.Serves(d.Name) && relay.MatchTopic(r.Topic, topic) &&
-		(r.Schema == "" || d.Hub != "" && relay.MatchTopic(r.Schema, d.Schema))
+	return r.Serves(d.Name) && naming.MatchTopic(r.Topic, topic) &&
+		(r.Schema == "" || d.Hub != "" && naming.MatchTopic(r.Schema, d.Schema))
 }

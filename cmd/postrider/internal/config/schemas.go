@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/conn/schemachoice"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -41,7 +42,7 @@ func (d Database) WithSchema(schema string) Database {
 	d.Schema = cmp.Or(schema, d.Schema)
 	hub := cmp.Or(d.Hub, defaultHub)
 	switch {
-	case d.IsPattern(), was.IsPattern() && (schema == hub || relay.MatchTopic(was.Schema, schema)):
+	case d.IsPattern(), was.IsPattern() && (schema == hub || naming.MatchTopic(was.Schema, schema)):
 		d.Hub = hub
 	case was.IsPattern():
 		d.Hub = ""

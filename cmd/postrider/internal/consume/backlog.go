@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
 )
 
 // backlog lets the reader take messages only while the table has room.
@@ -91,7 +91,7 @@ func (b *backlog) room(ctx context.Context) (int, error) {
 	least, first := b.MaxBacklog-unsplit, b.ahead
 	for i := 0; i < len(handlers) && least > 0; i++ {
 		at := (first + i) % len(handlers)
-		copies, err := b.Table.TopicBacklog(ctx, relay.CopyTopic(Topic, handlers[at]), least)
+		copies, err := b.Table.TopicBacklog(ctx, naming.CopyTopic(Topic, handlers[at]), least)
 		if err != nil {
 			return 0, err
 		}

@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"testing"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/relay"
 )
 
 // sizedTable has only a number of events.
@@ -51,7 +51,7 @@ func (s *topicTable) TopicBacklog(_ context.Context, topic string, limit int) (i
 }
 
 func TestBacklog_AHandlerThatIsDownStopsNoOtherBeforeMaxStored(t *testing.T) {
-	a, b := relay.CopyTopic(Topic, "a"), relay.CopyTopic(Topic, "b")
+	a, b := naming.CopyTopic(Topic, "a"), naming.CopyTopic(Topic, "b")
 	for name, c := range map[string]struct {
 		growing []string
 		want    int

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/sourcelog"
-	"github.com/postrider/postrider/relay"
 )
 
 // withdrawal chooses the waiting rows that a rewind of one partition will store again.
@@ -74,7 +74,7 @@ func (w *withdrawal) lookUp(ctx context.Context, offsets []int64) error {
 func (c *Config) copiesOf(p sourcelog.Positions, messages []*message) dbapi.Copies {
 	named := dbapi.Copies{Header: headerKeyRule, Topics: []string{Topic}}
 	for branch := range strings.FieldsSeq(c.Takers) {
-		named.Topics = append(named.Topics, relay.CopyTopic(Topic, branch))
+		named.Topics = append(named.Topics, naming.CopyTopic(Topic, branch))
 	}
 	for _, m := range messages {
 		if isRewound(p, m.place) && m.place.Offset >= firstAtRisk(p, m.place.Partition) {

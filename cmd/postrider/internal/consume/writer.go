@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/mask"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/sourcelog"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // A batch of several messages stays within these limits, so that it fits into one statement.
@@ -31,7 +33,7 @@ type writer struct {
 	former                      formerKeys
 	warnedOf                    [distinct + 1]bool
 	applied, repeated, rejected atomic.Int64
-	applyTime, lag              relay.Histogram
+	applyTime, lag              driver.Histogram
 }
 
 // write marks the messages that it has stored. It stops and reports false at a gap, if a position
@@ -147,7 +149,7 @@ func (c concealed) Unwrap() error { return c.err }
 func (c concealed) Error() string {
 	err := c.err
 	for _, e := range c.events {
-		err = errors.New(relay.Conceal(err, &relay.Event{Key: e.Key, Payload: e.Payload, Headers: e.Headers}))
+		err = errors.New(mask.Conceal(err, &relay.Event{Key: e.Key, Payload: e.Payload, Headers: e.Headers}))
 	}
 	return err.Error()
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/broker/nats"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/sqlite"
@@ -68,7 +69,7 @@ func showPage(ctx context.Context, c Config, db *database, file string, server *
 
 // causeTrouble has a stream refuse some events as too large, and then lifts its limit, so
 // that a retry succeeds.
-func causeTrouble(ctx context.Context, db *database, w *outbox.Writer, store relay.Reporter, js jetstream.JetStream) error {
+func causeTrouble(ctx context.Context, db *database, w *outbox.Writer, store storeapi.Reporter, js jetstream.JetStream) error {
 	narrow := jetstream.StreamConfig{Name: "DOCUMENTS", Subjects: []string{"invoices", "reports"}, MaxMsgSize: 1024}
 	if _, err := js.CreateStream(ctx, narrow); err != nil {
 		return err

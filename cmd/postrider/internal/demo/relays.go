@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/nats"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/sqlite"
 )
@@ -160,13 +161,13 @@ type stallingStore struct {
 }
 
 // Fetch tells that this relay serves.
-func (s *stallingStore) Fetch(ctx context.Context, q relay.FetchQuery) (relay.Fetched, error) {
+func (s *stallingStore) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
 	s.announce.Do(func() { fmt.Fprintln(s.out, servingLine) })
 	return s.Store.Fetch(ctx, q)
 }
 
 // Settle waits for the process's end where it is asked to.
-func (s *stallingStore) Settle(ctx context.Context, batch relay.Settlement) (relay.Settled, error) {
+func (s *stallingStore) Settle(ctx context.Context, batch relay.Settlement) (storeapi.Settled, error) {
 	s.settled += len(batch.Delivered)
 	if s.after > 0 && s.settled >= s.after && len(batch.Delivered) > 0 && os.Mkdir(s.marker, 0o700) == nil {
 		fmt.Fprintln(s.out, stallLine)

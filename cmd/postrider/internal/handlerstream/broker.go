@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/calls"
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/excerpt"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay"
@@ -108,7 +109,7 @@ func outcomeOf(m *message, pool *calls.Pool) error {
 		seconds := math.Ceil(min(max(m.DelaySeconds, 0), longestDelay.Seconds()))
 		return relay.RetryAfter(&raised{m}, time.Duration(seconds)*time.Second)
 	case kindNeverRetry:
-		return relay.Declined(&raised{m})
+		return errclass.Declined(&raised{m})
 	}
 	return relay.Rejected(&raised{m})
 }
@@ -119,7 +120,7 @@ func causeOf(outcome *message, e *relay.Event) error {
 	if outcome.Cause != "" {
 		return fmt.Errorf("forward to the task queue, topic %q: %s", e.Topic, excerpt.Of([]byte(outcome.Cause), e, nil))
 	}
-	class := cmp.Or(relay.CleanText(outcome.Class, maxClassBytes), "an error")
+	class := cmp.Or(errclass.CleanText(outcome.Class, maxClassBytes), "an error")
 	return relay.Hint(errors.New("the handler raised "+class), "see the application's log")
 }
 

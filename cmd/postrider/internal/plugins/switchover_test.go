@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -72,7 +73,7 @@ func TestSwitchover_AnAdoptedTableFollows(t *testing.T) {
 		}
 		_, err = store.Open(t.Context())
 		testutil.Must(t, err)
-		if f, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 10, Bytes: 1 << 20}); err != nil || len(f.Rows) != 1 || string(f.Rows[0].Payload) != "green" {
+		if f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10, Bytes: 1 << 20}); err != nil || len(f.Rows) != 1 || string(f.Rows[0].Payload) != "green" {
 			t.Errorf("fetched %+v, %v", f.Rows, err)
 		}
 	})

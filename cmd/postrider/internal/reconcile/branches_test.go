@@ -6,19 +6,21 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 )
 
 func (f *fixture) record(prefix, topic string, branches ...string) {
-	c := relay.BranchRecord(topic, branches)
+	c := storeapi.BranchRecord(topic, branches)
 	f.exec("REPLACE INTO "+prefix+"_control (kind, name, by, reason) VALUES (?, ?, ?, ?)", c.Kind, c.Name, c.By, c.Reason)
 }
 
 // drop marks the history's rows of a stored topic as dropped.
 func (f *fixture) drop(prefix, topic string, events ...int) {
 	for _, n := range events {
-		f.exec("UPDATE "+prefix+"_delivered SET last_error = ? WHERE topic = ? AND event_id = ?", relay.DroppedNote, topic, id(n))
+		f.exec("UPDATE "+prefix+"_delivered SET last_error = ? WHERE topic = ? AND event_id = ?", storeapi.DroppedNote, topic, id(n))
 	}
 }
 
@@ -30,7 +32,7 @@ func (f *fixture) expectRefusal(want string) {
 	}
 }
 
-var toSearch, toStream = relay.CopyTopic("orders", "search"), relay.CopyTopic("orders", "stream")
+var toSearch, toStream = naming.CopyTopic("orders", "search"), naming.CopyTopic("orders", "stream")
 
 func TestCheck_ComparesTheCopiesOfOneBranch(t *testing.T) {
 	f := newFixture(t).established()
@@ -69,7 +71,7 @@ func TestCheck_NeedsNoBranchUnlessATopicHasSeveral(t *testing.T) {
 
 func TestCheck_WaitsForEveryBranchOfTheConsumer(t *testing.T) {
 	f := newFixture(t).ofKind(handler)
-	a, b := relay.CopyTopic("received", "a"), relay.CopyTopic("received", "b")
+	a, b := naming.CopyTopic("received", "a"), naming.CopyTopic("received", "b")
 	f.deliver("orders", time.Hour, 1, 2, 3, 4, 5)
 	for n := 1; n <= 5; n++ {
 		f.entry("consume:billing", id(n), time.Hour)

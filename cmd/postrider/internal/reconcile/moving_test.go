@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay"
 )
 
 var (
-	toOld, toNew         = relay.CopyTopic("orders", "old"), relay.CopyTopic("orders", "new")
+	toOld, toNew         = naming.CopyTopic("orders", "old"), naming.CopyTopic("orders", "new")
 	oldBranch, newBranch = selfreport.Exit{Name: "old"}, selfreport.Exit{Name: "new"}
 	formerlyNew          = selfreport.Exit{Formerly: []string{"new"}}
 )
@@ -97,7 +97,7 @@ func TestWatch_FollowsItsBranchUntilNoRouteHasTheName(t *testing.T) {
 	f.expectLoss(2, f.deliverBoth(2))
 
 	f.route(selfreport.Exit{Name: "next", Formerly: []string{"new"}})
-	f.deliver(relay.CopyTopic("orders", "next"), 0, 3)
+	f.deliver(naming.CopyTopic("orders", "next"), 0, 3)
 	f.expectLoss(3, f.now)
 
 	f.exec("DELETE FROM outbox_control") // the routes have changed, and no relay tells how

@@ -10,9 +10,10 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/consume"
 	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // topic is what a check knows about the selected events of one topic.
@@ -67,7 +68,7 @@ func (c *check) covers(e operate.Event) bool {
 }
 
 func (c *check) selectsTopic(topic string) bool {
-	return len(c.Topics) == 0 || slices.ContainsFunc(c.Topics, func(pattern string) bool { return relay.MatchTopic(pattern, topic) })
+	return len(c.Topics) == 0 || slices.ContainsFunc(c.Topics, func(pattern string) bool { return naming.MatchTopic(pattern, topic) })
 }
 
 // recordOf returns the record of a row of the producer, or nil if the row is not selected.
@@ -84,10 +85,10 @@ type blockedKeys map[[2]string]bool
 // mark takes the events of an outbox in their order, and returns blocked for those of such a key.
 func (b blockedKeys) mark(e operate.Event) marks {
 	key := [2]string{e.StoredTopic(), e.Key}
-	if e.Held == relay.HeldBlocked && e.Key != "" {
+	if e.Held == storeapi.HeldBlocked && e.Key != "" {
 		b[key] = true
 	}
-	if e.Held == relay.HeldBlocked || b[key] {
+	if e.Held == storeapi.HeldBlocked || b[key] {
 		return blocked
 	}
 	return 0
@@ -140,7 +141,7 @@ func (c *check) readProducer(ctx context.Context) error {
 	}
 	c.events.seal()
 	for _, pattern := range c.Topics {
-		if !slices.ContainsFunc(c.topics, func(t topic) bool { return relay.MatchTopic(pattern, t.Topic) }) {
+		if !slices.ContainsFunc(c.topics, func(t topic) bool { return naming.MatchTopic(pattern, t.Topic) }) {
 			c.report.note("no_events", "no selected event has the topic %q", pattern)
 		}
 	}
@@ -269,7 +270,7 @@ func (c *check) mayOverlap(op operate.Operation) bool {
 // patternsOverlap reports whether some name matches both patterns.
 func patternsOverlap(p, q string) bool {
 	if !strings.Contains(p, "*") || !strings.Contains(q, "*") {
-		return relay.MatchTopic(p, q) || relay.MatchTopic(q, p)
+		return naming.MatchTopic(p, q) || naming.MatchTopic(q, p)
 	}
 	a, b := strings.Split(p, "*"), strings.Split(q, "*")
 	aEnd, bEnd := a[len(a)-1], b[len(b)-1]

@@ -5,9 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/naming"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // fewRecords is the number of records that may come with every read. Beyond it, a read lists none, and
@@ -17,9 +16,9 @@ const fewRecords = 32
 
 // RecordRead is how one read learns the records. It belongs to the read's goroutine until that returns.
 type RecordRead struct {
-	lookUp func(context.Context, []string) ([]driver.Control, error) // nil if the read lists them all
+	lookUp func(context.Context, []string) ([]storeapi.Control, error) // nil if the read lists them all
 	topics []string
-	found  []driver.Control
+	found  []storeapi.Control
 }
 
 // beginLookUp returns a read that asks for the given topics, and for those whose record this relay
@@ -42,15 +41,15 @@ func (rr *RecordRead) Context(ctx context.Context) context.Context {
 	if rr.lookUp == nil {
 		return ctx
 	}
-	return ability.WithoutRecords(ctx)
+	return storeapi.WithoutRecords(ctx)
 }
 
 // Complete follows a read that has succeeded.
-func (rr *RecordRead) Complete(ctx context.Context, f *driver.Fetched) (err error) {
+func (rr *RecordRead) Complete(ctx context.Context, f *storeapi.Fetched) (err error) {
 	if rr.lookUp == nil {
 		return nil
 	}
-	for _, rows := range [][]driver.Row{f.Rows, f.Closed} {
+	for _, rows := range [][]storeapi.Row{f.Rows, f.Closed} {
 		for i := range rows {
 			if topic, branch := naming.CutBranch(rows[i].Topic); branch == "" && (i == 0 || topic != rows[i-1].Topic) {
 				rr.topics = append(rr.topics, topic)
@@ -66,7 +65,7 @@ func (rr *RecordRead) Complete(ctx context.Context, f *driver.Fetched) (err erro
 }
 
 // Take takes the records of a read, before its rows. listed says whether the read has any controls.
-func (r *Registry) Take(rr *RecordRead, controls []driver.Control, listed bool) {
+func (r *Registry) Take(rr *RecordRead, controls []storeapi.Control, listed bool) {
 	if rr.lookUp != nil {
 		r.readSome(rr.topics, rr.found)
 	} else if listed {

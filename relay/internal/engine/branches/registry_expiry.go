@@ -7,15 +7,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 	"github.com/postrider/postrider/relay/internal/engine/storeconn"
-	"github.com/postrider/postrider/relay/internal/errclass"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // recordExpiry removes the records of silent topics, in an outbox that has more than fewRecords.
@@ -126,21 +125,21 @@ func (r *expiryRound) run(ctx context.Context) (more bool, _ error) {
 		}
 		_, err = r.store.Bulk.SetBranches(ctx, wanted)
 		if err == nil && len(removed) > 0 && r.store.Conditions != nil {
-			_ = r.store.Conditions.SetConditions(ctx, removed, ability.Conditions{}) // tables of an earlier schema have none
+			_ = r.store.Conditions.SetConditions(ctx, removed, storeapi.Conditions{}) // tables of an earlier schema have none
 		}
 	}
 	return false, err
 }
 
 // due returns the records to renew or to remove.
-func (r *expiryRound) due(ctx context.Context) ([]driver.Control, error) {
+func (r *expiryRound) due(ctx context.Context) ([]storeapi.Control, error) {
 	all, err := r.store.Bulk.Records(ctx, nil)
-	slices.SortFunc(all, func(a, b driver.Control) int { return b.Since.Compare(a.Since) })
+	slices.SortFunc(all, func(a, b storeapi.Control) int { return b.Since.Compare(a.Since) })
 	hasExpired := len(all) > fewRecords && r.mayRemove(all[len(all)-1])
 	if err == nil && r.trusted.IsZero() && hasExpired {
 		r.readHistory(ctx)
 	}
-	var renewed, expired []driver.Control
+	var renewed, expired []storeapi.Control
 	for i, c := range all {
 		switch {
 		case r.used[c.Name] && r.now.Sub(c.Since) > renewAfter:
@@ -158,10 +157,10 @@ func (r *expiryRound) due(ctx context.Context) ([]driver.Control, error) {
 		topic, _ := naming.CutBranch(t.Topic)
 		needed[topic] = true
 	}
-	return append(renewed, slices.DeleteFunc(expired, func(c driver.Control) bool { return needed[c.Name] })...), err
+	return append(renewed, slices.DeleteFunc(expired, func(c storeapi.Control) bool { return needed[c.Name] })...), err
 }
 
-func (r *expiryRound) mayRemove(record driver.Control) bool {
+func (r *expiryRound) mayRemove(record storeapi.Control) bool {
 	return r.removes && !r.now.Before(r.trusted) && r.now.Sub(record.Since)-recordLife > r.store.Bulk.Retention
 }
 
@@ -180,7 +179,7 @@ func (r *expiryRound) readHistory(ctx context.Context) {
 		}
 		return false
 	}
-	missing, err := r.store.Archiver.Archive().Recall(ctx, driver.RecallQuery{Since: since, Until: r.now, Topic: note}, func(driver.Row) error { return nil })
+	missing, err := r.store.Archiver.Archive().Recall(ctx, storeapi.RecallQuery{Since: since, Until: r.now, Topic: note}, func(storeapi.Row) error { return nil })
 	if err != nil || missing != "" {
 		r.trusted = r.now.Add(r.store.Bulk.Retention)
 	}

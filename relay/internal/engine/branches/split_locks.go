@@ -5,15 +5,14 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // lockedRows is the result of all events that were not split because some of them are locked. Their
 // topics do not rest: the keys of the locked rows wait, and the others are read again.
-type lockedRows struct{ locks ability.Locks }
+type lockedRows struct{ locks storeapi.Locks }
 
 func (lockedRows) Error() string { return "another session has locked a row" }
 
@@ -46,12 +45,12 @@ func (s *Splitter) splitUnlessLocked(ctx context.Context, items []*buffer.Item, 
 
 func mayBeLocked(result error) bool {
 	failure, failed := errors.AsType[*splitFailure](result)
-	return failed && !errors.Is(failure.cause, driver.ErrOtherBranches)
+	return failed && !errors.Is(failure.cause, storeapi.ErrOtherBranches)
 }
 
 // findLocked returns [lockedRows] or nil.
 func (s *Splitter) findLocked(ctx context.Context, items []*buffer.Item) (rowsFree bool, locked error) {
-	rows := make([]driver.Ref, len(items))
+	rows := make([]storeapi.Ref, len(items))
 	for i, it := range items {
 		rows[i] = it.Row.Ref
 	}

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // # Locks that the store cannot find
@@ -18,7 +18,7 @@ import (
 
 // narrowing owns the keys whose last split has met such a lock.
 type narrowing struct {
-	keys map[driver.Key]bool
+	keys map[storeapi.Key]bool
 	last time.Time // of such a split
 }
 
@@ -37,7 +37,7 @@ func (n *narrowing) divide(items []*buffer.Item) [][]int {
 	if len(n.keys) == 0 {
 		return nil
 	}
-	parts, partOf := [][]int{nil}, map[driver.Key]int{}
+	parts, partOf := [][]int{nil}, map[storeapi.Key]int{}
 	for i, it := range items {
 		key := it.Row.Key
 		if n.keys[key] && partOf[key] == 0 {
@@ -58,7 +58,7 @@ func (n *narrowing) returned(items []*buffer.Item, errs []error) (locked []*buff
 			locked, n.last = append(locked, it), time.Now()
 		case metHiddenLock(errs[i]):
 			if n.keys == nil {
-				n.keys = map[driver.Key]bool{}
+				n.keys = map[storeapi.Key]bool{}
 			}
 			n.keys[it.Row.Key], n.last = true, time.Now()
 		}

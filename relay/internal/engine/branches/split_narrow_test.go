@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // A result of nil says that an event has left the table, and lets the later events of its key go on.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
@@ -45,7 +45,7 @@ func (s *surveyor) read(ctx context.Context) func() {
 }
 
 // take passes on only the records that show a deviation, or the end of one.
-func (s *surveyor) take(records []driver.Control) {
+func (s *surveyor) take(records []storeapi.Control) {
 	r := s.registry
 	s.wanted = false
 	topics := slices.Collect(maps.Keys(r.deviations.byTopic))

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -35,13 +36,13 @@ type Buffer struct {
 	router *destinations.Router
 	screen *Screen
 
-	items    map[driver.RowID]*Item
-	listed   []driver.RowID // the ids of items, nearly in order, and of some that have left
-	queues   map[driver.Key]*Queue
+	items    map[storeapi.RowID]*Item
+	listed   []storeapi.RowID // the ids of items, nearly in order, and of some that have left
+	queues   map[storeapi.Key]*Queue
 	queued   int
-	overflow []*Queue   // those that have grown beyond a batch
-	spilled  driver.Key // the last of those that was dropped
-	stopped  []*Queue   // those whose first row the screen stops
+	overflow []*Queue     // those that have grown beyond a batch
+	spilled  storeapi.Key // the last of those that was dropped
+	stopped  []*Queue     // those whose first row the screen stops
 }
 
 // New returns an empty buffer for fetches of up to batch rows.
@@ -53,7 +54,7 @@ func New(batch int, share *routing.Share, router *destinations.Router, screen *S
 
 // Reset forgets all rows, after a change of the server.
 func (b *Buffer) Reset() {
-	b.items, b.queues, b.Ready = map[driver.RowID]*Item{}, map[driver.Key]*Queue{}, newReady()
+	b.items, b.queues, b.Ready = map[storeapi.RowID]*Item{}, map[storeapi.Key]*Queue{}, newReady()
 	b.Memory.rows, b.queued, b.overflow, b.stopped, b.listed = 0, 0, nil, nil, nil
 	b.Rotation.Reset()
 	b.Locked.reset(b)
@@ -74,13 +75,13 @@ func (b *Buffer) Len() int { return len(b.items) }
 func (b *Buffer) Queued() int { return b.queued }
 
 // Item returns the row with an id, or nil.
-func (b *Buffer) Item(id driver.RowID) *Item { return b.items[id] }
+func (b *Buffer) Item(id storeapi.RowID) *Item { return b.items[id] }
 
 // Items returns all rows.
 func (b *Buffer) Items() iter.Seq[*Item] { return maps.Values(b.items) }
 
 // Queue returns the queue of a key, or nil.
-func (b *Buffer) Queue(key driver.Key) *Queue { return b.queues[key] }
+func (b *Buffer) Queue(key storeapi.Key) *Queue { return b.queues[key] }
 
 // Queues returns the queues of all keys but the empty one.
 func (b *Buffer) Queues() iter.Seq[*Queue] { return maps.Values(b.queues) }
@@ -99,7 +100,7 @@ func (b *Buffer) Room() (rows int, bytes int64) {
 }
 
 // ids lists the rows in the buffer and the locked ones without a key, in ascending order.
-func (b *Buffer) ids() []driver.RowID {
+func (b *Buffer) ids() []storeapi.RowID {
 	b.tidyList()
 	ids := slices.Clone(b.listed)
 	if len(b.Locked.keyless) == 0 {
@@ -113,7 +114,7 @@ func (b *Buffer) ids() []driver.RowID {
 // tidyList costs far less than sorting the keys of items. A map also stays as slow to walk as
 // it was at its largest.
 func (b *Buffer) tidyList() {
-	b.listed = slices.DeleteFunc(b.listed, func(id driver.RowID) bool { return b.items[id] == nil })
+	b.listed = slices.DeleteFunc(b.listed, func(id storeapi.RowID) bool { return b.items[id] == nil })
 	slices.SortFunc(b.listed, adapter.CompareIDs)
 	b.listed = slices.Compact(b.listed)
 }
@@ -131,7 +132,7 @@ func (b *Buffer) Topics() map[string]bool {
 func (b *Buffer) IdleLanes(lanes driver.Lanes, except map[*Item]bool) driver.Lanes {
 	for _, it := range b.items {
 		if !except[it] {
-			lanes.Remove(driver.LaneOf(it.Row.Key.Key, it.Row.EventID))
+			lanes.Remove(storeapi.LaneOf(it.Row.Key.Key, it.Row.EventID))
 		}
 	}
 	return lanes
@@ -263,7 +264,7 @@ func (b *Buffer) TakeOverflow(late func(first *Item) bool) (queues []*Queue) {
 		if q.Key != b.spilled && !late(q.waiting[0]) {
 			return false
 		}
-		queues, b.spilled = append(queues, q), driver.Key{}
+		queues, b.spilled = append(queues, q), storeapi.Key{}
 		return true
 	})
 	return queues
@@ -339,8 +340,8 @@ func (b *Buffer) DropLanes(lanes driver.Lanes) {
 	b.Changes.loseLanes(lanes)
 	b.DropWhere(func(q *Queue) bool {
 		if q.Key.Key != "" {
-			return lanes.Has(driver.LaneOf(q.Key.Key, [16]byte{}))
+			return lanes.Has(storeapi.LaneOf(q.Key.Key, [16]byte{}))
 		}
-		return len(q.waiting) > 0 && lanes.Has(driver.LaneOf("", q.waiting[0].Row.EventID))
+		return len(q.waiting) > 0 && lanes.Has(storeapi.LaneOf("", q.waiting[0].Row.EventID))
 	})
 }

@@ -6,15 +6,15 @@ import (
 	"testing"
 	"weak"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 func TestBuffer_ListsItsIDsInOrderAndOnce(t *testing.T) {
 	t.Parallel()
-	b := &Buffer{batch: 8, items: map[driver.RowID]*Item{}}
+	b := &Buffer{batch: 8, items: map[storeapi.RowID]*Item{}}
 	for range 100 {
 		for _, id := range []int64{7, 3, 5} {
-			it := &Item{Row: driver.Row{Ref: driver.Ref{ID: driver.IntID(id)}}}
+			it := &Item{Row: storeapi.Row{Ref: storeapi.Ref{ID: storeapi.IntID(id)}}}
 			if b.Track(it); id == 5 {
 				b.Release([]*Item{it})
 			}
@@ -31,7 +31,7 @@ func TestBuffer_ListsItsIDsInOrderAndOnce(t *testing.T) {
 func TestBuffer_AWaitingRowKeepsNoPayloadOfItsFetch(t *testing.T) {
 	t.Parallel()
 	var b Buffer
-	slab := []Item{{Row: driver.Row{Payload: make([]byte, 1<<20)}}, {}}
+	slab := []Item{{Row: storeapi.Row{Payload: make([]byte, 1<<20)}}, {}}
 	payload := weak.Make(&slab[0].Row.Payload[0])
 	b.Release([]*Item{&slab[0]})
 	runtime.GC()

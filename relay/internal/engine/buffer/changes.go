@@ -1,6 +1,7 @@
 package buffer
 
 import (
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/poll"
@@ -18,22 +19,22 @@ import (
 //     come back, because another relay may have sent them in between.
 type Changes struct {
 	poller  *poll.Poller
-	onTouch func(driver.Key)
+	onTouch func(storeapi.Key)
 	view    *View // of the read in flight
 }
 
 // View is what has changed since one read was sent.
 type View struct {
-	touched map[driver.Key]struct{}
+	touched map[storeapi.Key]struct{}
 	lost    driver.Lanes
 }
 
 // OnTouch names the one function that is told of each call of Touch.
-func (c *Changes) OnTouch(do func(driver.Key)) { c.onTouch = do }
+func (c *Changes) OnTouch(do func(storeapi.Key)) { c.onTouch = do }
 
 // BeginRead returns the view of a new read. At most one read is in flight.
 func (c *Changes) BeginRead() *View {
-	c.view = &View{touched: map[driver.Key]struct{}{}}
+	c.view = &View{touched: map[storeapi.Key]struct{}{}}
 	return c.view
 }
 
@@ -44,7 +45,7 @@ func (c *Changes) EndRead() { c.view = nil }
 func (c *Changes) Reading() bool { return c.view != nil }
 
 // Touch is told of a key that was held, released or dropped. It drops its rows from the read in flight.
-func (c *Changes) Touch(k driver.Key) {
+func (c *Changes) Touch(k storeapi.Key) {
 	c.poller.ReadAgain(cadence.KeyChanged)
 	if c.onTouch != nil {
 		c.onTouch(k)
@@ -61,19 +62,19 @@ func (c *Changes) loseLanes(lanes driver.Lanes) {
 }
 
 // Touch drops the remaining rows of a key from this read.
-func (v *View) Touch(k driver.Key) {
+func (v *View) Touch(k storeapi.Key) {
 	if k.Key != "" { // rows without a key do not wait for each other
 		v.touched[k] = struct{}{}
 	}
 }
 
 // Touched reports whether a key has changed.
-func (v *View) Touched(k driver.Key) bool {
+func (v *View) Touched(k storeapi.Key) bool {
 	_, touched := v.touched[k]
 	return touched
 }
 
 // Lost reports whether the lane of a row was given up or lost.
-func (v *View) Lost(row *driver.Row) bool {
-	return v.lost != driver.Lanes{} && v.lost.Has(driver.LaneOf(row.Key.Key, row.EventID))
+func (v *View) Lost(row *storeapi.Row) bool {
+	return v.lost != driver.Lanes{} && v.lost.Has(storeapi.LaneOf(row.Key.Key, row.EventID))
 }

@@ -6,9 +6,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/waitnote"
-	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // CrashMarker is what a row's last_error says while the row is sent alone in a slow start
@@ -49,12 +49,12 @@ func (m CrashMarker) Outlived() CrashMarker { return CrashMarker{m.Sends, m.Send
 func (m CrashMarker) Held() CrashMarker { return CrashMarker{m.Sends, m.Survived, true} }
 
 // HasCrashMarker reports whether a row has a marker.
-func HasCrashMarker(r *driver.Row) bool {
+func HasCrashMarker(r *storeapi.Row) bool {
 	return strings.HasPrefix(r.LastError, markerPrefix) || r.LastError == errclass.ErrCrashed.Error()
 }
 
 // CrashMarkerOf returns the zero marker for a row that has none.
-func CrashMarkerOf(r *driver.Row) (m CrashMarker) {
+func CrashMarkerOf(r *storeapi.Row) (m CrashMarker) {
 	if r.LastError == errclass.ErrCrashed.Error() {
 		return CrashMarker{Sends: HandlerTrialAfter}
 	}

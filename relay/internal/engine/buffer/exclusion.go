@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/adapter"
 )
 
@@ -21,10 +21,10 @@ import (
 // it is a witness for the confirmed rows below it, unless those are newer, as they are after an
 // import. If a witness is gone, the reply is discarded and the next fetch looks up every row.
 type Exclusion struct {
-	IDs   []driver.RowID
+	IDs   []storeapi.RowID
 	items []*Item // in the order of IDs
 	// witnesses are the rows on which others rely.
-	witnesses []driver.RowID
+	witnesses []storeapi.RowID
 }
 
 // Exclusion lists the rows that are in the buffer now.
@@ -39,7 +39,7 @@ func (b *Buffer) Exclusion() Exclusion {
 
 // Probes chooses the witnesses, and returns the ids that a fetch must look up. A row whose
 // outcome is being written is about to leave the table, so it is no witness.
-func (x *Exclusion) Probes() (ids []driver.RowID) {
+func (x *Exclusion) Probes() (ids []storeapi.RowID) {
 	var witness *Item
 	relied := false
 	for _, it := range slices.Backward(x.items) {
@@ -63,16 +63,16 @@ func (x *Exclusion) Probes() (ids []driver.RowID) {
 }
 
 // Find returns the excluded row with an id, or nil.
-func (x *Exclusion) Find(id driver.RowID) *Item {
+func (x *Exclusion) Find(id storeapi.RowID) *Item {
 	if i, ok := slices.BinarySearchFunc(x.IDs, id, adapter.CompareIDs); ok {
 		return x.items[i]
 	}
 	return nil
 }
 
-// Confirm takes in [driver.Fetched].Probed. It reports whether the fetch is known to have hidden no
+// Confirm takes in [storeapi.Fetched].Probed. It reports whether the fetch is known to have hidden no
 // event, and whether an id is known to be reused.
-func (x *Exclusion) Confirm(probed map[driver.RowID]driver.Ref) (complete, reused bool) {
+func (x *Exclusion) Confirm(probed map[storeapi.RowID]storeapi.Ref) (complete, reused bool) {
 	complete = true
 	for id, ref := range probed {
 		it := x.Find(id)
@@ -94,7 +94,7 @@ func (x *Exclusion) Confirm(probed map[driver.RowID]driver.Ref) (complete, reuse
 }
 
 // ReusedBy reports whether a row is another event than the excluded row with its id.
-func (x *Exclusion) ReusedBy(row driver.Row) bool {
+func (x *Exclusion) ReusedBy(row storeapi.Row) bool {
 	it := x.Find(row.ID)
 	return it != nil && it.Row.EventID != row.EventID
 }

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/judge"
@@ -12,7 +12,7 @@ import (
 
 // Item is a row in memory.
 type Item struct {
-	Row   driver.Row
+	Row   storeapi.Row
 	Queue *Queue // nil for a row that only waits to be marked
 	Dest  *destinations.Destination
 
@@ -26,10 +26,10 @@ type Item struct {
 
 // NewItem returns the item for a row of a reply. confirmed says that the same snapshot has checked
 // the buffered rows.
-func NewItem(row *driver.Row, confirmed bool) Item { return Item{Row: *row, confirmed: confirmed} }
+func NewItem(row *storeapi.Row, confirmed bool) Item { return Item{Row: *row, confirmed: confirmed} }
 
 // Unbuffered returns an item with a queue of its own, for a row that does not pass through a buffer.
-func Unbuffered(row *driver.Row, t *destinations.Topic, d *destinations.Destination) *Item {
+func Unbuffered(row *storeapi.Row, t *destinations.Topic, d *destinations.Destination) *Item {
 	return &Item{Row: *row, Dest: d, Queue: &Queue{Key: row.Key, Topic: t, dest: d}}
 }
 
@@ -86,7 +86,7 @@ func (it *Item) IsNext() bool {
 // its queue is not ready while some of its rows are being sent. A row with an empty key has a
 // queue of its own, which is in no map.
 type Queue struct {
-	Key   driver.Key
+	Key   storeapi.Key
 	Topic *destinations.Topic
 
 	dest    *destinations.Destination

@@ -3,7 +3,7 @@ package buffer
 import (
 	"strings"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 )
@@ -14,20 +14,20 @@ import (
 // these waits.
 type Locked struct {
 	buffer  *Buffer
-	keys    map[driver.Key]bool
-	keyless map[driver.RowID]*Item
+	keys    map[storeapi.Key]bool
+	keyless map[storeapi.RowID]*Item
 	bytes   map[string]int // of the list, by topic
 	ended   int
 }
 
 // LockName names what waits for a locked row: its key, or the row alone if it has none.
 type LockName struct {
-	driver.Key
-	id driver.RowID
+	storeapi.Key
+	id storeapi.RowID
 }
 
 // LockNameOf returns the name under which a row would wait.
-func LockNameOf(row *driver.Row) LockName {
+func LockNameOf(row *storeapi.Row) LockName {
 	if row.Key.Key == "" {
 		return LockName{row.Key, row.ID}
 	}
@@ -43,18 +43,18 @@ const (
 )
 
 func (l *Locked) reset(b *Buffer) {
-	*l = Locked{buffer: b, keys: map[driver.Key]bool{}, keyless: map[driver.RowID]*Item{}, bytes: map[string]int{}}
+	*l = Locked{buffer: b, keys: map[storeapi.Key]bool{}, keyless: map[storeapi.RowID]*Item{}, bytes: map[string]int{}}
 }
 
 // Any reports whether some key waits.
 func (l *Locked) Any() bool { return len(l.bytes) > 0 }
 
 // HasKey reports whether a key waits.
-func (l *Locked) HasKey(k driver.Key) bool { return l.keys[k] }
+func (l *Locked) HasKey(k storeapi.Key) bool { return l.keys[k] }
 
 // KeysAmong returns the keys of some items that wait.
-func (l *Locked) KeysAmong(items []*Item) map[driver.Key]bool {
-	keys := map[driver.Key]bool{}
+func (l *Locked) KeysAmong(items []*Item) map[storeapi.Key]bool {
+	keys := map[storeapi.Key]bool{}
 	for _, it := range items {
 		if l.keys[it.Row.Key] {
 			keys[it.Row.Key] = true
@@ -64,7 +64,7 @@ func (l *Locked) KeysAmong(items []*Item) map[driver.Key]bool {
 }
 
 // Has reports whether a row must stay in the table.
-func (l *Locked) Has(row *driver.Row) bool {
+func (l *Locked) Has(row *storeapi.Row) bool {
 	if row.Key.Key == "" {
 		return l.keyless[row.ID] != nil
 	}
@@ -103,7 +103,7 @@ func (l *Locked) End(name LockName) {
 	l.buffer.Changes.poller.ReadAgain(cadence.Unblocked)
 }
 
-func (l *Locked) count(k driver.Key, entries int) {
+func (l *Locked) count(k storeapi.Key, entries int) {
 	l.bytes[k.Topic] += entries * (lockedOverhead + len(k.Key))
 	l.buffer.router.SetWait(k.Topic, destinations.ForLocks, l.bytes[k.Topic] > lockedBytes)
 	if l.bytes[k.Topic] <= 0 {
@@ -112,7 +112,7 @@ func (l *Locked) count(k driver.Key, entries int) {
 }
 
 // LeaveOut adds the keys to a query. The rows without a key are part of its [Exclusion].
-func (l *Locked) LeaveOut(q *driver.FetchQuery) {
+func (l *Locked) LeaveOut(q *storeapi.FetchQuery) {
 	for k := range l.keys {
 		if l.bytes[k.Topic] <= lockedBytes {
 			leaveOut(q, k)
@@ -120,7 +120,7 @@ func (l *Locked) LeaveOut(q *driver.FetchQuery) {
 	}
 }
 
-func leaveOut(q *driver.FetchQuery, k driver.Key) {
+func leaveOut(q *storeapi.FetchQuery, k storeapi.Key) {
 	q.Peek = false // a peek may ignore the keys
 	if q.WithoutKeys == nil {
 		q.WithoutKeys = map[string][]string{}
@@ -131,8 +131,8 @@ func leaveOut(q *driver.FetchQuery, k driver.Key) {
 // Detached returns a copy with only what an outcome needs. It belongs to no buffer, and keeps no
 // other row of its fetch in memory.
 func (it *Item) Detached() *Item {
-	key := driver.Key{Topic: strings.Clone(it.Row.Topic), Key: strings.Clone(it.Row.Key.Key)}
-	row := driver.Row{Ref: it.Row.Ref, Key: key, Type: strings.Clone(it.Row.Type), Queued: it.Row.Queued, Available: it.Row.Available, Attempts: it.Row.Attempts}
+	key := storeapi.Key{Topic: strings.Clone(it.Row.Topic), Key: strings.Clone(it.Row.Key.Key)}
+	row := storeapi.Row{Ref: it.Row.Ref, Key: key, Type: strings.Clone(it.Row.Type), Queued: it.Row.Queued, Available: it.Row.Available, Attempts: it.Row.Attempts}
 	detached := &Item{Row: row, Dest: it.Dest, detached: true}
 	if it.Queue != nil {
 		detached.Queue = &Queue{Key: key, Topic: it.Queue.Topic}

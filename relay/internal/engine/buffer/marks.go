@@ -6,33 +6,33 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/backoff"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // Verdict is what to write for a failed event. It is a dead letter if Death is set, and otherwise the mark.
 type Verdict struct {
-	Mark  driver.Mark
-	Death *driver.Death
+	Mark  storeapi.Mark
+	Death *storeapi.Death
 }
 
 // HeldFor returns the verdict with a mark that holds its row for a retry.
 func (v Verdict) HeldFor(wait time.Duration) Verdict {
-	v.Mark.Held, v.Mark.After = driver.HeldRetry, wait
+	v.Mark.Held, v.Mark.After = storeapi.HeldRetry, wait
 	return v
 }
 
 // WithError is the mark that changes only a row's last error.
-func (it *Item) WithError(text string) driver.Mark {
-	return driver.Mark{Ref: it.Row.Ref, Attempts: it.Row.Attempts, Error: text}
+func (it *Item) WithError(text string) storeapi.Mark {
+	return storeapi.Mark{Ref: it.Row.Ref, Attempts: it.Row.Attempts, Error: text}
 }
 
 // Deferred is the mark of a row that waits without counting an attempt. A longer wait than
 // [backoff.LongestRetry] would look like a step of the database's clock, so the row is deferred again then.
-func (it *Item) Deferred(wait time.Duration, cause error) driver.Mark {
+func (it *Item) Deferred(wait time.Duration, cause error) storeapi.Mark {
 	m := it.WithError(it.Row.LastError)
-	m.Held, m.After = driver.HeldRetry, min(wait, backoff.LongestRetry)
+	m.Held, m.After = storeapi.HeldRetry, min(wait, backoff.LongestRetry)
 	if cause != nil {
 		m.Error = errclass.CauseOf(cause)
 	}
@@ -40,7 +40,7 @@ func (it *Item) Deferred(wait time.Duration, cause error) driver.Mark {
 }
 
 // PassedOver is the mark of an event that a search leaves behind until after the next probes.
-func (it *Item) PassedOver() driver.Mark {
+func (it *Item) PassedOver() storeapi.Mark {
 	cause := it.Dest.Judge.Cause()
 	if ShowsFailure(&it.Row) {
 		cause = nil
@@ -49,7 +49,7 @@ func (it *Item) PassedOver() driver.Mark {
 }
 
 // ShowsFailure reports whether a row says that its event has failed.
-func ShowsFailure(r *driver.Row) bool {
+func ShowsFailure(r *storeapi.Row) bool {
 	return r.Attempts > 0 || r.LastError != "" && !HasCrashMarker(r)
 }
 
@@ -69,7 +69,7 @@ func Uncounted(failures int, err error) error {
 }
 
 // UncountedFailures returns the number that Uncounted has put into a row.
-func UncountedFailures(r *driver.Row) (n int) {
+func UncountedFailures(r *storeapi.Row) (n int) {
 	if strings.HasPrefix(r.LastError, uncountedOnce) {
 		return 1
 	}

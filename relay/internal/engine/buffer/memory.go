@@ -1,7 +1,7 @@
 package buffer
 
 import (
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
 
@@ -16,7 +16,7 @@ type Memory struct {
 // rowOverhead is what a row costs in memory beside its contents.
 const rowOverhead = 512
 
-func rowBytes(r *driver.Row) int64 {
+func rowBytes(r *storeapi.Row) int64 {
 	n := rowOverhead + len(r.Payload) + len(r.Key.Key) + len(r.Topic) + len(r.Type)
 	for k, v := range r.Headers {
 		n += len(k) + len(v) + 64

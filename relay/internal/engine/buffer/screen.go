@@ -6,15 +6,14 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/waitnote"
-	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/engine/storeconn"
-	"github.com/postrider/postrider/relay/internal/errclass"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // Screen decides which rows must not go to a broker, for both claim modes.
@@ -57,7 +56,7 @@ func (s *Screen) Stops(it *Item) bool {
 }
 
 // BeyondLimits reports whether a row is too large or has a flaw.
-func BeyondLimits(r *driver.Row) bool {
+func BeyondLimits(r *storeapi.Row) bool {
 	longName := len(r.Type) > maxNameBytes || len(r.ContentType) > maxNameBytes
 	return r.Unloaded > 0 || r.Flaw != "" || longName
 }
@@ -99,17 +98,17 @@ func (s *Screen) Verdict(it *Item) Verdict {
 		} else if failure := it.Dest.Failure(); failure != nil {
 			cause += "; last error of its destination: " + errclass.CauseOf(failure)
 		}
-		return Verdict{Death: &driver.Death{Ref: row.Ref, Attempts: row.Attempts, Class: string(errclass.ClassExpired), Cause: errclass.CleanText(cause, errclass.MaxErrorBytes)}}
+		return Verdict{Death: &storeapi.Death{Ref: row.Ref, Attempts: row.Attempts, Class: string(errclass.ClassExpired), Cause: errclass.CleanText(cause, errclass.MaxErrorBytes)}}
 	}
 	if row.Unholdable {
 		cause := "the event can be neither sent nor held: " + row.Flaw
 		s.Log.Warn("dead letter", "topic", errclass.CleanText(it.Queue.Topic.Base, 255), naming.BranchAttr(it.Queue.Topic.Branch), "event", row.EventID, "error", cause)
-		return Verdict{Death: &driver.Death{Ref: row.Ref, Attempts: row.Attempts, Class: string(errclass.ClassPermanent), Cause: cause}}
+		return Verdict{Death: &storeapi.Death{Ref: row.Ref, Attempts: row.Attempts, Class: string(errclass.ClassPermanent), Cause: cause}}
 	}
 	m := it.WithError(errclass.CauseOf(s.Problem(row)))
-	m.Held = driver.HeldBlocked
+	m.Held = storeapi.HeldBlocked
 	if row.Unloaded > 0 {
-		m.Held, m.After = driver.HeldRetry, recheckSize
+		m.Held, m.After = storeapi.HeldRetry, recheckSize
 	}
 	if m.Error != row.LastError {
 		s.Log.Warn("event held: beyond a limit", naming.TopicAttr(row.Topic), "key", s.Redact.Key(row.Key.Key), "event", row.EventID, "error", m.Error)
@@ -118,7 +117,7 @@ func (s *Screen) Verdict(it *Item) Verdict {
 }
 
 // Problem says which limit a row exceeds.
-func (s *Screen) Problem(row *driver.Row) error {
+func (s *Screen) Problem(row *storeapi.Row) error {
 	flaw := row.Flaw
 	switch {
 	case row.Unloaded > 0:
@@ -145,7 +144,7 @@ const clockTolerance = 2 * time.Second
 
 // HoldUntil returns the mark for the next step of a Retry-After that is longer than one step of
 // package waitnote. cause is that of an uncounted failure.
-func (s *Screen) HoldUntil(it *Item, until time.Time, cause string) driver.Mark {
+func (s *Screen) HoldUntil(it *Item, until time.Time, cause string) storeapi.Mark {
 	note := waitnote.Note{Until: until, Held: s.connection.Now()}
 	wait := note.Due().Sub(note.Held)
 	if left, expires := s.TimeLeft(it); expires {
@@ -169,6 +168,6 @@ func (s *Screen) waits(it *Item) bool {
 		early = min(early, left)
 	}
 	resumed := time.Since(it.Dest.Resumed()) < now.Sub(note.Held)
-	lasts := now.Before(note.Until) && note.Until.Sub(now) <= backoff.LongestWait
+	lasts := now.Before(note.Until) && note.Until.Sub(now) <= storeapi.LongestWait
 	return lasts && early <= clockTolerance && !resumed
 }

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // # Types that another instance handles
@@ -50,7 +50,7 @@ func (s *Screen) handledElsewhere(it *Item) (host string, found bool) {
 
 // awaitHandler holds an event for a small part of its age: 3 seconds after a rollout of ten minutes.
 // A wait that lasts for hours then costs few writes.
-func (s *Screen) awaitHandler(it *Item, host string) driver.Mark {
+func (s *Screen) awaitHandler(it *Item, host string) storeapi.Mark {
 	cause := handledOn(host, it.Type())
 	if s.Awaited() == "" {
 		s.awaitedType = it.Type()

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/cadence"
 )
 
@@ -13,7 +13,7 @@ import (
 // still has its held rows read and delivered.
 type Unmarked struct {
 	changes *Changes
-	keys    map[driver.Key]bool
+	keys    map[storeapi.Key]bool
 	bytes   int
 	until   time.Time
 }
@@ -22,27 +22,27 @@ type Unmarked struct {
 const unmarkedFor = 10 * time.Second
 
 func (u *Unmarked) reset(changes *Changes) {
-	*u = Unmarked{changes: changes, keys: map[driver.Key]bool{}}
+	*u = Unmarked{changes: changes, keys: map[storeapi.Key]bool{}}
 }
 
 // Has reports whether fetched rows of a key must stay in the table.
-func (u *Unmarked) Has(k driver.Key) bool { return u.keys[k] }
+func (u *Unmarked) Has(k storeapi.Key) bool { return u.keys[k] }
 
 // Add reports false if the list is full.
-func (u *Unmarked) Add(k driver.Key) bool {
+func (u *Unmarked) Add(k storeapi.Key) bool {
 	if u.keys[k] || u.bytes > lockedBytes {
 		return u.keys[k]
 	}
 	if len(u.keys) == 0 {
 		u.until = time.Now().Add(unmarkedFor)
 	}
-	u.keys[driver.Key{Topic: strings.Clone(k.Topic), Key: strings.Clone(k.Key)}] = true
+	u.keys[storeapi.Key{Topic: strings.Clone(k.Topic), Key: strings.Clone(k.Key)}] = true
 	u.bytes += lockedOverhead + len(k.Key)
 	return true
 }
 
 // Remove lets a key be fetched again from its first row.
-func (u *Unmarked) Remove(k driver.Key) {
+func (u *Unmarked) Remove(k storeapi.Key) {
 	if !u.keys[k] {
 		return
 	}
@@ -63,7 +63,7 @@ func (u *Unmarked) Step(now time.Time) {
 }
 
 // LeaveOut adds the keys to a query.
-func (u *Unmarked) LeaveOut(q *driver.FetchQuery) {
+func (u *Unmarked) LeaveOut(q *storeapi.FetchQuery) {
 	for k := range u.keys {
 		leaveOut(q, k)
 	}

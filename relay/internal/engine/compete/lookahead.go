@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/judge"
@@ -86,7 +86,7 @@ func (cl *claim) looksAheadIn(t *destinations.Topic) bool { return t != nil && c
 
 // leavesNone reports whether a claim has all rows that are due. A store may give each topic an equal
 // share of the limit.
-func leavesNone(rows []driver.Row, limit int, budget int64) bool {
+func leavesNone(rows []storeapi.Row, limit int, budget int64) bool {
 	ofTopic, most := map[string]int{}, 0
 	for i := range rows {
 		ofTopic[rows[i].Topic]++
@@ -95,7 +95,7 @@ func leavesNone(rows []driver.Row, limit int, budget int64) bool {
 	return most < limit/max(len(ofTopic), 1) && payloadBytes(rows) < budget
 }
 
-func payloadBytes(rows []driver.Row) (n int64) {
+func payloadBytes(rows []storeapi.Row) (n int64) {
 	for i := range rows {
 		n += int64(len(rows[i].Payload))
 	}
@@ -104,11 +104,11 @@ func payloadBytes(rows []driver.Row) (n int64) {
 
 // candidates returns the events behind a batch that may be sent: those for a searched destination
 // that pass no earlier event of their key.
-func (cl *claim) candidates(batch, ahead []driver.Row) (items []*buffer.Item) {
+func (cl *claim) candidates(batch, ahead []storeapi.Row) (items []*buffer.Item) {
 	if len(ahead) == 0 {
 		return nil
 	}
-	c, seen := cl.c, map[driver.Key]bool{}
+	c, seen := cl.c, map[storeapi.Key]bool{}
 	for i := range batch {
 		seen[batch[i].Key] = true
 	}
@@ -128,7 +128,7 @@ func (cl *claim) candidates(batch, ahead []driver.Row) (items []*buffer.Item) {
 }
 
 // reachesProbes reports whether a claim's lookahead offers as good probes as skipping its batch would.
-func (cl *claim) reachesProbes(ahead []driver.Row, candidates []*buffer.Item) bool {
+func (cl *claim) reachesProbes(ahead []storeapi.Row, candidates []*buffer.Item) bool {
 	passesDeferred := len(ahead) > len(cl.c.search.early)
 	return cl.seesAll || passesDeferred && slices.ContainsFunc(candidates, func(it *buffer.Item) bool { return !hasFailed(it) })
 }

@@ -3,7 +3,7 @@ package compete
 import (
 	"testing"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 func TestLeavesNone_SuspectsMoreBehindAnyLimitThatWasReached(t *testing.T) {
@@ -21,9 +21,9 @@ func TestLeavesNone_SuspectsMoreBehindAnyLimitThatWasReached(t *testing.T) {
 		{"aaab", 1, false},
 		{"aa", budget / 2, false},
 	} {
-		var rows []driver.Row
+		var rows []storeapi.Row
 		for _, topic := range c.topics {
-			rows = append(rows, driver.Row{Key: driver.Key{Topic: string(topic)}, Payload: make([]byte, c.payload)})
+			rows = append(rows, storeapi.Row{Key: storeapi.Key{Topic: string(topic)}, Payload: make([]byte, c.payload)})
 		}
 		if got := leavesNone(rows, limit, budget); got != c.want {
 			t.Errorf("%+v: got %v", c, got)

@@ -4,14 +4,14 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 )
 
 // heads returns the first event of each key. Only those may be tried before all others.
 func heads(items []*buffer.Item) (out []*buffer.Item) {
-	seen := map[driver.Key]bool{}
+	seen := map[storeapi.Key]bool{}
 	for _, it := range items {
 		if k := it.Row.Key; k.Key == "" || !seen[k] {
 			out, seen[k] = append(out, it), true
@@ -21,8 +21,8 @@ func heads(items []*buffer.Item) (out []*buffer.Item) {
 }
 
 // failingByKey counts the events of each key that are known to fail at the destinations of a claim.
-func failingByKey(items []*buffer.Item) map[driver.Key]int {
-	failing, seen := map[driver.Key]int{}, map[*destinations.Destination]bool{}
+func failingByKey(items []*buffer.Item) map[storeapi.Key]int {
+	failing, seen := map[storeapi.Key]int{}, map[*destinations.Destination]bool{}
 	for _, it := range items {
 		if seen[it.Dest] || it.Row.Key.Key == "" {
 			continue
@@ -46,7 +46,7 @@ func failingByKey(items []*buffer.Item) map[driver.Key]int {
 // No key is held, so a key that always fails keeps bringing untried events. Those would take the
 // probes, so among the untried keys, those with the fewest failing events go first.
 func failedLast(items []*buffer.Item) {
-	ranks, ofKey, failing := make(map[*buffer.Item]uint64, len(items)), map[driver.Key]uint64{}, failingByKey(items)
+	ranks, ofKey, failing := make(map[*buffer.Item]uint64, len(items)), map[storeapi.Key]uint64{}, failingByKey(items)
 	for _, it := range heads(items) {
 		ranks[it] = it.Standing().Rank
 		if it.Row.Key.Key != "" {
@@ -64,7 +64,7 @@ func failedLast(items []*buffer.Item) {
 // their destination is down. In a backlog, every claim may be cut short before it reaches them.
 // The first event stays, because the failure of a retry proves something only after a success.
 func retriesEarly(items []*buffer.Item) {
-	early, keys := map[*buffer.Item]bool{}, map[driver.Key]bool{}
+	early, keys := map[*buffer.Item]bool{}, map[storeapi.Key]bool{}
 	for _, it := range heads(items) {
 		early[it] = it.Standing().Rank > 0 && it.Dest.IsClosed()
 		keys[it.Row.Key] = early[it] && it.Row.Key.Key != ""

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/judge"
@@ -17,7 +17,7 @@ func TestFailedLast_NewEventsKeepTheirOrderOnceAnEventHasAScore(t *testing.T) {
 	d := &destinations.Destination{}
 	var calls uint64
 	event := func(id int64, key string) *buffer.Item {
-		return &buffer.Item{Row: driver.Row{Ref: driver.Ref{ID: driver.IntID(id)}, Key: driver.Key{Topic: "orders", Key: key}}, Dest: d}
+		return &buffer.Item{Row: storeapi.Row{Ref: storeapi.Ref{ID: storeapi.IntID(id)}, Key: storeapi.Key{Topic: "orders", Key: key}}, Dest: d}
 	}
 	send := func(it *buffer.Item, kind judge.Kind) {
 		calls++

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/instant"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -28,15 +28,15 @@ import (
 // It restarts from the oldest rows when that time runs out: at the end of the outbox, or when
 // deferring them all takes longer than the first retry. That bounds its writes and its memory.
 type claimSearch struct {
-	keys map[driver.Key]*deferredKey
+	keys map[storeapi.Key]*deferredKey
 	due  time.Time // of the deferred rows
 	// early has the rows that the database releases before their time.
-	early map[driver.RowID]earlyRow
+	early map[storeapi.RowID]earlyRow
 }
 
 type deferredKey struct {
-	first driver.RowID // it may be probed again
-	rows  map[driver.RowID]bool
+	first storeapi.RowID // it may be probed again
+	rows  map[storeapi.RowID]bool
 }
 
 type earlyRow struct {
@@ -50,7 +50,7 @@ const longestHold = 3 * time.Second
 
 // hold returns the mark that keeps a row out of this relay's probes for a time. A row of a dynamic
 // destination is held for all of it: claims cannot exclude its topic, and would keep meeting it.
-func (s *claimSearch) hold(it *buffer.Item, wait time.Duration) driver.Mark {
+func (s *claimSearch) hold(it *buffer.Item, wait time.Duration) storeapi.Mark {
 	m := it.PassedOver()
 	m.After = min(wait, backoff.LongestRetry)
 	if wait > longestHold && !it.Dest.Dynamic() {
@@ -61,7 +61,7 @@ func (s *claimSearch) hold(it *buffer.Item, wait time.Duration) driver.Mark {
 
 // holdAgain defers the rows that would be probed before their time, and reports whether there were any.
 func (s *claimSearch) holdAgain(cl *claim, items []*buffer.Item) (held bool) {
-	maps.DeleteFunc(s.early, func(_ driver.RowID, r earlyRow) bool { return time.Until(r.due) <= 0 })
+	maps.DeleteFunc(s.early, func(_ storeapi.RowID, r earlyRow) bool { return time.Until(r.due) <= 0 })
 	for _, it := range items {
 		r, early := s.early[it.Row.ID]
 		wouldBeProbed := cl.full && it.Dest.IsHalfOpen()
@@ -131,8 +131,8 @@ func (s *claimSearch) skip(cl *claim, items []*buffer.Item) bool {
 // outlastedKeys returns the keys with an event that has failed, and has not passed although its
 // destination has answered others since. No key is held, so the untried events of such keys
 // collect at the head of the outbox. They are no better as probes than the event that has failed.
-func outlastedKeys(items []*buffer.Item) map[driver.Key]bool {
-	keys, seen := map[driver.Key]bool{}, map[*destinations.Destination]bool{}
+func outlastedKeys(items []*buffer.Item) map[storeapi.Key]bool {
+	keys, seen := map[storeapi.Key]bool{}, map[*destinations.Destination]bool{}
 	for _, it := range items {
 		d := it.Dest
 		if failures := buffer.UncountedFailures(&it.Row); failures > 0 && d.Judge.Outlasted(it.EventRef(), failures) {
@@ -163,7 +163,7 @@ func (s *claimSearch) split(cl *claim, items []*buffer.Item) (free, behind []*bu
 	if complete || s.keys == nil {
 		return items, nil
 	}
-	waiting := map[driver.Key]bool{} // an earlier row may have been locked or held when its key was passed over
+	waiting := map[storeapi.Key]bool{} // an earlier row may have been locked or held when its key was passed over
 	for _, it := range items {
 		poorProbe := it.Dest.IsHalfOpen() && it.Standing().Own
 		if s.followsDeferred(&it.Row) || poorProbe || waiting[it.Row.Key] {
@@ -176,13 +176,13 @@ func (s *claimSearch) split(cl *claim, items []*buffer.Item) (free, behind []*bu
 }
 
 // followsDeferred reports whether a row must wait for an earlier one of its key that was passed over.
-func (s *claimSearch) followsDeferred(row *driver.Row) bool {
+func (s *claimSearch) followsDeferred(row *storeapi.Row) bool {
 	k := s.keys[row.Key]
 	return k != nil && k.first != row.ID
 }
 
 // tried is told of a row that has passed, or has failed outside an outage. Its key need not wait for it.
-func (s *claimSearch) tried(row *driver.Row) {
+func (s *claimSearch) tried(row *storeapi.Row) {
 	if k := s.keys[row.Key]; k != nil {
 		if delete(k.rows, row.ID); len(k.rows) == 0 {
 			delete(s.keys, row.Key)
@@ -191,10 +191,10 @@ func (s *claimSearch) tried(row *driver.Row) {
 }
 
 // await makes the later rows of a key wait for a deferred row.
-func (s *claimSearch) await(row *driver.Row) *deferredKey {
+func (s *claimSearch) await(row *storeapi.Row) *deferredKey {
 	k := s.keys[row.Key]
 	if k == nil {
-		k = &deferredKey{first: row.ID, rows: map[driver.RowID]bool{}}
+		k = &deferredKey{first: row.ID, rows: map[storeapi.RowID]bool{}}
 		s.keys[row.Key] = k
 	}
 	k.rows[row.ID] = true
@@ -202,7 +202,7 @@ func (s *claimSearch) await(row *driver.Row) *deferredKey {
 }
 
 // passOver returns the marks that take the rows of a claim out of the next one's way.
-func (s *claimSearch) passOver(cl *claim, sent, behind []*buffer.Item) (marks []driver.Mark) {
+func (s *claimSearch) passOver(cl *claim, sent, behind []*buffer.Item) (marks []storeapi.Mark) {
 	if !cl.full || cl.seesAll {
 		return nil
 	}
@@ -213,10 +213,10 @@ func (s *claimSearch) passOver(cl *claim, sent, behind []*buffer.Item) (marks []
 	}
 	if cl.Len() == cl.uncounted && !slices.ContainsFunc(heads(sent), hopeful) {
 		if s.keys == nil {
-			s.keys, s.early = map[driver.Key]*deferredKey{}, map[driver.RowID]earlyRow{}
+			s.keys, s.early = map[storeapi.Key]*deferredKey{}, map[storeapi.RowID]earlyRow{}
 		}
 		s.extend(sent)
-		seen := map[driver.Key]bool{}
+		seen := map[storeapi.Key]bool{}
 		for _, it := range sent {
 			m := it.PassedOver()
 			if it.Standing().Own { // later events of its key have passed it already

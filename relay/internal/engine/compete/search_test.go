@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/judge"
@@ -14,12 +14,12 @@ import (
 // The first row of a key that a search defers need not be its oldest: another relay may have locked that.
 func TestClaimSearch_ADeferredRowPassesNoEarlierRowOfItsClaim(t *testing.T) {
 	t.Parallel()
-	a, b := driver.Key{Topic: "orders", Key: "a"}, driver.Key{Topic: "orders", Key: "b"}
+	a, b := storeapi.Key{Topic: "orders", Key: "a"}, storeapi.Key{Topic: "orders", Key: "b"}
 	var items []*buffer.Item
-	for i, k := range []driver.Key{a, b, a, b} {
-		items = append(items, &buffer.Item{Row: driver.Row{Ref: driver.Ref{ID: driver.IntID(int64(i))}, Key: k}, Dest: &destinations.Destination{}})
+	for i, k := range []storeapi.Key{a, b, a, b} {
+		items = append(items, &buffer.Item{Row: storeapi.Row{Ref: storeapi.Ref{ID: storeapi.IntID(int64(i))}, Key: k}, Dest: &destinations.Destination{}})
 	}
-	s := claimSearch{keys: map[driver.Key]*deferredKey{a: {first: driver.IntID(0)}, b: {first: driver.IntID(3)}}, due: time.Now().Add(time.Minute)}
+	s := claimSearch{keys: map[storeapi.Key]*deferredKey{a: {first: storeapi.IntID(0)}, b: {first: storeapi.IntID(3)}}, due: time.Now().Add(time.Minute)}
 	if free, behind := s.split(&claim{}, items); !slices.Equal(free, items[:1]) || !slices.Equal(behind, items[1:]) {
 		t.Errorf("%d rows may be sent and %d wait, want only the first row to be sent", len(free), len(behind))
 	}
@@ -30,7 +30,7 @@ func TestClaimSearch_AnEventThatKeepsFailingIsNoProbeAndHoldsItsKey(t *testing.T
 	d := &destinations.Destination{}
 	var items []*buffer.Item
 	for i, key := range []string{"a", "", "a", "", "b"} {
-		row := driver.Row{Ref: driver.Ref{ID: driver.IntID(int64(i))}, Key: driver.Key{Topic: "orders", Key: key}}
+		row := storeapi.Row{Ref: storeapi.Ref{ID: storeapi.IntID(int64(i))}, Key: storeapi.Key{Topic: "orders", Key: key}}
 		items = append(items, &buffer.Item{Row: row, Dest: d})
 	}
 	call := judge.Call{Began: 1, Ended: 2, Now: time.Now(), Events: 3}
@@ -39,7 +39,7 @@ func TestClaimSearch_AnEventThatKeepsFailingIsNoProbeAndHoldsItsKey(t *testing.T
 		d.Judge.Decide(&judge.Result[destinations.EventRef]{ID: it.EventRef(), Kind: judge.Failed, Failures: 1}, call, false)
 	}
 	d.Judge.BeginProbes()
-	s := claimSearch{keys: map[driver.Key]*deferredKey{}, due: time.Now().Add(time.Minute)}
+	s := claimSearch{keys: map[storeapi.Key]*deferredKey{}, due: time.Now().Add(time.Minute)}
 	if free, behind := s.split(&claim{}, items); !slices.Equal(free, items[3:]) || !slices.Equal(behind, items[:3]) {
 		t.Errorf("%d rows may be sent and %d wait, want only the last two to be sent", len(free), len(behind))
 	}

@@ -4,12 +4,13 @@ import (
 	"context"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/settle"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // unwritten owns the outcomes of the claims that the database had no space to commit. Without it, each
@@ -17,17 +18,17 @@ import (
 // written alone, and a failed event is not sent again before its attempt has been recorded.
 type unwritten struct {
 	deliveries, failures settle.Outcomes
-	failed               map[driver.RowID]driver.Ref
+	failed               map[storeapi.RowID]storeapi.Ref
 	byTopic              map[string]int // counts them
 	nextTry              time.Time      // of the failures
 }
 
 // keep takes the outcomes of a claim that was rolled back.
-func (u *unwritten) keep(o *settle.Outcomes, rows []driver.Row) {
+func (u *unwritten) keep(o *settle.Outcomes, rows []storeapi.Row) {
 	if u.failed == nil {
-		u.failed, u.byTopic = map[driver.RowID]driver.Ref{}, map[string]int{}
+		u.failed, u.byTopic = map[storeapi.RowID]storeapi.Ref{}, map[string]int{}
 	}
-	byID := map[driver.RowID]*driver.Row{}
+	byID := map[storeapi.RowID]*storeapi.Row{}
 	for i := range rows {
 		byID[rows[i].ID] = &rows[i]
 	}
@@ -47,7 +48,7 @@ func (u *unwritten) keep(o *settle.Outcomes, rows []driver.Row) {
 	u.deliveries = o.OnlyDeliveries()
 }
 
-func (u *unwritten) has(row *driver.Row) bool {
+func (u *unwritten) has(row *storeapi.Row) bool {
 	ref, failed := u.failed[row.ID]
 	return failed && ref.EventID == row.EventID
 }

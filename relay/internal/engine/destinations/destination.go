@@ -8,12 +8,12 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/mask"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/admit"
-	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/judge"
 	"github.com/postrider/postrider/relay/internal/lanes"
-	"github.com/postrider/postrider/relay/internal/mask"
 )
 
 // Destination is a failure domain: a subject, a queue or a URL of one broker. The [Router] creates it.
@@ -48,17 +48,17 @@ type Destination struct {
 	accepted time.Time
 	failure  error
 	causeLog causeLog
-	probed   driver.RowID
+	probed   storeapi.RowID
 	warned   time.Time // when the log last said that some events fail
 	resumed  time.Time
 }
 
 // EventRef identifies an event across fetches.
 type EventRef struct {
-	ID         driver.RowID
+	ID         storeapi.RowID
 	EventID    [16]byte
 	Generation int
-	Key        driver.Key
+	Key        storeapi.Key
 }
 
 const (
@@ -111,7 +111,7 @@ func (d *Destination) Accepted() time.Time { return d.accepted }
 func (d *Destination) Failure() error { return d.failure }
 
 // Probed returns the highest row that has failed in the current outage.
-func (d *Destination) Probed() driver.RowID { return d.probed }
+func (d *Destination) Probed() storeapi.RowID { return d.probed }
 
 // Resumed returns when an operator last ended its pause.
 func (d *Destination) Resumed() time.Time { return d.resumed }

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // Pauses owns the topics and destinations that are paused in the table, as of the last fetch.
@@ -24,23 +24,23 @@ import (
 // committed, and if the store cannot write it, the circuit stays open for the longest Retry-After.
 type Pauses struct {
 	*env.Env
-	store driver.Pauser // nil if the store is none
+	store storeapi.Pauser // nil if the store is none
 
 	active    PauseSet
 	version   int
 	requested []requestedPause
 	// probeRequests are those in the table, which were obeyed already (internal/operate/wait.go).
-	probeRequests []driver.Control
+	probeRequests []storeapi.Control
 }
 
 // requestedPause is one that is to be written. shown is its name for the log.
 type requestedPause struct {
-	driver.Control
+	storeapi.Control
 	shown string
 }
 
 // NewPauses returns an empty list. store may be nil.
-func NewPauses(e *env.Env, store driver.Pauser) *Pauses { return &Pauses{Env: e, store: store} }
+func NewPauses(e *env.Env, store storeapi.Pauser) *Pauses { return &Pauses{Env: e, store: store} }
 
 // Active returns the pauses.
 func (p *Pauses) Active() PauseSet { return p.active }
@@ -61,7 +61,7 @@ func (p *Pauses) Destination(d *Destination) bool { return p.active.Destination(
 func (p *Pauses) Reset() { p.active, p.requested, p.version = nil, nil, p.version+1 }
 
 // Replace takes the pauses from a fetch, and reports whether they have changed.
-func (p *Pauses) Replace(controls []driver.Control) bool {
+func (p *Pauses) Replace(controls []storeapi.Control) bool {
 	if len(p.active) == 0 && !slices.ContainsFunc(controls, isPause) {
 		return false
 	}
@@ -79,11 +79,11 @@ func (p *Pauses) Replace(controls []driver.Control) bool {
 	return true
 }
 
-func isPause(c driver.Control) bool { return c.Kind != selfreport.ProbeRequest && !c.IsGuard() }
+func isPause(c storeapi.Control) bool { return c.Kind != selfreport.ProbeRequest && !c.IsGuard() }
 
 // NewProbeRequests takes the pauses from a fetch, and returns the names in the probe requests that
 // the fetch before did not have.
-func (p *Pauses) NewProbeRequests(controls []driver.Control) (names []string) {
+func (p *Pauses) NewProbeRequests(controls []storeapi.Control) (names []string) {
 	known := p.probeRequests
 	p.probeRequests = nil
 	for _, c := range controls {
@@ -91,7 +91,7 @@ func (p *Pauses) NewProbeRequests(controls []driver.Control) (names []string) {
 			continue
 		}
 		p.probeRequests = append(p.probeRequests, c)
-		if !slices.ContainsFunc(known, func(k driver.Control) bool { return k.Name == c.Name && k.Since.Equal(c.Since) }) {
+		if !slices.ContainsFunc(known, func(k storeapi.Control) bool { return k.Name == c.Name && k.Since.Equal(c.Since) }) {
 			names = append(names, c.Name)
 		}
 	}
@@ -121,7 +121,7 @@ func (p *Pauses) Deferral(d *Destination, now time.Time) time.Duration {
 // request queues a pause of d, if err asks for one.
 func (p *Pauses) request(d *Destination, safeName string, err error) {
 	if errclass.WantsPause(err) && d.Name != "" {
-		c := driver.Control{Kind: "destination", Name: fullName(d.BrokerName, d.Name), By: "relay", Reason: errclass.SafeError(err)}
+		c := storeapi.Control{Kind: "destination", Name: fullName(d.BrokerName, d.Name), By: "relay", Reason: errclass.SafeError(err)}
 		p.requested = append(p.requested, requestedPause{c, fullName(d.BrokerName, safeName)})
 	}
 }

@@ -4,20 +4,20 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/internal/destination"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // PauseSet has the time at which each pause began, in microseconds. A set is never changed, so
 // other goroutines may read it.
 type PauseSet map[Pause]int64
 
-// Pause names what is paused, as a [driver.Control] does.
+// Pause names what is paused, as a [storeapi.Control] does.
 type Pause struct{ Kind, Name string }
 
 func (p Pause) String() string {
-	if p.Kind == "topic" || p.Kind == driver.ControlBranch {
+	if p.Kind == "topic" || p.Kind == storeapi.ControlBranch {
 		return naming.TopicLabel(p.Name)
 	}
 	return p.Kind + " " + p.Name
@@ -51,7 +51,7 @@ func (s PauseSet) branch(t *routing.Topic, name string) bool {
 	if t.Schema != "" {
 		scopes = append(scopes, naming.EverySchema+t.Written, naming.EverySchema, naming.SchemaPrefix(t.Schema))
 	}
-	return slices.ContainsFunc(scopes, func(scope string) bool { return s.has(driver.ControlBranch, naming.CopyTopic(scope, name)) })
+	return slices.ContainsFunc(scopes, func(scope string) bool { return s.has(storeapi.ControlBranch, naming.CopyTopic(scope, name)) })
 }
 
 // Destination reports whether a destination is paused, under any of its names.
@@ -63,7 +63,7 @@ func (s PauseSet) Destination(names PauseNames) bool {
 type PauseNames []string
 
 // PauseNamesOf returns each name of a row's destination, alone and together with its broker's.
-func PauseNamesOf(t *routing.Topic, row *driver.Row) (all PauseNames) {
+func PauseNamesOf(t *routing.Topic, row *storeapi.Row) (all PauseNames) {
 	if t.Route.Broker == "" {
 		return nil
 	}

@@ -9,13 +9,14 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/mask"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
-	"github.com/postrider/postrider/relay/internal/mask"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // Router owns the topics, destinations and outlets that it has met, and finds them for a row.
@@ -137,18 +138,18 @@ func (r *Router) Topic(name string) *Topic {
 	}
 	switch {
 	case t.Route == nil && t.Branch != "":
-		r.Log.Warn("no route", naming.TopicAttr(name), "hint", routing.MissingBranch(t.Base, t.Branch).Hint)
+		r.Log.Warn("no route", naming.TopicAttr(name), "hint", advice.MissingBranch(t.Base, t.Branch).Hint)
 	case t.Route == nil:
 		r.Log.Warn("no route", "topic", name, "hint", "add a route for the topic; its events wait")
 	case t.Route.Address.Static():
-		t.Dest = r.Destination(t, &driver.Row{Key: driver.Key{Topic: name}})
+		t.Dest = r.Destination(t, &storeapi.Row{Key: storeapi.Key{Topic: name}})
 		t.Dest.fixed = true
 	}
 	return t
 }
 
 // Route returns the topic of a row that is due, or nil if the topic has no route.
-func (r *Router) Route(row *driver.Row) *Topic {
+func (r *Router) Route(row *storeapi.Row) *Topic {
 	t := r.Topic(row.Topic)
 	if t.Route == nil {
 		t.unroutable = true
@@ -174,7 +175,7 @@ func (r *Router) BusyTopics(reads bool, within time.Duration, now time.Time) (na
 }
 
 // Destination returns the destination of a row, whose topic must have a route.
-func (r *Router) Destination(t *Topic, row *driver.Row) *Destination {
+func (r *Router) Destination(t *Topic, row *storeapi.Row) *Destination {
 	if t.Dest != nil {
 		return t.Dest
 	}
@@ -356,6 +357,6 @@ func (r *Router) HasDestination(name string) bool {
 			written = rt.Topic
 		}
 		t := routing.Topic{Database: r.outbox.Database, Name: written, Base: written, Written: written, Route: rt}
-		return slices.Contains(PauseNamesOf(&t, &driver.Row{}), name)
+		return slices.Contains(PauseNamesOf(&t, &storeapi.Row{}), name)
 	})
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -206,7 +206,7 @@ func (s *batcher) take(b *batch, d *destinations.Destination, retries bool, at, 
 
 // needsMarker reports whether a row goes through the slow start's crash marker. A probe does not,
 // unless it is to be blocked: probes follow a schedule, which a crash loop can meet each time.
-func needsMarker(d *destinations.Destination, r *driver.Row, ramping bool) bool {
+func needsMarker(d *destinations.Destination, r *storeapi.Row, ramping bool) bool {
 	if d.IsHalfOpen() {
 		return buffer.CrashMarkerOf(r).Sudden() >= buffer.SuspectAfter
 	}

@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/engine/settle"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // slowStart owns the limits on batches after a crash, because a row can kill the process that
@@ -98,19 +98,19 @@ func (s *slowStart) answered(d *destinations.Destination) {
 }
 
 // sentence returns the mark for an event that must not be sent now because of its crash marker.
-func (s *slowStart) sentence(it *buffer.Item) (m driver.Mark, held bool) {
+func (s *slowStart) sentence(it *buffer.Item) (m storeapi.Mark, held bool) {
 	switch marker := buffer.CrashMarkerOf(&it.Row); {
 	case s.isHandler(it.Dest) && crashedTrials(it) > 0 && trialsLeft(it) > 0:
 		return s.pauseAfterTrial(it, marker)
 	case marker.Sudden() >= buffer.SuspectAfter:
 		m = it.WithError(fmt.Sprintf("suspect: alone in flight when a relay died, %d times", marker.Sudden()))
-		m.Held = driver.HeldBlocked
+		m.Held = storeapi.HeldBlocked
 		s.Log.Warn("key blocked: suspect", naming.TopicAttr(it.Row.Topic), "key", s.Redact.Key(it.Row.Key.Key), "event", it.Row.EventID, "crashes", marker.Sudden(),
 			"hint", "this event was alone in flight at each of these crashes; "+it.RetryOrSkip())
 		return m, true
 	case marker.Sudden() == 0 && marker.Sends > 1 && !marker.Waited:
 		m = it.WithError(marker.Held().String())
-		m.Held, m.After = driver.HeldRetry, routing.RetryDelay(marker.Sends/2)
+		m.Held, m.After = storeapi.HeldRetry, routing.RetryDelay(marker.Sends/2)
 		s.Log.Warn("event held: it was in flight at several crashes", naming.TopicAttr(it.Row.Topic), "key", s.Redact.Key(it.Row.Key.Key), "event", it.Row.EventID,
 			"crashes", marker.Sends, "hint", "it is sent again soon; "+it.RetryOrSkip())
 		return m, true

@@ -3,12 +3,12 @@ package dispatch
 import (
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
-	"github.com/postrider/postrider/relay/internal/errclass"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // # Events that crash the application
@@ -55,7 +55,7 @@ func (s *slowStart) crashed(b *batch, err error) bool {
 }
 
 // afterCrash returns the mark that adds a crash to an event's marker.
-func afterCrash(b *batch, it *buffer.Item) driver.Mark {
+func afterCrash(b *batch, it *buffer.Item) storeapi.Mark {
 	marker := buffer.CrashMarkerOf(&it.Row)
 	if b.marked || marker.Sudden() < buffer.HandlerTrialAfter { // a probe is no trial
 		marker = marker.Crashed()
@@ -88,12 +88,12 @@ func (s *slowStart) awaitsTrial(it *buffer.Item) bool {
 }
 
 // pauseAfterTrial returns the mark with which an event waits for its route's backoff, once after each crashed trial.
-func (s *slowStart) pauseAfterTrial(it *buffer.Item, marker buffer.CrashMarker) (m driver.Mark, held bool) {
+func (s *slowStart) pauseAfterTrial(it *buffer.Item, marker buffer.CrashMarker) (m storeapi.Mark, held bool) {
 	if marker.Waited {
 		return m, false
 	}
 	m = it.WithError(marker.Held().String())
-	m.Held, m.After = driver.HeldRetry, routing.RetryWait(it.Queue.Topic.Route.Retry, crashedTrials(it))
+	m.Held, m.After = storeapi.HeldRetry, routing.RetryWait(it.Queue.Topic.Route.Retry, crashedTrials(it))
 	s.Log.Warn("event held: it may be crashing the application", naming.TopicAttr(it.Row.Topic), "key", s.Redact.Key(it.Row.Key.Key),
 		"event", it.Row.EventID, "crashes", marker.Sudden(), "trials_left", trialsLeft(it))
 	return m, true

@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 
+	"github.com/postrider/postrider/internal/mask"
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
-	"github.com/postrider/postrider/relay/internal/mask"
 )
 
 // Env is what nearly every component of one database needs. It outlives a run.

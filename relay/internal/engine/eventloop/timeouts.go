@@ -6,9 +6,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/relay/internal/backoff"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // Timeouts owns how long a statement on the outbox may take, and explains why one timed out.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 	"github.com/postrider/postrider/relay/internal/engine/settle"
 )
@@ -30,8 +30,8 @@ type bypass struct {
 	settler *settle.Settler
 	skipped *skippedRows // nil in the bypass of ordinary fetches
 
-	listed map[driver.Key]bool // true for a key that stays after its round
-	bytes  int                 // of listed
+	listed map[storeapi.Key]bool // true for a key that stays after its round
+	bytes  int                   // of listed
 
 	passing bool          // a round is running
 	spent   time.Duration // on its passes
@@ -66,7 +66,7 @@ func (b *bypass) rowsSetAside() int {
 }
 
 // apply turns a fetch into a pass during a round, and reports whether it did.
-func (b *bypass) apply(q *driver.FetchQuery) bool {
+func (b *bypass) apply(q *storeapi.FetchQuery) bool {
 	if !b.passing {
 		return false
 	}
@@ -79,14 +79,14 @@ func (b *bypass) apply(q *driver.FetchQuery) bool {
 
 // fetched is told of a fetch that is no pass. A round begins if a whole batch was set aside since
 // the last. A Drain has none, because nothing waits for one of its events in particular.
-func (b *bypass) fetched(f *driver.Fetched, now time.Time) {
+func (b *bypass) fetched(f *storeapi.Fetched, now time.Time) {
 	if !f.More || b.loop.IsDrain() {
 		b.reset()
 		return
 	}
 	if len(b.listed) > 0 {
 		reached := rowsByKey(f)
-		b.forget(func(k driver.Key, _ bool) bool { return reached[k] > 0 })
+		b.forget(func(k storeapi.Key, _ bool) bool { return reached[k] > 0 })
 	}
 	if b.next.IsZero() {
 		b.next = now.Add(passEvery)
@@ -98,9 +98,9 @@ func (b *bypass) fetched(f *driver.Fetched, now time.Time) {
 }
 
 // passed is told of a pass, and removes the backlogs of listed keys from its result.
-func (b *bypass) passed(f *driver.Fetched, sent, now time.Time) {
-	found, rows := f.More && b.list(f), map[driver.Key]int{}
-	excess := func(r driver.Row) bool {
+func (b *bypass) passed(f *storeapi.Fetched, sent, now time.Time) {
+	found, rows := f.More && b.list(f), map[storeapi.Key]int{}
+	excess := func(r storeapi.Row) bool {
 		_, listed := b.listed[r.Key]
 		rows[r.Key]++
 		return listed && rows[r.Key] > keptRows
@@ -116,13 +116,13 @@ func (b *bypass) endPass(found bool, sent, now time.Time) {
 	if found && !full && b.spent < longestRound {
 		return
 	}
-	b.forget(func(_ driver.Key, stays bool) bool { return full || !stays })
+	b.forget(func(_ storeapi.Key, stays bool) bool { return full || !stays })
 	b.passing, b.spent, b.aside, b.next = false, 0, b.rowsSetAside(), now.Add(max(passEvery, b.spent))
 }
 
 // list adds the closed keys of a cut result, and the open keys with more than keptRows in topics
 // that have listed keys or skipped rows. It reports whether a key was new.
-func (b *bypass) list(f *driver.Fetched) bool {
+func (b *bypass) list(f *storeapi.Fetched) bool {
 	before, rows, topics := len(b.listed), rowsByKey(f), map[string]bool{}
 	for i := range f.Closed {
 		b.add(f.Closed[i].Key, rows[f.Closed[i].Key])
@@ -142,18 +142,18 @@ func (b *bypass) list(f *driver.Fetched) bool {
 	return len(b.listed) > before
 }
 
-func (b *bypass) add(k driver.Key, rows int) {
+func (b *bypass) add(k storeapi.Key, rows int) {
 	if _, listed := b.listed[k]; listed || k.Key == "" || b.bytes >= listedBytes {
 		return
 	}
 	if b.listed == nil {
-		b.listed = map[driver.Key]bool{}
+		b.listed = map[storeapi.Key]bool{}
 	}
-	k = driver.Key{Topic: strings.Clone(k.Topic), Key: strings.Clone(k.Key)} // a store's strings may share memory with payloads
+	k = storeapi.Key{Topic: strings.Clone(k.Topic), Key: strings.Clone(k.Key)} // a store's strings may share memory with payloads
 	b.listed[k], b.bytes = b.passing && rows >= largeBacklog, b.bytes+listedSize(k)
 }
 
-func (b *bypass) forget(match func(k driver.Key, stays bool) bool) {
+func (b *bypass) forget(match func(k storeapi.Key, stays bool) bool) {
 	maps.DeleteFunc(b.listed, match)
 	b.bytes = 0
 	for k := range b.listed {
@@ -161,11 +161,11 @@ func (b *bypass) forget(match func(k driver.Key, stays bool) bool) {
 	}
 }
 
-func listedSize(k driver.Key) int { return listedOverhead + len(k.Topic) + len(k.Key) }
+func listedSize(k storeapi.Key) int { return listedOverhead + len(k.Topic) + len(k.Key) }
 
-func rowsByKey(f *driver.Fetched) map[driver.Key]int {
-	count := map[driver.Key]int{}
-	for _, rows := range [][]driver.Row{f.Rows, f.Closed} {
+func rowsByKey(f *storeapi.Fetched) map[storeapi.Key]int {
+	count := map[storeapi.Key]int{}
+	for _, rows := range [][]storeapi.Row{f.Rows, f.Closed} {
 		for i := range rows {
 			count[rows[i].Key]++
 		}

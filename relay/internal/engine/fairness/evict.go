@@ -3,14 +3,14 @@ package fairness
 import (
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/instant"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
-	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/judge"
 )
 
@@ -78,7 +78,7 @@ func (e *Evictor) evictKeys(ev *eviction, now time.Time) {
 		place++
 		return place > ev.allowance
 	}
-	untilItsTurn := func(rows []*buffer.Item) driver.Mark {
+	untilItsTurn := func(rows []*buffer.Item) storeapi.Mark {
 		return rows[0].Deferred(e.nextTurn(ev, len(rows), now), d.Judge.Cause())
 	}
 	e.buffer.Ready.Withdraw(d, surplus, func(q *buffer.Queue) {
@@ -144,7 +144,7 @@ func (e *Evictor) Search(d *destinations.Destination) {
 	probed := func(q *buffer.Queue) bool {
 		return q.Len() > 0 && !q.Held() && adapter.CompareIDs(q.First().Row.ID, d.Probed()) <= 0
 	}
-	e.holdReady(d, probed, func(rows []*buffer.Item) driver.Mark { return rows[0].PassedOver() })
+	e.holdReady(d, probed, func(rows []*buffer.Item) storeapi.Mark { return rows[0].PassedOver() })
 }
 
 // ResumeSearch is told that a destination may be probed again. The keys that a search has held are due
@@ -181,19 +181,19 @@ func (e *Evictor) trimRetries(d *destinations.Destination, now time.Time) bool {
 	for _, q := range retries[keep:] {
 		surplus[q] = true
 	}
-	e.holdReady(d, func(q *buffer.Queue) bool { return surplus[q] }, func(rows []*buffer.Item) driver.Mark {
+	e.holdReady(d, func(q *buffer.Queue) bool { return surplus[q] }, func(rows []*buffer.Item) storeapi.Mark {
 		return rows[0].Deferred(d.Pace.Book(now, backoff.FirstRetry, backoff.LongestRetry), nil)
 	})
 	return true
 }
 
 // holdReady holds those ready keys of a destination that match.
-func (e *Evictor) holdReady(d *destinations.Destination, match func(*buffer.Queue) bool, mark func(rows []*buffer.Item) driver.Mark) {
+func (e *Evictor) holdReady(d *destinations.Destination, match func(*buffer.Queue) bool, mark func(rows []*buffer.Item) storeapi.Mark) {
 	e.buffer.Ready.Withdraw(d, match, func(q *buffer.Queue) { e.hold(q, mark) })
 }
 
 // hold gives the waiting rows of a key to the store. mark returns the mark for the first.
-func (e *Evictor) hold(q *buffer.Queue, mark func(rows []*buffer.Item) driver.Mark) {
+func (e *Evictor) hold(q *buffer.Queue, mark func(rows []*buffer.Item) storeapi.Mark) {
 	if rows := e.buffer.Cut(q, 0); len(rows) > 0 {
 		e.heldKeys.Hold(rows, mark(rows))
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/env"
@@ -88,7 +88,7 @@ type Fetch struct {
 }
 
 // Begin completes a query that is about to be sent.
-func (f *Filter) Begin(q *driver.FetchQuery, isLook bool, now time.Time) Fetch {
+func (f *Filter) Begin(q *storeapi.FetchQuery, isLook bool, now time.Time) Fetch {
 	fetch := Fetch{filter: f, bypass: f.bypass, sent: now}
 	if isLook {
 		allowance := f.evictor.allowances(now)
@@ -133,7 +133,7 @@ func (f *Filter) lookReturned(failed bool, now time.Time) {
 }
 
 // Trim is given a reply before its rows are taken. A pass removes the backlogs of busy keys from it.
-func (x Fetch) Trim(reply *driver.Fetched, now time.Time) {
+func (x Fetch) Trim(reply *storeapi.Fetched, now time.Time) {
 	if !x.pass {
 		x.bypass.fetched(reply, now)
 		return
@@ -143,12 +143,12 @@ func (x Fetch) Trim(reply *driver.Fetched, now time.Time) {
 }
 
 // Confirm takes the rows that the store has looked up. It reports false if a look may have hidden a new event.
-func (x Fetch) Confirm(probed map[driver.RowID]driver.Ref) bool {
+func (x Fetch) Confirm(probed map[storeapi.RowID]storeapi.Ref) bool {
 	return x.look == nil || x.look.confirm(probed)
 }
 
 // Place decides where a row of the reply goes. Other reads than looks bring no topic with skipped rows.
-func (x Fetch) Place(row *driver.Row, t *destinations.Topic) Placement {
+func (x Fetch) Place(row *storeapi.Row, t *destinations.Topic) Placement {
 	if x.look == nil {
 		return ToBuffer
 	}
@@ -156,7 +156,7 @@ func (x Fetch) Place(row *driver.Row, t *destinations.Topic) Placement {
 }
 
 // End is told that the rows of the reply are placed. dropped says that some must be read again.
-func (x Fetch) End(reply *driver.Fetched, dropped bool, now time.Time) {
+func (x Fetch) End(reply *storeapi.Fetched, dropped bool, now time.Time) {
 	if x.look == nil {
 		return
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/cadence"
@@ -29,7 +29,7 @@ type look struct {
 }
 
 // newLook turns a query into a look. Half of its rows stay free for those that are new.
-func newLook(s *skippedRows, q *driver.FetchQuery, allowance func(*destinations.Destination) int, now time.Time) *look {
+func newLook(s *skippedRows, q *storeapi.FetchQuery, allowance func(*destinations.Destination) int, now time.Time) *look {
 	l, room := &look{skipped: s, crowded: map[*destinations.Destination]bool{}}, max(q.Rows/2, 1)
 	for d := range s.turns {
 		room -= l.recall(d, d.Flow.Refill(allowance(d), d.Outlet.Concurrency(), d.Load, now), room)
@@ -45,7 +45,7 @@ func newLook(s *skippedRows, q *driver.FetchQuery, allowance func(*destinations.
 	return l
 }
 
-func sortedSet(ids []driver.RowID) []driver.RowID {
+func sortedSet(ids []storeapi.RowID) []storeapi.RowID {
 	slices.SortFunc(ids, adapter.CompareIDs)
 	return slices.Compact(ids)
 }
@@ -78,8 +78,8 @@ func (l *look) recall(d *destinations.Destination, allowance, most int) (rows in
 // hide returns the ids that the look leaves out, and chooses those that it must look up. As in
 // [buffer.Exclusion], an id may belong to another event by now. A row is looked up once, and is then
 // covered by the witnesses of its topic.
-func (l *look) hide() []driver.RowID {
-	ids, topics := make([]driver.RowID, 0, l.skipped.rows), map[string]witnesses{}
+func (l *look) hide() []storeapi.RowID {
+	ids, topics := make([]storeapi.RowID, 0, l.skipped.rows), map[string]witnesses{}
 	for _, line := range l.skipped.turns {
 		for _, k := range line {
 			w := topics[k.name.Topic]
@@ -120,7 +120,7 @@ func (w *witnesses) consider(row *skippedRow) {
 
 // confirm reports whether the look has left out only the skipped rows. If that is not certain, all
 // are forgotten.
-func (l *look) confirm(probed map[driver.RowID]driver.Ref) bool {
+func (l *look) confirm(probed map[storeapi.RowID]storeapi.Ref) bool {
 	for _, row := range l.probed {
 		if ref, ok := probed[row.ID]; ok && !row.is(ref) {
 			l.skipped.forgetAll()
@@ -143,7 +143,7 @@ const (
 )
 
 // place decides about a row of the reply, and skips it if that is the decision.
-func (l *look) place(row *driver.Row, t *destinations.Topic) Placement {
+func (l *look) place(row *storeapi.Row, t *destinations.Topic) Placement {
 	s := l.skipped
 	k := s.keys[skipNameOf(row)]
 	if k != nil && k.recalled > 0 {
@@ -162,11 +162,11 @@ func (l *look) place(row *driver.Row, t *destinations.Topic) Placement {
 }
 
 // waitsForTurn reports whether a new key lines up behind the skipped keys of its destination.
-func (l *look) waitsForTurn(row *driver.Row, d *destinations.Destination) bool {
+func (l *look) waitsForTurn(row *storeapi.Row, d *destinations.Destination) bool {
 	return l.crowded[d] && l.skipped.fits(1) && l.skipped.buffer.Queue(row.Key) == nil
 }
 
-func (l *look) placeRecalled(k *skippedKey, row *driver.Row) Placement {
+func (l *look) placeRecalled(k *skippedKey, row *storeapi.Row) Placement {
 	if !k.rows[0].is(row.Ref) {
 		l.skipped.forget(k)
 		return ToTable
@@ -177,7 +177,7 @@ func (l *look) placeRecalled(k *skippedKey, row *driver.Row) Placement {
 
 // end is told that the rows of the reply are placed. dropped says that some must be read again.
 // forgot says that recalled rows were gone or no longer ours, so that their keys were forgotten.
-func (l *look) end(f *driver.Fetched, dropped bool) (outcome cadence.LookOutcome, forgot bool) {
+func (l *look) end(f *storeapi.Fetched, dropped bool) (outcome cadence.LookOutcome, forgot bool) {
 	missing := false
 	for _, k := range l.recalled {
 		if k.recalled == 0 {
@@ -189,7 +189,7 @@ func (l *look) end(f *driver.Fetched, dropped bool) (outcome cadence.LookOutcome
 			forgot = true
 		}
 	}
-	closed := slices.ContainsFunc(f.Closed, func(r driver.Row) bool { return l.skipped.topics[r.Topic] > 0 })
+	closed := slices.ContainsFunc(f.Closed, func(r storeapi.Row) bool { return l.skipped.topics[r.Topic] > 0 })
 	advanced := l.found || closed && !dropped
 	switch {
 	case f.More && advanced:

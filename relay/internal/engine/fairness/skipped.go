@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -38,11 +39,11 @@ type skippedRows struct {
 
 // skipName names a key, or a row without a key.
 type skipName struct {
-	driver.Key
-	id driver.RowID
+	storeapi.Key
+	id storeapi.RowID
 }
 
-func skipNameOf(r *driver.Row) skipName {
+func skipNameOf(r *storeapi.Row) skipName {
 	if r.Key.Key == "" {
 		return skipName{r.Key, r.ID}
 	}
@@ -59,13 +60,15 @@ type skippedKey struct {
 }
 
 type skippedRow struct {
-	driver.Ref
+	storeapi.Ref
 	dest      *destinations.Destination
 	queued    int64 // in microseconds
 	confirmed bool  // the last look has shown that it is in the table
 }
 
-func (r *skippedRow) is(ref driver.Ref) bool { return ref.ID == r.ID && adapter.SameEvent(r.Ref, ref) }
+func (r *skippedRow) is(ref storeapi.Ref) bool {
+	return ref.ID == r.ID && adapter.SameEvent(r.Ref, ref)
+}
 
 const (
 	// skippedFetches bounds the skipped rows, in fetches, and thereby the cost of a look.
@@ -81,7 +84,7 @@ const (
 func newSkippedRows(router *destinations.Router, b *buffer.Buffer) *skippedRows {
 	s := &skippedRows{router: router, buffer: b}
 	s.forgetAll()
-	b.Changes.OnTouch(func(key driver.Key) {
+	b.Changes.OnTouch(func(key storeapi.Key) {
 		if k := s.keys[skipName{Key: key}]; k != nil && key.Key != "" {
 			s.forget(k)
 		}
@@ -112,7 +115,7 @@ func (s *skippedRows) halve(now time.Time) {
 func (s *skippedRows) waitFor(d *destinations.Destination) bool { return len(s.turns[d]) > 0 }
 
 // rowsOf returns the number of a key's skipped rows.
-func (s *skippedRows) rowsOf(key driver.Key) int {
+func (s *skippedRows) rowsOf(key storeapi.Key) int {
 	if k := s.keys[skipName{Key: key}]; k != nil {
 		return len(k.rows)
 	}
@@ -134,20 +137,20 @@ func (s *skippedRows) skipBeyond(q *buffer.Queue, keep int) {
 }
 
 // skip adds a row that a look has brought to the end of its key's list.
-func (s *skippedRows) skip(row *driver.Row, t *destinations.Topic, d *destinations.Destination) {
+func (s *skippedRows) skip(row *storeapi.Row, t *destinations.Topic, d *destinations.Destination) {
 	k := s.keyOf(row, t, d)
 	k.rows = append(k.rows, skippedRow{Ref: row.Ref, dest: d, queued: row.Queued.UnixMicro(), confirmed: true})
 	s.count(1)
 }
 
 // keyOf returns the list of a row's key. A new one gets the last turn of the destination.
-func (s *skippedRows) keyOf(row *driver.Row, t *destinations.Topic, d *destinations.Destination) *skippedKey {
+func (s *skippedRows) keyOf(row *storeapi.Row, t *destinations.Topic, d *destinations.Destination) *skippedKey {
 	name := skipNameOf(row)
 	if k := s.keys[name]; k != nil {
 		return k
 	}
-	name.Key = driver.Key{Topic: t.Name, Key: strings.Clone(row.Key.Key)} // a store's strings may share memory with payloads
-	k := &skippedKey{name: name, route: t.Route, lane: driver.LaneOf(row.Key.Key, row.EventID)}
+	name.Key = storeapi.Key{Topic: t.Name, Key: strings.Clone(row.Key.Key)} // a store's strings may share memory with payloads
+	k := &skippedKey{name: name, route: t.Route, lane: storeapi.LaneOf(row.Key.Key, row.EventID)}
 	s.keys[name] = k
 	s.turns[d] = append(s.turns[d], k)
 	s.topics[t.Name]++
@@ -195,7 +198,7 @@ func (s *skippedRows) forgetAll() {
 
 // tidy prepares a look. It forgets the keys that may no longer be skipped, and gives each other key a
 // turn at the destination that it waits for. No read is in flight, so none can bring a later row of a
-// forgotten key. lanes is as in [driver.FetchQuery].
+// forgotten key. lanes is as in [storeapi.FetchQuery].
 func (s *skippedRows) tidy(lanes *driver.Lanes, now time.Time) {
 	if now.Sub(s.loweredAt) > loweredFor {
 		s.lowered = 0

@@ -1,7 +1,7 @@
 package fetch
 
 import (
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/branches"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -28,9 +28,9 @@ func NewIntake(router *destinations.Router, b *buffer.Buffer, poller *poll.Polle
 // take puts the rows of a reply into the buffer. It returns their number with the skipped ones,
 // and whether it dropped rows that a later fetch must bring again. confirmed says that the same
 // snapshot has checked the buffered rows.
-func (in *Intake) take(rd *read, reply *driver.Fetched, confirmed bool) (taken int, dropped bool) {
+func (in *Intake) take(rd *read, reply *storeapi.Fetched, confirmed bool) (taken int, dropped bool) {
 	slab := make([]buffer.Item, 0, len(reply.Rows)+len(reply.Closed))
-	newItem := func(row *driver.Row) *buffer.Item {
+	newItem := func(row *storeapi.Row) *buffer.Item {
 		slab = append(slab, buffer.NewItem(row, confirmed))
 		return &slab[len(slab)-1]
 	}
@@ -80,7 +80,7 @@ func (in *Intake) take(rd *read, reply *driver.Fetched, confirmed bool) (taken i
 }
 
 // admit reports whether a row of a reply may be taken, and if not, whether to fetch it again soon.
-func (in *Intake) admit(v *buffer.View, row *driver.Row) (ok, again bool) {
+func (in *Intake) admit(v *buffer.View, row *storeapi.Row) (ok, again bool) {
 	if it := in.buffer.Item(row.ID); it != nil {
 		reused := it.Row.EventID != row.EventID
 		if reused {
@@ -98,7 +98,7 @@ func (in *Intake) admit(v *buffer.View, row *driver.Row) (ok, again bool) {
 }
 
 // route returns the topic of a row, or nil if the row must stay in the table.
-func (in *Intake) route(row *driver.Row) *destinations.Topic {
+func (in *Intake) route(row *storeapi.Row) *destinations.Topic {
 	t := in.router.Route(row)
 	if t == nil {
 		return nil

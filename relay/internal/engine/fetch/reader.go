@@ -14,7 +14,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/branches"
@@ -51,7 +51,7 @@ type Reader struct {
 
 // Events connect the reader to the rest of the engine. They are called synchronously.
 type Events interface {
-	PausesRead(paused []driver.Control)
+	PausesRead(paused []storeapi.Control)
 	ServerChanged(identity string)
 	// ScheduledRowsDue is called when a fetch has met scheduled rows that must be promoted.
 	ScheduledRowsDue()
@@ -61,7 +61,7 @@ type Events interface {
 
 // read is one query in flight, with what the relay knew when it was sent.
 type read struct {
-	query    driver.FetchQuery
+	query    storeapi.FetchQuery
 	sent     time.Time
 	version  cadence.Version
 	view     *buffer.View
@@ -120,7 +120,7 @@ func (r *Reader) Step(now time.Time) {
 	if !r.Loop.Reached(r.poller.Schedule().RestUntil(), now) {
 		return
 	}
-	q, isLook := driver.FetchQuery{Rows: rows, Bytes: bytes}, r.filter.NextIsLook(r.failing, now)
+	q, isLook := storeapi.FetchQuery{Rows: rows, Bytes: bytes}, r.filter.NextIsLook(r.failing, now)
 	switch {
 	case r.tailer.up:
 		r.stepTailing(q, isLook, now)
@@ -131,11 +131,11 @@ func (r *Reader) Step(now time.Time) {
 	}
 }
 
-func (r *Reader) beginRead(q driver.FetchQuery, excluded buffer.Exclusion, now time.Time) *read {
+func (r *Reader) beginRead(q storeapi.FetchQuery, excluded buffer.Exclusion, now time.Time) *read {
 	return &read{query: q, sent: now, version: r.poller.Schedule().Version(), view: r.buffer.Changes.BeginRead(), excluded: excluded}
 }
 
-func (r *Reader) fetch(q driver.FetchQuery, isLook bool, now time.Time) {
+func (r *Reader) fetch(q storeapi.FetchQuery, isLook bool, now time.Time) {
 	excluded := r.buffer.Exclusion()
 	q.Skip, q.Probe = excluded.IDs, excluded.Probes()
 	filtered := r.filter.Begin(&q, isLook, now)
@@ -155,7 +155,7 @@ func (r *Reader) fetch(q driver.FetchQuery, isLook bool, now time.Time) {
 	})
 }
 
-func (r *Reader) returned(rd *read, reply *driver.Fetched, err error) {
+func (r *Reader) returned(rd *read, reply *storeapi.Fetched, err error) {
 	now := time.Now()
 	r.Metrics.Fetched(now.Sub(rd.sent))
 	r.Health.Note("fetch", err)
@@ -178,7 +178,7 @@ func (r *Reader) returned(rd *read, reply *driver.Fetched, err error) {
 }
 
 // takeControls takes what a fetch says beside its rows, which may depend on it.
-func (r *Reader) takeControls(rd *read, reply *driver.Fetched, now time.Time) {
+func (r *Reader) takeControls(rd *read, reply *storeapi.Fetched, now time.Time) {
 	r.registry.Take(rd.records, reply.Paused, true)
 	r.events.PausesRead(reply.Paused)
 	if r.store.MultiSchema != nil {
@@ -188,7 +188,7 @@ func (r *Reader) takeControls(rd *read, reply *driver.Fetched, now time.Time) {
 }
 
 // takeReply takes the rows and the due keys of a fetch, and sets the time of the next.
-func (r *Reader) takeReply(rd *read, reply *driver.Fetched, now time.Time) {
+func (r *Reader) takeReply(rd *read, reply *storeapi.Fetched, now time.Time) {
 	isPass := rd.filtered.IsPass()
 	rd.filtered.Trim(reply, now)
 	if !isPass { // its time says nothing about the need for floors
@@ -217,7 +217,7 @@ func (r *Reader) takeReply(rd *read, reply *driver.Fetched, now time.Time) {
 
 // hidNothing reports whether a fetch has left out only buffered and skipped rows. If ids were
 // reused, the waiting rows are dropped, and fetches count again once those in flight have left.
-func (r *Reader) hidNothing(rd *read, reply *driver.Fetched) bool {
+func (r *Reader) hidNothing(rd *read, reply *storeapi.Fetched) bool {
 	complete, reused := rd.excluded.Confirm(reply.Probed)
 	if !rd.filtered.Confirm(reply.Probed) {
 		complete = false
@@ -248,7 +248,7 @@ func (r *Reader) noteDue(rd *read, hadRows bool, now time.Time) {
 }
 
 // noteEmpty records whether a fetch has shown that nothing is left, on which a Drain ends.
-func (r *Reader) noteEmpty(rd *read, reply *driver.Fetched, hadRows bool) {
+func (r *Reader) noteEmpty(rd *read, reply *storeapi.Fetched, hadRows bool) {
 	moreToCome := reply.More || reply.Scheduled || len(reply.Due) > 0
 	conclusive := !rd.query.Peek && !r.poller.Schedule().Outdated(rd.version)
 	r.empty, r.emptyAt = conclusive && !hadRows && !moreToCome, rd.version

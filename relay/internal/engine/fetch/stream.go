@@ -5,14 +5,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 )
 
 // stepTailing starts the next read while the log is tailed. [cadence.Stream] explains when that may
 // come from the stream.
-func (r *Reader) stepTailing(q driver.FetchQuery, isLook bool, now time.Time) {
+func (r *Reader) stepTailing(q storeapi.FetchQuery, isLook bool, now time.Time) {
 	stream := r.poller.Schedule().Stream()
 	r.poller.Schedule().Wake() // the log notifies, so the writers need not
 	if !r.Loop.Reached(stream.NextRead(r.failing, now), now) {
@@ -33,7 +33,7 @@ func (r *Reader) stepTailing(q driver.FetchQuery, isLook bool, now time.Time) {
 	r.fetch(q, isLook, now)
 }
 
-func (r *Reader) readStream(q driver.FetchQuery, now time.Time) {
+func (r *Reader) readStream(q storeapi.FetchQuery, now time.Time) {
 	rd, source := r.beginRead(q, r.buffer.Exclusion(), now), r.tailer.source
 	rd.records = r.registry.Check().BeginStream()
 	r.Loop.Query(eventloop.FetchTimeout, func(ctx context.Context) func() {
@@ -54,7 +54,7 @@ func (r *Reader) readStream(q driver.FetchQuery, now time.Time) {
 	})
 }
 
-func (r *Reader) streamed(rd *read, t *driver.Tailed) {
+func (r *Reader) streamed(rd *read, t *storeapi.Tailed) {
 	hasControls := !t.Now.IsZero()
 	r.registry.Take(rd.records, t.Paused, hasControls)
 	now := time.Now()
@@ -64,7 +64,7 @@ func (r *Reader) streamed(rd *read, t *driver.Tailed) {
 	if slices.ContainsFunc(t.Rows, rd.excluded.ReusedBy) || slices.ContainsFunc(t.Closed, rd.excluded.ReusedBy) {
 		t.Rows, t.Closed, t.Gap = nil, nil, true
 	}
-	leftOut := func(row driver.Row) bool { // as by a fetch
+	leftOut := func(row storeapi.Row) bool { // as by a fetch
 		_, paused := slices.BinarySearch(rd.query.Without, row.Topic)
 		return paused || rd.excluded.Find(row.ID) != nil
 	}

@@ -1,5 +1,5 @@
 // Package heldkeys keeps a key in order when one of its events must wait. It owns the relay's work on
-// keys that have held rows. The [driver.Store] calls such a key closed.
+// keys that have held rows. The [storeapi.Store] calls such a key closed.
 //
 // When an event must wait, one settlement marks its row as held, and marks the buffered later
 // rows of its key as HeldBehind. From that commit on, every relay's fetches leave the key out,
@@ -36,6 +36,7 @@ package heldkeys
 import (
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/branches"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -49,7 +50,7 @@ import (
 // HeldKeys is this relay's work on keys that have held rows.
 type HeldKeys struct {
 	*env.Env
-	store    driver.Store
+	store    storeapi.Store
 	lease    *membership.Lease
 	router   *destinations.Router
 	throttle *destinations.Throttle
@@ -58,20 +59,20 @@ type HeldKeys struct {
 	settler  *settle.Settler
 	check    *branches.ReadCheck
 
-	keys     map[driver.Key]*heldKey
+	keys     map[storeapi.Key]*heldKey
 	toRead   []*heldKey
 	later    []laterRead
 	reading  bool
 	lost     driver.Lanes // not ours at some time since the read in flight was sent
 	unlocked int          // [buffer.Locked.Ended] at that time
-	cursor   driver.Key   // of the key scan
+	cursor   storeapi.Key // of the key scan
 	yielded  time.Time    // see YieldToFetch
 }
 
 // heldKey exists while this relay works on a key, and not while the key only waits in the
 // store. While it exists, no fetched row of the key is sent.
 type heldKey struct {
-	driver.Key
+	storeapi.Key
 	pending  int // settlements that decide about its rows and have not committed
 	items    int // its rows in the buffer
 	reading  bool
@@ -93,23 +94,25 @@ func (k *heldKey) count(it *buffer.Item) {
 }
 
 // New returns the held keys of one run.
-func New(store driver.Store, lease *membership.Lease, router *destinations.Router, throttle *destinations.Throttle,
+func New(store storeapi.Store, lease *membership.Lease, router *destinations.Router, throttle *destinations.Throttle,
 	b *buffer.Buffer, poller *poll.Poller, settler *settle.Settler, check *branches.ReadCheck,
 ) *HeldKeys {
 	return &HeldKeys{
 		Env: lease.Env, store: store, lease: lease, router: router, throttle: throttle,
-		buffer: b, poller: poller, settler: settler, check: check, keys: map[driver.Key]*heldKey{},
+		buffer: b, poller: poller, settler: settler, check: check, keys: map[storeapi.Key]*heldKey{},
 	}
 }
 
 // Reset forgets all keys, after a change of the server.
 func (h *HeldKeys) Reset() {
-	h.keys, h.toRead, h.later = map[driver.Key]*heldKey{}, nil, nil
-	h.reading, h.cursor = false, driver.Key{}
+	h.keys, h.toRead, h.later = map[storeapi.Key]*heldKey{}, nil, nil
+	h.reading, h.cursor = false, storeapi.Key{}
 }
 
 // Has reports whether fetched rows of a key must wait.
-func (h *HeldKeys) Has(k driver.Key) bool { return len(h.keys) > 0 && k.Key != "" && h.keys[k] != nil }
+func (h *HeldKeys) Has(k storeapi.Key) bool {
+	return len(h.keys) > 0 && k.Key != "" && h.keys[k] != nil
+}
 
 // Any reports whether the relay works on some key.
 func (h *HeldKeys) Any() bool { return len(h.keys) > 0 }
@@ -138,7 +141,7 @@ func (h *HeldKeys) Step(now time.Time) {
 	}
 }
 
-func (h *HeldKeys) get(key driver.Key) *heldKey {
+func (h *HeldKeys) get(key storeapi.Key) *heldKey {
 	if k := h.keys[key]; k != nil {
 		return k
 	}

@@ -4,14 +4,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 )
 
 // decide keeps a key held until a settlement commits. The settler must then call committed.
-func (h *HeldKeys) decide(key driver.Key) (k *heldKey, committed func()) {
+func (h *HeldKeys) decide(key storeapi.Key) (k *heldKey, committed func()) {
 	k = h.get(key)
 	k.pending++
 	return k, func() {
@@ -23,7 +23,7 @@ func (h *HeldKeys) decide(key driver.Key) (k *heldKey, committed func()) {
 }
 
 // Hold marks the first of some rows of one key with m, and all later buffered rows as behind it.
-func (h *HeldKeys) Hold(rows []*buffer.Item, m driver.Mark) {
+func (h *HeldKeys) Hold(rows []*buffer.Item, m storeapi.Mark) {
 	head, rest, q := rows[0], rows[1:], rows[0].Queue
 	if q.Key.Key == "" { // it holds back no other row
 		h.settler.Mark(head, m, nil)
@@ -41,8 +41,8 @@ func (h *HeldKeys) Hold(rows []*buffer.Item, m driver.Mark) {
 	}
 }
 
-func behind(it *buffer.Item) driver.Mark {
-	return driver.Mark{Ref: it.Row.Ref, Held: driver.HeldBehind, Keep: true}
+func behind(it *buffer.Item) storeapi.Mark {
+	return storeapi.Mark{Ref: it.Row.Ref, Held: storeapi.HeldBehind, Keep: true}
 }
 
 // SettleFirst writes a dead letter, or a mark that holds nothing, for the first of some rows of

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -24,7 +25,7 @@ type laterRead struct {
 }
 
 // RequestRead has a key read, if it is ours and may be sent.
-func (h *HeldKeys) RequestRead(key driver.Key) {
+func (h *HeldKeys) RequestRead(key storeapi.Key) {
 	if h.mayRead(key) {
 		k := h.get(key)
 		k.wantRead = true
@@ -32,11 +33,11 @@ func (h *HeldKeys) RequestRead(key driver.Key) {
 	}
 }
 
-func (h *HeldKeys) mayRead(key driver.Key) bool {
+func (h *HeldKeys) mayRead(key storeapi.Key) bool {
 	if h.buffer.Locked.HasKey(key) {
 		return false
 	}
-	ours := key.Key == "" || h.lease.OwnsRow(&driver.Row{Key: key})
+	ours := key.Key == "" || h.lease.OwnsRow(&storeapi.Row{Key: key})
 	return ours && !h.Loop.Stopping() && !h.router.Unread(h.router.Topic(key.Topic))
 }
 
@@ -61,14 +62,14 @@ func (h *HeldKeys) stepRead() {
 
 // read sends the query for the first n keys of toRead.
 func (h *HeldKeys) read(n, rows int) {
-	held, keys := slices.Clone(h.toRead[:n]), make([]driver.Key, n)
+	held, keys := slices.Clone(h.toRead[:n]), make([]storeapi.Key, n)
 	h.toRead = slices.Delete(h.toRead, 0, n)
 	for i, k := range held {
 		k.queued, k.reading, keys[i] = false, true, k.Key
 	}
 	h.reading, h.lost, h.unlocked = true, driver.Lanes{}, h.buffer.Locked.Ended()
 	if ours := h.lease.LanesToFetch(); ours != nil { // the others may be ours by the time of the reply
-		h.lost = driver.AllLanes.Minus(*ours)
+		h.lost = storeapi.AllLanes.Minus(*ours)
 	}
 	h.Loop.Query(eventloop.FetchTimeout, func(ctx context.Context) func() {
 		reads, err := h.store.ReadKeys(ctx, keys, rows/n)
@@ -83,7 +84,7 @@ func (h *HeldKeys) read(n, rows int) {
 }
 
 // takeAll ends a read. The keys for which it has no result are read again later.
-func (h *HeldKeys) takeAll(held []*heldKey, reads []driver.KeyRead) {
+func (h *HeldKeys) takeAll(held []*heldKey, reads []storeapi.KeyRead) {
 	h.reading = false
 	if h.unlocked != h.buffer.Locked.Ended() {
 		reads = nil
@@ -99,14 +100,14 @@ func (h *HeldKeys) takeAll(held []*heldKey, reads []driver.KeyRead) {
 }
 
 // take puts the rows that were read of one key into the buffer.
-func (h *HeldKeys) take(k *heldKey, r *driver.KeyRead) {
+func (h *HeldKeys) take(k *heldKey, r *storeapi.KeyRead) {
 	defer h.advance(k)
 	if !h.mayRead(k.Key) {
 		return
 	}
 	keyed := k.Key.Key != ""
 	// The rows may be stale: another relay had the lane, or a mark has not committed.
-	if keyed && h.lost.Has(driver.LaneOf(k.Key.Key, [16]byte{})) || k.pending > 0 {
+	if keyed && h.lost.Has(storeapi.LaneOf(k.Key.Key, [16]byte{})) || k.pending > 0 {
 		k.wantRead = true
 		return
 	}
@@ -120,7 +121,7 @@ func (h *HeldKeys) take(k *heldKey, r *driver.KeyRead) {
 			more = true
 			break
 		}
-		if keyed || h.lease.OwnsRow(row) && !h.lost.Has(driver.LaneOf("", row.EventID)) {
+		if keyed || h.lease.OwnsRow(row) && !h.lost.Has(storeapi.LaneOf("", row.EventID)) {
 			it := new(buffer.NewItem(row, false))
 			k.count(it)
 			h.buffer.Add(it, t, true)
@@ -175,7 +176,7 @@ func (h *HeldKeys) stepScan(now time.Time) {
 				h.RequestRead(k)
 			}
 			h.cursor = next
-			scan.Returned(next != driver.Key{}, now, time.Now())
+			scan.Returned(next != storeapi.Key{}, now, time.Now())
 		}
 	})
 }

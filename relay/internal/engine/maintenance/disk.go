@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 // DiskGauge owns the last measurement of the tables. It is safe for concurrent use, and outlives a run.
 type DiskGauge struct {
 	log    *slog.Logger
-	store  driver.Sizer
+	store  storeapi.Sizer
 	budget int64
 
 	bytes    atomic.Int64
@@ -27,7 +27,7 @@ type DiskGauge struct {
 }
 
 // NewDiskGauge returns a gauge that measures only if budget is positive. Only then does it need a store.
-func NewDiskGauge(log *slog.Logger, store driver.Sizer, budget int64) *DiskGauge {
+func NewDiskGauge(log *slog.Logger, store storeapi.Sizer, budget int64) *DiskGauge {
 	return &DiskGauge{log: log, store: store, budget: budget}
 }
 

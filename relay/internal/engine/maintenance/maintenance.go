@@ -9,7 +9,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
@@ -20,7 +21,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
 	"github.com/postrider/postrider/relay/internal/engine/poll"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // Maintenance is the background work of one run.
@@ -87,8 +87,8 @@ func (m *Maintenance) Step(now time.Time) {
 	case m.promote && m.Loop.Reached(m.nextPromotion, now):
 		m.promote = false
 		m.run(otherTask, func(ctx context.Context) (func(), error) {
-			holders := &ability.Holders{}
-			n, err := m.store.Promote(ability.WithHolders(ctx, holders), promoteRows)
+			holders := &storeapi.Holders{}
+			n, err := m.store.Promote(storeapi.WithHolders(ctx, holders), promoteRows)
 			return func() {
 				m.holders, m.promotedAt = holders.All(), time.Now()
 				m.poller.ReadAgain(cadence.RowsAdded)

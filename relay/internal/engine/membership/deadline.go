@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/errclass"
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 // leaseDeadline cancels the publishes in flight when the lease expires. A publish may therefore take

@@ -6,9 +6,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/errclass"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // orphanLanes owns what is known about lanes that are free but cannot be claimed. Their rows were
@@ -30,7 +31,7 @@ type orphanLanes struct {
 func (v *orphanLanes) pending() bool { return v.lanes != driver.Lanes{} && v.err == nil }
 
 // restoreLanes runs before a claim, outside the loop.
-func restoreLanes(ctx context.Context, restorer driver.LaneRestorer) error {
+func restoreLanes(ctx context.Context, restorer storeapi.LaneRestorer) error {
 	if restorer == nil {
 		return nil
 	}

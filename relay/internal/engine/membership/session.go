@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/liveness"
 )
 
-// sessionWatch owns the calls of an [driver.Attender]: before each renewal, and often in between while
+// sessionWatch owns the calls of an [storeapi.Attender]: before each renewal, and often in between while
 // the outbox has other relays. Each call restores this relay's own attendance and checks theirs.
 //
 // A broken connection ends the attendance of a live relay too. If its connections break again and
@@ -28,7 +29,7 @@ import (
 type sessionWatch struct {
 	*env.Env
 	lease    time.Duration
-	attender driver.Attender // nil if the store is none
+	attender storeapi.Attender // nil if the store is none
 	detector *liveness.Detector
 
 	next     time.Time
@@ -45,7 +46,7 @@ const (
 	attendTimeout = 2 * time.Second
 )
 
-func newSessionWatch(e *env.Env, cfg Settings, attender driver.Attender, d *liveness.Detector) *sessionWatch {
+func newSessionWatch(e *env.Env, cfg Settings, attender storeapi.Attender, d *liveness.Detector) *sessionWatch {
 	if cfg.competes() {
 		attender = nil
 	}

@@ -4,10 +4,11 @@ import (
 	"context"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // # Lanes on a full disk
@@ -61,7 +62,7 @@ func (m *Membership) borrow(refusal error) {
 			case vacated:
 				m.spareElsewhere, m.spareLeftUntil = false, time.Now().Add(m.cfg.Lease)
 			case held:
-				m.err, m.borrowed, m.spareGoodUntil = nil, driver.AllLanes, sent.Add(m.cfg.Lease)
+				m.err, m.borrowed, m.spareGoodUntil = nil, storeapi.AllLanes, sent.Add(m.cfg.Lease)
 				m.extend(sent)
 				m.takeLanes(members)
 			case unconfirmed:

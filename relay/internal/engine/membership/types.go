@@ -4,8 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // HandlerOf returns the host of another relay of the same application whose table has a handler for
@@ -56,7 +57,7 @@ func (r *roll) renewed(members []driver.Member) {
 // KnowsRelaysOf reports whether this relay has heard of all relays that ran when a row was written.
 // If not, it renews its lease soon. An instance that has just started can write a new type of event
 // long before the next regular renewal. read is when the row was fetched.
-func (l *Lease) KnowsRelaysOf(row *driver.Row, read time.Time) bool {
+func (l *Lease) KnowsRelaysOf(row *storeapi.Row, read time.Time) bool {
 	if l.leaser == nil || l.roll.complete.After(read) {
 		return true
 	}

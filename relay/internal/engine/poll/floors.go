@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/cadence"
@@ -30,15 +31,15 @@ import (
 // Floors are asked for only while the database is slow over fetches without them, and say
 // nothing of lanes that are gained later.
 type Floors struct {
-	known   map[string]driver.RowID
-	high    driver.RowID // everything up to it is decided
+	known   map[string]storeapi.RowID
+	high    storeapi.RowID // everything up to it is decided
 	inUse   bool
-	seen    driver.RowID  // the highest id fetched
-	streak  int           // the weight of the fetches without floors that were slow, one after the other
-	fastest time.Duration // of all fetches
-	floored time.Duration // the fastest fetch with the last floors
-	rows    int           // fetched since floors were last asked for
-	busyAsk time.Time     // replaces nextAsk after busyRows
+	seen    storeapi.RowID // the highest id fetched
+	streak  int            // the weight of the fetches without floors that were slow, one after the other
+	fastest time.Duration  // of all fetches
+	floored time.Duration  // the fastest fetch with the last floors
+	rows    int            // fetched since floors were last asked for
+	busyAsk time.Time      // replaces nextAsk after busyRows
 	slow    bool
 	nextAsk time.Time
 	rescan  time.Time // from when on they are computed from scratch
@@ -73,7 +74,7 @@ const (
 )
 
 // Apply sets a query's floors where there are some.
-func (f *Floors) Apply(q *driver.FetchQuery, now time.Time) {
+func (f *Floors) Apply(q *storeapi.FetchQuery, now time.Time) {
 	if f.inUse && (now.After(f.expire) || now.Sub(f.proven) > firstLife) {
 		f.inUse, f.slow, f.nextAsk = false, false, time.Time{}
 	}
@@ -84,7 +85,7 @@ func (f *Floors) Apply(q *driver.FetchQuery, now time.Time) {
 
 // learn notes the highest id and whether a fetch without floors was slow for
 // what it brought. took is the time without the network.
-func (f *Floors) learn(q *driver.FetchQuery, r *driver.Fetched, took time.Duration) {
+func (f *Floors) learn(q *storeapi.FetchQuery, r *storeapi.Fetched, took time.Duration) {
 	for i := range r.Rows {
 		if id := r.Rows[i].ID; adapter.CompareIDs(f.seen, id) < 0 {
 			f.seen = id
@@ -119,7 +120,7 @@ func (f *Floors) slowAbove() time.Duration {
 
 // Gained drops the floors: there may be rows of the new lanes below them.
 func (f *Floors) Gained() {
-	f.known, f.high, f.inUse, f.nextAsk = nil, driver.RowID{}, false, time.Time{}
+	f.known, f.high, f.inUse, f.nextAsk = nil, storeapi.RowID{}, false, time.Time{}
 	f.lanes++
 }
 
@@ -137,15 +138,15 @@ func (f *Floors) NextRequest() (at time.Time, wanted bool) { return f.nextAsk, f
 
 // Request returns the query for new floors, and the function that takes its result. The relays of
 // an outbox share the time for these queries.
-func (f *Floors) Request(lanes *driver.Lanes, relays int, now time.Time) (driver.FloorQuery, func(lowest map[string]driver.RowID, upTo driver.RowID)) {
+func (f *Floors) Request(lanes *driver.Lanes, relays int, now time.Time) (storeapi.FloorQuery, func(lowest map[string]storeapi.RowID, upTo storeapi.RowID)) {
 	f.nextAsk, f.busyAsk, f.rows = now.Add(floorEvery), now.Add(floorEvery), 0
 	gained := f.lanes
-	q := driver.FloorQuery{Seen: f.seen, Lanes: lanes}
+	q := storeapi.FloorQuery{Seen: f.seen, Lanes: lanes}
 	if f.inUse && now.Before(f.rescan) {
 		q.Floors, q.High = f.known, f.high
 	}
-	return q, func(lowest map[string]driver.RowID, upTo driver.RowID) {
-		if upTo == (driver.RowID{}) || f.lanes != gained {
+	return q, func(lowest map[string]storeapi.RowID, upTo storeapi.RowID) {
+		if upTo == (storeapi.RowID{}) || f.lanes != gained {
 			return
 		}
 		f.proven = time.Now()

@@ -6,17 +6,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/env"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // Listener owns the connection for wake-up notifications, and their arming.
 //
-// A notification costs the writer time, so a [driver.Waker] sends one only while it is armed. An
+// A notification costs the writer time, so a [storeapi.Waker] sends one only while it is armed. An
 // empty fetch arms it, and the pump then sleeps until a notification, the poll interval or
 // the next due row. During the sleep the listener extends the arming. The arming of a killed
 // relay expires by itself.
@@ -24,7 +23,7 @@ import (
 // The connection exists only while it is of use: not on a standby, and not beside the log.
 type Listener struct {
 	*env.Env
-	waker    driver.Waker // nil if the store is none
+	waker    storeapi.Waker // nil if the store is none
 	schedule *cadence.Schedule
 	signal   chan struct{}
 
@@ -113,7 +112,7 @@ func (l *Listener) stayConnected(ctx context.Context) {
 }
 
 func (l *Listener) disconnected(err error) {
-	if l.err == nil && err != nil && !errors.Is(err, ability.ErrPollingOnly) {
+	if l.err == nil && err != nil && !errors.Is(err, storeapi.ErrPollingOnly) {
 		l.Log.Warn("no wake-up: polling", "error", err, errclass.HintAttr(errclass.HintOf(err)))
 	}
 	l.listening, l.err = false, err

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/env"
@@ -20,7 +20,7 @@ import (
 // network, whose delay is no load on the database.
 type Poller struct {
 	*env.Env
-	pinger   driver.Pinger // nil if the store is none
+	pinger   storeapi.Pinger // nil if the store is none
 	schedule *cadence.Schedule
 	listener *Listener
 	floors   Floors
@@ -58,7 +58,7 @@ func (p *Poller) Floors() *Floors { return &p.floors }
 func (p *Poller) Due(now time.Time) bool { return p.Loop.Reached(p.schedule.NextFetch(now), now) }
 
 // BeginFetch completes the query of a fetch that is about to be sent.
-func (p *Poller) BeginFetch(q *driver.FetchQuery, now time.Time) {
+func (p *Poller) BeginFetch(q *storeapi.FetchQuery, now time.Time) {
 	p.schedule.BeginFetch(q, p.listener.listening, now)
 	p.floors.Apply(q, now)
 }
@@ -74,7 +74,7 @@ func (p *Poller) Fetched(r cadence.Result, now time.Time) {
 
 // LearnFloors tells the floors how long the database has worked on a fetch. If the store does not say,
 // it subtracts the network's time, which it measures once a fetch is slow enough for that to matter.
-func (p *Poller) LearnFloors(q *driver.FetchQuery, f *driver.Fetched, sent, now time.Time) {
+func (p *Poller) LearnFloors(q *storeapi.FetchQuery, f *storeapi.Fetched, sent, now time.Time) {
 	if f.Took > 0 {
 		p.floors.learn(q, f, f.Took)
 		return

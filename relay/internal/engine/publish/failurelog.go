@@ -3,9 +3,9 @@ package publish
 import (
 	"time"
 
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/env"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // failureLog tells how to end the wait of a failed event, which can last a day or have no limit.

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/env"
-	"github.com/postrider/postrider/relay/internal/errclass"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // overdueLog names the events whose handler exceeds its timeout, each at most once a minute.

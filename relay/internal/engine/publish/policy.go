@@ -6,8 +6,10 @@ import (
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/waitnote"
-	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -16,9 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/readiness"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/engine/storeconn"
-	"github.com/postrider/postrider/relay/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/judge"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // Policy turns the broker's results into outcomes, for both claim modes. It tells the breaker
@@ -189,7 +189,7 @@ func (p *Policy) decide(b *Batch, it *buffer.Item, err error, moreProbes bool) (
 		err = errclass.Rejected(errclass.Hint(err, "the destination accepts other events, so this one is at fault"))
 	}
 	v := p.count(it, err)
-	if v.Mark.Held == driver.HeldRetry {
+	if v.Mark.Held == storeapi.HeldRetry {
 		it.Dest.Judge.Expect(it.EventRef(), time.Now().Add(v.Mark.After))
 	} else {
 		it.Dest.Judge.Forget(it.EventRef())
@@ -207,7 +207,7 @@ func followsSchedule(it *buffer.Item, err error) bool {
 func (p *Policy) schedule(it *buffer.Item, err error) buffer.Verdict {
 	it.Dest.Judge.Forget(it.EventRef())
 	v := p.count(it, errclass.Rejected(err))
-	if v.Mark.Held == driver.HeldRetry {
+	if v.Mark.Held == storeapi.HeldRetry {
 		return v.HeldFor(p.BeforeExpiry(it, max(v.Mark.After, errclass.RetryDelay(err))))
 	}
 	return v
@@ -223,9 +223,9 @@ func WorthNoting(it *buffer.Item, err error) bool {
 // have run out or the refusal is permanent.
 func (p *Policy) count(it *buffer.Item, err error) buffer.Verdict {
 	row, rt := &it.Row, it.Queue.Topic.Route
-	m := driver.Mark{Ref: row.Ref, Attempts: backoff.Saturated(row.Attempts), Error: errclass.CauseOf(err)}
+	m := storeapi.Mark{Ref: row.Ref, Attempts: backoff.Saturated(row.Attempts), Error: errclass.CauseOf(err)}
 	if !errclass.IsPermanent(err) && !rt.Policy.IsLast(m.Attempts) {
-		m.Held, m.After = driver.HeldRetry, p.BeforeExpiry(it, routing.RetryWait(rt.Retry, m.Attempts))
+		m.Held, m.After = storeapi.HeldRetry, p.BeforeExpiry(it, routing.RetryWait(rt.Retry, m.Attempts))
 		if m.Attempts == 1 && !destination.IsCustomerError(err) {
 			p.failures.first(it, m.Error)
 		}
@@ -238,10 +238,10 @@ func (p *Policy) count(it *buffer.Item, err error) buffer.Verdict {
 			p.Metrics.Unsendable.Add(1)
 		}
 		p.Log.Warn("dead letter", attrs...)
-		return buffer.Verdict{Death: &driver.Death{Ref: row.Ref, Attempts: m.Attempts, Class: string(errclass.ClassOf(err)), Cause: m.Error}}
+		return buffer.Verdict{Death: &storeapi.Death{Ref: row.Ref, Attempts: m.Attempts, Class: string(errclass.ClassOf(err)), Cause: m.Error}}
 	}
 	p.Log.Warn("key blocked", append(attrs, "hint", it.RetryOrSkip())...)
-	m.Held = driver.HeldBlocked
+	m.Held = storeapi.HeldBlocked
 	return buffer.Verdict{Mark: m}
 }
 

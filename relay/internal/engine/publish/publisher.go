@@ -10,6 +10,8 @@ import (
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -17,7 +19,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/resend"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/engine/storeconn"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // Publisher turns the rows of a batch into events and hands them to the broker. It has no state, so
@@ -87,7 +88,7 @@ func (p *Publisher) Publish(ctx context.Context, b *Batch, queueing time.Duratio
 		return make([]error, len(b.Items)), false
 	}
 	if b.probe {
-		ctx = adapter.WithProbe(ctx)
+		ctx = ability.WithProbe(ctx)
 	}
 	timeout := p.TimeoutOf(b)
 	used := b.Items[0].Row.Attempts
@@ -96,7 +97,7 @@ func (p *Publisher) Publish(ctx context.Context, b *Batch, queueing time.Duratio
 		ctx = destination.WithLeastTimeout(ctx, p.cfg.Timeout)
 	}
 	if b.Outlet.PerEvent() {
-		ctx, timeout = adapter.WithRequestTimeout(ctx, timeout), timeout+max(queueing, 0)
+		ctx, timeout = ability.WithRequestTimeout(ctx, timeout), timeout+max(queueing, 0)
 		ctx = ability.WithAttempt(ctx, ability.Attempt{Used: used, Last: lastAttempt, Drain: p.drains})
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -113,7 +114,7 @@ func (p *Publisher) Publish(ctx context.Context, b *Batch, queueing time.Duratio
 func (p *Publisher) publish(ctx context.Context, b *Batch) []error {
 	errs := make([]error, len(b.Items))
 	// These three have an entry for each event that is sent.
-	events, rows, at := make([]driver.Event, 0, len(b.Items)), make([]*driver.Row, 0, len(b.Items)), make([]int, 0, len(b.Items))
+	events, rows, at := make([]driver.Event, 0, len(b.Items)), make([]*storeapi.Row, 0, len(b.Items)), make([]int, 0, len(b.Items))
 	var broken map[*buffer.Queue]error // what the later events of a key report
 	for i, it := range b.Items {
 		errs[i] = broken[it.Queue]
@@ -157,7 +158,7 @@ func Failed(result error) bool {
 
 // Event makes what the broker is given of one item of a prepared batch. It also returns the row with
 // the payload that is sent.
-func (p *Publisher) Event(ctx context.Context, b *Batch, it *buffer.Item) (e driver.Event, row *driver.Row, err error) {
+func (p *Publisher) Event(ctx context.Context, b *Batch, it *buffer.Item) (e driver.Event, row *storeapi.Row, err error) {
 	t, row := it.Queue.Topic, &it.Row
 	if b.resolution != nil {
 		b.resolution.ask(ctx)

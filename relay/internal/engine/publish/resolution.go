@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // Resolution gets the payloads that are made when an event is published.
@@ -33,8 +33,8 @@ import (
 // memory is set aside for them: an eighth of the budget for each call. Should it not
 // do, the events at the end of the call are left for the next one.
 type Resolution struct {
-	store  driver.Resolver
-	prober driver.Prober // nil if the ids need no check
+	store  storeapi.Resolver
+	prober storeapi.Prober // nil if the ids need no check
 	route  *routing.Route
 	server string // the identity of the server that the ids are from; then of the one that answered
 	room   int64
@@ -43,7 +43,7 @@ type Resolution struct {
 	asked    sync.Once
 	done     chan struct{}
 	err      error
-	at       map[driver.RowID]int
+	at       map[storeapi.RowID]int
 	payloads [][]byte
 	answered []bool
 	fits     int // the payloads from here on were let go
@@ -68,8 +68,8 @@ func (r *Resolution) query(ctx context.Context) {
 	defer close(r.done)
 	r.fits = len(r.items)
 	r.payloads, r.answered = make([][]byte, r.fits), make([]bool, r.fits)
-	r.at = make(map[driver.RowID]int, r.fits)
-	ids := make([]driver.RowID, r.fits)
+	r.at = make(map[storeapi.RowID]int, r.fits)
+	ids := make([]storeapi.RowID, r.fits)
 	for i, it := range r.items {
 		ids[i], r.at[it.Row.ID] = it.Row.ID, i
 	}
@@ -91,7 +91,7 @@ func (r *Resolution) query(ctx context.Context) {
 // checkIDs ends the batch before the first event that no longer has its id, because the payload
 // may be that of another event. A later fetch brings the rest again. The check costs one more
 // round trip.
-func (r *Resolution) checkIDs(ctx context.Context, ids []driver.RowID) error {
+func (r *Resolution) checkIDs(ctx context.Context, ids []storeapi.RowID) error {
 	probed, err := r.prober.Probe(ctx, ids)
 	for i, it := range r.items[:r.fits] {
 		if ref, ok := probed[it.Row.ID]; ok && r.answered[i] && !adapter.SameEvent(it.Row.Ref, ref) {
@@ -105,7 +105,7 @@ func (r *Resolution) checkIDs(ctx context.Context, ids []driver.RowID) error {
 // add takes a row of the result. The payloads of the first events are kept before
 // those of later ones, in whatever order they come: each call sends something, and
 // no event passes an earlier one of its key.
-func (r *Resolution) add(id driver.RowID, payload []byte) error {
+func (r *Resolution) add(id storeapi.RowID, payload []byte) error {
 	i, ok := r.at[id]
 	switch {
 	case !ok:
@@ -129,7 +129,7 @@ func (r *Resolution) add(id driver.RowID, payload []byte) error {
 }
 
 // row returns an item's row with its payload.
-func (r *Resolution) row(it *buffer.Item) (*driver.Row, error) {
+func (r *Resolution) row(it *buffer.Item) (*storeapi.Row, error) {
 	i := r.at[it.Row.ID]
 	switch {
 	case r.err != nil:

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
 	"github.com/postrider/postrider/relay/internal/lanes"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // reach compares what this relay reaches with what the other relays of its outbox do. A

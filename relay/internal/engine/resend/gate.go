@@ -8,10 +8,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/backoff"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // gate lets batches through to a [driver.Locator] only within a span that is on record, and only to that
@@ -22,11 +24,11 @@ type gate struct {
 	mu       sync.Mutex
 	permit   permit
 	demand   demand
-	refused  map[driver.Key]error // keys of which the server refuses an earlier event
-	passed   bool                 // a batch has passed since the gate was last drained
-	draining bool                 // the resender waits for all batches to return, so none may wait here
-	err      error                // of the last round
-	changed  chan struct{}        // closed when a round has news for the batches that wait
+	refused  map[storeapi.Key]error // keys of which the server refuses an earlier event
+	passed   bool                   // a batch has passed since the gate was last drained
+	draining bool                   // the resender waits for all batches to return, so none may wait here
+	err      error                  // of the last round
+	changed  chan struct{}          // closed when a round has news for the batches that wait
 }
 
 // permit is a span as the gate applies it. The zero value admits nothing.
@@ -51,12 +53,12 @@ func newGate() *gate {
 }
 
 // publish sends the events of some items, or says why they must wait. lowest is their lowest position.
-func (g *gate) publish(ctx context.Context, b driver.Broker, events []driver.Event, keys []driver.Key, lowest int64) []error {
+func (g *gate) publish(ctx context.Context, b driver.Broker, events []driver.Event, keys []storeapi.Key, lowest int64) []error {
 	p, err := g.await(ctx, keys, lowest)
 	if err != nil {
 		return errclass.SameResult(err, len(events))
 	}
-	errs := adapter.Publish(adapter.WithSite(ctx, p.site), b, events)
+	errs := adapter.Publish(ability.WithSite(ctx, p.site), b, events)
 	for i, err := range errs {
 		if errors.Is(err, driver.ErrOtherSite) {
 			g.miss(p)
@@ -72,7 +74,7 @@ func (g *gate) publish(ctx context.Context, b driver.Broker, events []driver.Eve
 const drainPause = 100 * time.Millisecond
 
 // await leaves a request its whole timeout, as a [driver.Queuer] does.
-func (g *gate) await(ctx context.Context, keys []driver.Key, lowest int64) (permit, error) {
+func (g *gate) await(ctx context.Context, keys []storeapi.Key, lowest int64) (permit, error) {
 	var late <-chan time.Time
 	for waited := false; ; waited = true {
 		p, changed, err := g.ask(keys, lowest, waited)
@@ -85,7 +87,7 @@ func (g *gate) await(ctx context.Context, keys []driver.Key, lowest int64) (perm
 		if late == nil {
 			deadline, _ := ctx.Deadline() // a batch always has one
 			wait := time.Until(deadline) / 2
-			if timeout := adapter.RequestTimeout(ctx); timeout > 0 {
+			if timeout := ability.RequestTimeout(ctx); timeout > 0 {
 				wait = max(time.Until(deadline)-timeout, timeout/50)
 			}
 			late = time.After(wait)
@@ -101,7 +103,7 @@ func (g *gate) await(ctx context.Context, keys []driver.Key, lowest int64) (perm
 }
 
 // ask returns a permit, an error, or a channel to wait for.
-func (g *gate) ask(keys []driver.Key, lowest int64, waited bool) (permit, <-chan struct{}, error) {
+func (g *gate) ask(keys []storeapi.Key, lowest int64, waited bool) (permit, <-chan struct{}, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.demand.used {
@@ -109,7 +111,7 @@ func (g *gate) ask(keys []driver.Key, lowest int64, waited bool) (permit, <-chan
 	}
 	g.demand.lowest = min(g.demand.lowest, lowest)
 	if time.Now().Before(g.permit.until) && lowest >= g.permit.lowest {
-		if i := slices.IndexFunc(keys, func(k driver.Key) bool { return g.refused[k] != nil }); i >= 0 {
+		if i := slices.IndexFunc(keys, func(k storeapi.Key) bool { return g.refused[k] != nil }); i >= 0 {
 			return permit{}, nil, g.refused[keys[i]]
 		}
 		g.passed = true
@@ -203,7 +205,7 @@ func (g *gate) announce(err error) {
 	g.err, g.changed = err, make(chan struct{})
 }
 
-func (g *gate) refuse(keys map[driver.Key]error) {
+func (g *gate) refuse(keys map[storeapi.Key]error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.refused = keys

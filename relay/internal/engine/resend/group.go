@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/env"
@@ -21,7 +22,7 @@ import (
 type Group struct {
 	*env.Env
 	cfg      Settings
-	archiver driver.Archiver // nil if the store is none
+	archiver storeapi.Archiver // nil if the store is none
 	plans    *routing.Plans
 	balancer *membership.Balancer
 	events   Events
@@ -49,7 +50,7 @@ type Events interface {
 }
 
 // New returns a group that has not started.
-func New(cfg Settings, archiver driver.Archiver, plans *routing.Plans, balancer *membership.Balancer, events Events) *Group {
+func New(cfg Settings, archiver storeapi.Archiver, plans *routing.Plans, balancer *membership.Balancer, events Events) *Group {
 	return &Group{Env: balancer.Env, cfg: cfg, archiver: archiver, plans: plans, balancer: balancer, events: events}
 }
 
@@ -100,7 +101,7 @@ func (g *Group) of(rt *routing.Route) *resender {
 	if r := g.all[name]; r != nil {
 		return r
 	}
-	var archive driver.Archive = noArchive{}
+	var archive storeapi.Archive = noArchive{}
 	if g.archiver != nil {
 		archive = g.archiver.Archive()
 	}
@@ -122,12 +123,12 @@ func (g *Group) Gain() {
 }
 
 // Publish hands events to the broker of their route. rows are those from which they were made.
-func (g *Group) Publish(ctx context.Context, rt *routing.Route, b driver.Broker, rows []*driver.Row, events []driver.Event) []error {
+func (g *Group) Publish(ctx context.Context, rt *routing.Route, b driver.Broker, rows []*storeapi.Row, events []driver.Event) []error {
 	r := g.of(rt)
 	if r == nil {
 		return adapter.Publish(ctx, b, events)
 	}
-	keys, lowest := make([]driver.Key, len(rows)), int64(math.MaxInt64)
+	keys, lowest := make([]storeapi.Key, len(rows)), int64(math.MaxInt64)
 	for i, row := range rows {
 		keys[i], lowest = row.Key, min(lowest, r.archive.Position(row.Ref))
 	}
@@ -155,15 +156,15 @@ func (g *Group) settled(ctx context.Context, broker string) error {
 	return nil
 }
 
-// noArchive stands in for the archive of a store that is no [driver.Archiver].
+// noArchive stands in for the archive of a store that is no [storeapi.Archiver].
 type noArchive struct{}
 
 func (noArchive) Update(context.Context, string, func(string, time.Time) string) error {
 	return errors.ErrUnsupported
 }
 
-func (noArchive) Position(driver.Ref) int64 { return 0 }
+func (noArchive) Position(storeapi.Ref) int64 { return 0 }
 
-func (noArchive) Recall(context.Context, driver.RecallQuery, func(driver.Row) error) (string, error) {
+func (noArchive) Recall(context.Context, storeapi.RecallQuery, func(storeapi.Row) error) (string, error) {
 	return "this kind of store cannot read its history", nil
 }

@@ -9,12 +9,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
-	"github.com/postrider/postrider/relay/internal/errclass"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // resendRun sends delivered events once more, from the history straight to one server of a
@@ -27,23 +29,23 @@ type resendRun struct {
 
 	mu      sync.Mutex
 	sent    int
-	missing string               // why some events were left out
-	refusal error                // the first
-	refused map[driver.Key]error // the later events of these keys were not sent
+	missing string                 // why some events were left out
+	refusal error                  // the first
+	refused map[storeapi.Key]error // the later events of these keys were not sent
 }
 
 // repeatTries is how often an event is sent before an error of unknown cause ends the repetition.
 const repeatTries = 3
 
 // run gives each key to one worker, which sends its events in order.
-func (p *resendRun) run(ctx context.Context, archive driver.Archive, q driver.RecallQuery) error {
+func (p *resendRun) run(ctx context.Context, archive storeapi.Archive, q storeapi.RecallQuery) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	broker, _ := locatorOf(p.routes, p.broker).(driver.Broker)
-	queues, seed := make([]chan driver.Row, max(adapter.ConcurrencyOf(broker), 1)), maphash.MakeSeed()
+	queues, seed := make([]chan storeapi.Row, max(adapter.ConcurrencyOf(broker), 1)), maphash.MakeSeed()
 	var workers sync.WaitGroup
 	for i := range queues {
-		queues[i] = make(chan driver.Row)
+		queues[i] = make(chan storeapi.Row)
 		workers.Go(func() {
 			for row := range queues[i] {
 				if err := p.sendAll(ctx, row); err != nil {
@@ -54,7 +56,7 @@ func (p *resendRun) run(ctx context.Context, archive driver.Archive, q driver.Re
 	}
 	q.Topic = func(name string) bool { return len(p.topics(name)) > 0 }
 	var told time.Time
-	missing, err := archive.Recall(ctx, q, func(row driver.Row) error {
+	missing, err := archive.Recall(ctx, q, func(row storeapi.Row) error {
 		if p.group.Loop.IsDrain() && time.Since(told) >= time.Second {
 			told = time.Now()
 			p.group.Loop.Call(ctx, p.group.events.Resending)
@@ -90,10 +92,10 @@ func (p *resendRun) topics(name string) (all []*routing.Topic) {
 }
 
 // sendAll returns an error that is not about the event.
-func (p *resendRun) sendAll(ctx context.Context, row driver.Row) error {
+func (p *resendRun) sendAll(ctx context.Context, row storeapi.Row) error {
 	_, branch := naming.CutBranch(row.Topic)
 	for _, t := range p.topics(row.Topic) {
-		if row.LastError == driver.DroppedNote || t.Branch != branch && !t.Route.Rule.Takes(&row) {
+		if row.LastError == storeapi.DroppedNote || t.Branch != branch && !t.Route.Rule.Takes(&row) {
 			continue
 		}
 		if t.Branch != branch { // a refusal holds back the later copies of the key
@@ -106,7 +108,7 @@ func (p *resendRun) sendAll(ctx context.Context, row driver.Row) error {
 	return nil
 }
 
-func (p *resendRun) send(ctx context.Context, t *routing.Topic, row driver.Row) error {
+func (p *resendRun) send(ctx context.Context, t *routing.Topic, row storeapi.Row) error {
 	if p.skips(t, row.Key) {
 		return nil
 	}
@@ -145,7 +147,7 @@ func (p *resendRun) send(ctx context.Context, t *routing.Topic, row driver.Row) 
 }
 
 // postpone leaves a paused event, and the later ones of its key, to a later repetition.
-func (p *resendRun) postpone(key driver.Key) {
+func (p *resendRun) postpone(key storeapi.Key) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.refusal = cmp.Or(p.refusal, errRepeatPaused)
@@ -154,7 +156,7 @@ func (p *resendRun) postpone(key driver.Key) {
 	}
 }
 
-func (p *resendRun) skips(t *routing.Topic, key driver.Key) bool {
+func (p *resendRun) skips(t *routing.Topic, key storeapi.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if t.Route.Resolve != "" {
@@ -167,7 +169,7 @@ func (p *resendRun) skips(t *routing.Topic, key driver.Key) bool {
 func (p *resendRun) publish(ctx context.Context, b driver.Broker, e driver.Event) (err error) {
 	timeout := p.group.cfg.PublishTimeout
 	for tries := 0; tries < repeatTries; {
-		call, cancel := context.WithTimeout(adapter.WithRequestTimeout(adapter.WithSite(ctx, p.site), timeout), 2*timeout)
+		call, cancel := context.WithTimeout(ability.WithRequestTimeout(ability.WithSite(ctx, p.site), timeout), 2*timeout)
 		err = adapter.Publish(call, b, []driver.Event{e})[0]
 		cancel()
 		if err == nil || errclass.ClassOf(err) != errclass.ClassUnknown || ctx.Err() != nil {

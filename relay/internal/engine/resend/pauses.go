@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // Pauses makes the repetitions, which run outside the loop, obey the pauses. Only a relay that

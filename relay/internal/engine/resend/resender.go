@@ -13,11 +13,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/checkpoint"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/engine/storeconn"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // resender keeps the checkpoint of one [driver.Locator] in one outbox, and sends events again when the
@@ -39,7 +40,7 @@ type resender struct {
 	*Group
 	name    string // of the broker
 	logger  *slog.Logger
-	archive driver.Archive
+	archive storeapi.Archive
 	gate    *gate
 
 	gaps int // its share of the count in the status
@@ -288,8 +289,8 @@ func (r *resender) finishClosed(ctx context.Context, routes []*routing.Route) (e
 // repeat sends the events of some spans to the present server, and records the outcome.
 func (r *resender) repeat(ctx context.Context, routes []*routing.Route, spans []checkpoint.Span, beyond time.Duration) (sent int, err error) {
 	all, began := checkpoint.Join(spans...), time.Now()
-	p := &resendRun{group: r.Group, broker: r.name, routes: routes, site: r.site.ID, refused: map[driver.Key]error{}}
-	err = p.run(ctx, r.archive, driver.RecallQuery{Since: all.From, Until: all.Until.Add(beyond), Lowest: all.Lowest})
+	p := &resendRun{group: r.Group, broker: r.name, routes: routes, site: r.site.ID, refused: map[storeapi.Key]error{}}
+	err = p.run(ctx, r.archive, storeapi.RecallQuery{Since: all.From, Until: all.Until.Add(beyond), Lowest: all.Lowest})
 	if errors.Is(err, errPausesUnread) {
 		return 0, err
 	}

@@ -8,14 +8,15 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/mask"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/errclass"
-	"github.com/postrider/postrider/relay/internal/mask"
 	"github.com/postrider/postrider/wire"
 )
 
 // Encode makes what a broker is given of a row. The error is the event's failure, and quotes nothing of it.
-func (t *Topic) Encode(ctx context.Context, row *driver.Row, redact mask.Redactor) (driver.Event, error) {
+func (t *Topic) Encode(ctx context.Context, row *storeapi.Row, redact mask.Redactor) (driver.Event, error) {
 	e, err := t.event(t.Route, row)
 	if err != nil {
 		return driver.Event{}, t.Route.Redacted(errclass.Permanent(err), row, redact)
@@ -24,25 +25,25 @@ func (t *Topic) Encode(ctx context.Context, row *driver.Row, redact mask.Redacto
 		return e, nil
 	}
 	if e, err = t.Route.Serializer.Serialize(ctx, e); err != nil {
-		return driver.Event{}, t.Route.Redacted(err, &driver.Row{Key: row.Key, Headers: row.Headers}, redact)
+		return driver.Event{}, t.Route.Redacted(err, &storeapi.Row{Key: row.Key, Headers: row.Headers}, redact)
 	}
 	return e, nil
 }
 
 // EncodeWithHeaders is Encode without the serializer, and with other headers in place of the route's.
-func (t *Topic) EncodeWithHeaders(row *driver.Row, headers map[string]string) (driver.Event, error) {
+func (t *Topic) EncodeWithHeaders(row *storeapi.Row, headers map[string]string) (driver.Event, error) {
 	r := *t.Route
 	r.Headers = headers
 	return t.event(&r, row)
 }
 
 // Redacted returns the failure of a row without what it quotes of the row or of the route.
-func (r *Route) Redacted(err error, row *driver.Row, redact mask.Redactor) error {
+func (r *Route) Redacted(err error, row *storeapi.Row, redact mask.Redactor) error {
 	return redact.Failure(err, row, r.Headers, r.Escaper)
 }
 
 // DestinationName returns the broker's name for the destination of a row.
-func (t *Topic) DestinationName(row *driver.Row) string {
+func (t *Topic) DestinationName(row *storeapi.Row) string {
 	broker, ok := t.Route.Adapter.(driver.Destinationer)
 	if !ok {
 		return ""
@@ -51,7 +52,7 @@ func (t *Topic) DestinationName(row *driver.Row) string {
 }
 
 // DestinationHost returns the host of a row's destination, if that is a URL.
-func (t *Topic) DestinationHost(row *driver.Row) string {
+func (t *Topic) DestinationHost(row *storeapi.Row) string {
 	if _, ok := t.Route.Adapter.(destination.Hoster); !ok {
 		return ""
 	}
@@ -59,19 +60,19 @@ func (t *Topic) DestinationHost(row *driver.Row) string {
 }
 
 // DestinationBare returns [destination.Destination].Bare.
-func (t *Topic) DestinationBare(row *driver.Row) string {
+func (t *Topic) DestinationBare(row *storeapi.Row) string {
 	return destination.BareOf(t.addressed(row).Destination)
 }
 
 // addressed returns the fields of an event on which its destination depends.
-func (t *Topic) addressed(row *driver.Row) driver.Event {
+func (t *Topic) addressed(row *storeapi.Row) driver.Event {
 	src := t.source(t.Route, row)
 	// An address that cannot be made fails the event when it is sent.
 	address, _ := t.Route.Address.Expand(&src, t.Route.Escaper)
 	return driver.Event{Destination: address, Topic: t.Written, Key: row.Key.Key}
 }
 
-func (t *Topic) event(r *Route, row *driver.Row) (driver.Event, error) {
+func (t *Topic) event(r *Route, row *storeapi.Row) (driver.Event, error) {
 	src := t.source(r, row)
 	destination, err := r.Address.Expand(&src, r.Escaper)
 	if err != nil {
@@ -90,7 +91,7 @@ func (t *Topic) event(r *Route, row *driver.Row) (driver.Event, error) {
 }
 
 // source is a row as package wire reads it.
-func (t *Topic) source(r *Route, row *driver.Row) wire.Event {
+func (t *Topic) source(r *Route, row *storeapi.Row) wire.Event {
 	e := wire.Event{
 		Identity: IdentityOf(row), Database: t.Database,
 		Topic: t.Written, Key: row.Key.Key, Type: row.Type,
@@ -116,7 +117,7 @@ func writable(t time.Time) time.Time {
 }
 
 // IdentityOf returns the id of an event as consumers see it.
-func IdentityOf(r *driver.Row) string {
+func IdentityOf(r *storeapi.Row) string {
 	if r.Identity != "" {
 		return r.Identity
 	}
@@ -125,7 +126,7 @@ func IdentityOf(r *driver.Row) string {
 
 // dedupID returns [driver.Event].DedupID. branch is the name under which a copy is stored, which a
 // rename does not change.
-func dedupID(r *driver.Row, identity, branch string) string {
+func dedupID(r *storeapi.Row, identity, branch string) string {
 	if branch != "" {
 		identity += wire.BranchMark + branch
 	}

@@ -4,8 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/backoff"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // TestLongestWait: no back-off reaches as far as what stores take as due.
@@ -13,12 +14,12 @@ func TestLongestWait(t *testing.T) {
 	t.Parallel()
 	for n := range 200 {
 		for range 20 {
-			if d := RetryDelay(n); d <= 0 || d > time.Minute || d >= backoff.LongestWait {
+			if d := RetryDelay(n); d <= 0 || d > time.Minute || d >= storeapi.LongestWait {
 				t.Fatalf("wait %d is %v", n, d)
 			}
 		}
 	}
-	if asked := errclass.LongestRetryAfter + backoff.JitterUp(errclass.LongestRetryAfter); asked >= backoff.LongestWait || backoff.LongestWait > 2*time.Hour {
-		t.Errorf("%v against %v", asked, backoff.LongestWait)
+	if asked := errclass.LongestRetryAfter + backoff.JitterUp(errclass.LongestRetryAfter); asked >= storeapi.LongestWait || storeapi.LongestWait > 2*time.Hour {
+		t.Errorf("%v against %v", asked, storeapi.LongestWait)
 	}
 }

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
@@ -15,8 +17,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
-	"github.com/postrider/postrider/relay/internal/errclass"
-	"github.com/postrider/postrider/relay/internal/naming"
 )
 
 // LockWaits owns the outcomes that wait for a row which another session has locked.
@@ -55,7 +55,7 @@ type lockWait struct {
 	until  time.Time // the next try, unless the store can tell when the row is free
 }
 
-func (w *lockWait) lane() uint8 { return driver.LaneOf(w.locked.Row.Key.Key, w.locked.Row.EventID) }
+func (w *lockWait) lane() uint8 { return storeapi.LaneOf(w.locked.Row.Key.Key, w.locked.Row.EventID) }
 
 // checkEvery is the time between two checks of the locked rows.
 const checkEvery = 500 * time.Millisecond
@@ -79,7 +79,7 @@ func (l *LockWaits) Lanes() (lanes driver.Lanes) {
 }
 
 // Begin makes the keys of those items wait that are locked.
-func (l *LockWaits) Begin(items []*buffer.Item, locks ability.Locks) {
+func (l *LockWaits) Begin(items []*buffer.Item, locks storeapi.Locks) {
 	var begun []*buffer.Item
 	for _, it := range items {
 		holder, locked := locks[it.Row.ID]
@@ -108,7 +108,7 @@ func (l *LockWaits) setAside(p *pending) {
 	if len(l.waits) == 0 {
 		return
 	}
-	byRow := map[driver.RowID]*pending{}
+	byRow := map[storeapi.RowID]*pending{}
 	move := func(deletes bool, list func(*pending) *[]*buffer.Item) (moved []*buffer.Item) {
 		*list(p) = slices.DeleteFunc(*list(p), func(it *buffer.Item) bool {
 			w := l.waits[buffer.LockNameOf(&it.Row)]
@@ -128,10 +128,10 @@ func (l *LockWaits) setAside(p *pending) {
 }
 
 // moveVerdicts gives the marks and dead letters of some rows to other settlements.
-func (p *pending) moveVerdicts(byRow map[driver.RowID]*pending) {
+func (p *pending) moveVerdicts(byRow map[storeapi.RowID]*pending) {
 	marks, dead := p.marks, p.dead
 	p.marks, p.dead = nil, nil
-	owner := func(id driver.RowID) *pending { return cmp.Or(byRow[id], p) }
+	owner := func(id storeapi.RowID) *pending { return cmp.Or(byRow[id], p) }
 	for _, m := range marks {
 		owner(m.ID).marks = append(owner(m.ID).marks, m)
 	}
@@ -159,7 +159,7 @@ func (l *LockWaits) step(now time.Time) {
 	}
 	l.retryHidden(hidden, now)
 	asked = asked[:min(len(asked), settleRows)]
-	rows := make([]driver.Ref, len(asked))
+	rows := make([]storeapi.Ref, len(asked))
 	for i, w := range asked {
 		rows[i] = w.locked.Row.Ref
 	}

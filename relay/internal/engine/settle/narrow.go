@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // # Locks that the store cannot find
@@ -29,7 +29,7 @@ const (
 
 // BeginHidden makes the keys of some items wait whose write has timed out without any other key.
 func (l *LockWaits) BeginHidden(items []*buffer.Item) {
-	locks, rest := ability.Locks{}, hiddenRest
+	locks, rest := storeapi.Locks{}, hiddenRest
 	for _, it := range items {
 		locks[it.Row.ID] = ""
 	}
@@ -58,7 +58,7 @@ func (l *LockWaits) retryHidden(waits []*lockWait, now time.Time) {
 
 // byKey divides the outcomes that have an item.
 func (p *pending) byKey() (parts []*pending) {
-	byName, byRow := map[buffer.LockName]*pending{}, map[driver.RowID]*pending{}
+	byName, byRow := map[buffer.LockName]*pending{}, map[storeapi.RowID]*pending{}
 	for _, it := range p.items() {
 		name := buffer.LockNameOf(&it.Row)
 		if byName[name] == nil {
@@ -85,7 +85,7 @@ func (p *pending) byKey() (parts []*pending) {
 // Its result leaves the rest to be written again. Crash markers are given up.
 func (s *Settler) keyByKey(p *pending, fence driver.Fence) func(context.Context) func() {
 	parts := p.byKey()
-	settlements := make([]driver.Settlement, len(parts))
+	settlements := make([]storeapi.Settlement, len(parts))
 	for i, part := range parts {
 		settlements[i] = part.Settlement(fence)
 	}

@@ -3,19 +3,20 @@ package settle
 import (
 	"slices"
 
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // Outcomes are written together, in one settlement.
 type Outcomes struct {
 	delivered []*buffer.Item
 	untaken   []*buffer.Item // to be dropped, because no branch takes them; their batch releases them
-	marks     []driver.Mark
-	dead      []driver.Death
+	marks     []storeapi.Mark
+	dead      []storeapi.Death
 }
 
 // Delivered is the number of events that a broker has accepted.
@@ -63,8 +64,8 @@ func (o *Outcomes) Add(v buffer.Verdict) {
 }
 
 // unmark drops the marks of a row.
-func (o *Outcomes) unmark(id driver.RowID) {
-	o.marks = slices.DeleteFunc(o.marks, func(m driver.Mark) bool { return m.ID == id })
+func (o *Outcomes) unmark(id storeapi.RowID) {
+	o.marks = slices.DeleteFunc(o.marks, func(m storeapi.Mark) bool { return m.ID == id })
 }
 
 // forgetDead drops the dead letters after a lost lease: the lanes' new owner decides about those events.
@@ -79,8 +80,8 @@ func (o *Outcomes) split(n int) Outcomes {
 }
 
 // Settlement returns the outcomes as a store takes them.
-func (o *Outcomes) Settlement(fence driver.Fence) driver.Settlement {
-	s := driver.Settlement{Fence: fence, Marks: lastMarks(o.marks), Dead: o.dead, Delivered: make([]driver.Ref, len(o.delivered))}
+func (o *Outcomes) Settlement(fence driver.Fence) storeapi.Settlement {
+	s := storeapi.Settlement{Fence: fence, Marks: lastMarks(o.marks), Dead: o.dead, Delivered: make([]storeapi.Ref, len(o.delivered))}
 	for i, it := range o.delivered {
 		s.Delivered[i] = it.Row.Ref
 	}
@@ -95,11 +96,11 @@ func (o *Outcomes) Settlement(fence driver.Fence) driver.Settlement {
 }
 
 // lastMarks keeps only the last mark of each row. A statement that names a row twice may apply either.
-func lastMarks(marks []driver.Mark) []driver.Mark {
+func lastMarks(marks []storeapi.Mark) []storeapi.Mark {
 	if len(marks) < 2 {
 		return marks
 	}
-	at := make(map[driver.RowID]int, len(marks))
+	at := make(map[storeapi.RowID]int, len(marks))
 	out := marks[:0:0]
 	for _, m := range marks {
 		if i, ok := at[m.ID]; ok {
@@ -114,11 +115,11 @@ func lastMarks(marks []driver.Mark) []driver.Mark {
 
 // Count records outcomes that have committed. postponed is the number of dead letters that the store
 // has held for a retry instead.
-func (o *Outcomes) Count(m *env.Metrics, result driver.Settled, postponed int) {
+func (o *Outcomes) Count(m *env.Metrics, result storeapi.Settled, postponed int) {
 	sent, dropped := o.sentAndDropped()
 	held := postponed
 	for i := range o.marks {
-		if how := o.marks[i].Held; how == driver.HeldRetry || how == driver.HeldBlocked {
+		if how := o.marks[i].Held; how == storeapi.HeldRetry || how == storeapi.HeldBlocked {
 			held++
 		}
 	}
@@ -127,5 +128,5 @@ func (o *Outcomes) Count(m *env.Metrics, result driver.Settled, postponed int) {
 }
 
 func rowsOf(items []*buffer.Item) env.Rows {
-	return env.Rows{Len: len(items), At: func(i int) *driver.Row { return &items[i].Row }}
+	return env.Rows{Len: len(items), At: func(i int) *storeapi.Row { return &items[i].Row }}
 }

@@ -14,9 +14,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/pace"
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/cadence"
@@ -25,7 +25,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
 	"github.com/postrider/postrider/relay/internal/engine/poll"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // Settler gathers outcomes and writes them.
@@ -139,7 +138,7 @@ func (s *Settler) DropUntaken(items []*buffer.Item, then func()) {
 
 // Mark queues a change of a row that stays in the outbox. After the commit, it is released
 // from the buffer and then is called. Both may be nil.
-func (s *Settler) Mark(it *buffer.Item, m driver.Mark, then func()) {
+func (s *Settler) Mark(it *buffer.Item, m storeapi.Mark, then func()) {
 	s.Add(it, buffer.Verdict{Mark: m}, then)
 }
 
@@ -147,7 +146,7 @@ func (s *Settler) Mark(it *buffer.Item, m driver.Mark, then func()) {
 func (s *Settler) Add(it *buffer.Item, v buffer.Verdict, then func()) {
 	s.noteFirst()
 	s.next.Add(v)
-	if v.Mark.Held == driver.HeldBehind {
+	if v.Mark.Held == storeapi.HeldBehind {
 		s.behind++
 	}
 	if it != nil {
@@ -238,7 +237,7 @@ func (s *Settler) write(p *pending, now time.Time) {
 	s.Loop.Query(eventloop.SettleTimeout, func(ctx context.Context) func() {
 		rowsFree := false
 		if mayBeLocked {
-			locks, answered := s.store.SearchLocks(ctx, ability.RowsOf(settlement))
+			locks, answered := s.store.SearchLocks(ctx, storeapi.RowsOf(settlement))
 			if len(locks) > 0 {
 				return func() { s.leaveOutLocked(p, locks) }
 			}
@@ -266,8 +265,8 @@ func (s *Settler) write(p *pending, now time.Time) {
 }
 
 // commit writes a settlement outside the loop. After a success, the loop must call count.
-func (s *Settler) commit(ctx context.Context, p *pending, settlement driver.Settlement) (count func(), err error) {
-	ctx, postponed := adapter.CountPostponed(ctx)
+func (s *Settler) commit(ctx context.Context, p *pending, settlement storeapi.Settlement) (count func(), err error) {
+	ctx, postponed := storeapi.CountPostponed(ctx)
 	result, err := s.store.Settle(ctx, settlement)
 	return func() {
 		p.Count(s.Metrics, result, postponed())
@@ -300,7 +299,7 @@ func (s *Settler) fail(p *pending, err error) {
 func (s *Settler) writeAgain(p *pending) { s.writing, s.failed, s.retryAt = false, p, time.Now() }
 
 // leaveOutLocked has a settlement written again without the keys of some locked rows.
-func (s *Settler) leaveOutLocked(p *pending, locks ability.Locks) {
+func (s *Settler) leaveOutLocked(p *pending, locks storeapi.Locks) {
 	s.locks.Begin(p.items(), locks)
 	s.locks.setAside(p)
 	// Only a crash marker has no item. Its event goes without it, because its whole destination waits.

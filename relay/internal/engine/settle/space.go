@@ -4,11 +4,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
-	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // # Outcomes on a full disk
@@ -53,10 +53,10 @@ func (l *LockWaits) postpone(p *pending, cause error) {
 }
 
 // dropBehind leaves the rows of some keys in the table, without marking them as behind.
-func (l *LockWaits) dropBehind(p *pending, ofKey func(driver.Key) bool) {
-	behind, dropped := map[driver.RowID]bool{}, map[driver.RowID]bool{}
+func (l *LockWaits) dropBehind(p *pending, ofKey func(storeapi.Key) bool) {
+	behind, dropped := map[storeapi.RowID]bool{}, map[storeapi.RowID]bool{}
 	for _, m := range p.marks {
-		behind[m.ID] = m.Held == driver.HeldBehind
+		behind[m.ID] = m.Held == storeapi.HeldBehind
 	}
 	p.others = slices.DeleteFunc(p.others, func(it *buffer.Item) bool {
 		if !behind[it.Row.ID] || !ofKey(it.Row.Key) {
@@ -66,7 +66,7 @@ func (l *LockWaits) dropBehind(p *pending, ofKey func(driver.Key) bool) {
 		l.buffer.Release([]*buffer.Item{it})
 		return true
 	})
-	p.marks = slices.DeleteFunc(p.marks, func(m driver.Mark) bool { return dropped[m.ID] })
+	p.marks = slices.DeleteFunc(p.marks, func(m storeapi.Mark) bool { return dropped[m.ID] })
 }
 
 func (w *lockWait) needsSpace() bool { return w.holder == selfreport.FullDisk }
@@ -76,7 +76,7 @@ func (w *lockWait) lapses() bool { return w.needsSpace() && w.Len() == 0 }
 
 // schedule sets the end of a new wait for space, and forgets the marks that only ask for that wait.
 func (w *lockWait) schedule(now time.Time) {
-	decides := func(m driver.Mark) bool { return MustBeWritten(m, &w.locked.Row) }
+	decides := func(m storeapi.Mark) bool { return MustBeWritten(m, &w.locked.Row) }
 	if len(w.dead) > 0 || slices.ContainsFunc(w.marks, decides) {
 		w.until = now.Add(spaceEvery)
 		return
@@ -88,6 +88,6 @@ func (w *lockWait) schedule(now time.Time) {
 }
 
 // MustBeWritten reports whether a row would be sent without end if its mark were forgotten.
-func MustBeWritten(m driver.Mark, row *driver.Row) bool {
-	return m.Held == driver.HeldBlocked || m.Attempts > row.Attempts
+func MustBeWritten(m storeapi.Mark, row *storeapi.Row) bool {
+	return m.Held == storeapi.HeldBlocked || m.Attempts > row.Attempts
 }

@@ -8,31 +8,31 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/env"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 // Connection opens the store, and owns what is known about the server behind it.
 type Connection struct {
 	*env.Env
-	store driver.Store
+	store storeapi.Store
 
-	server     driver.Server
+	server     storeapi.Server
 	reopening  bool
 	clockAhead time.Duration // of the database's clock, as of the last fetch
 	refresh    refresh
 }
 
 // New returns the connection for one run. It does not open the store.
-func New(e *env.Env, store driver.Store) *Connection {
+func New(e *env.Env, store storeapi.Store) *Connection {
 	pauses := backoff.Backoff{Base: 250 * time.Millisecond, Cap: 15 * time.Second}
 	return &Connection{Env: e, store: store, refresh: refresh{handled: e.Health.Refusals(), pauses: pauses}}
 }
 
 // Server returns what the last Open has told.
-func (c *Connection) Server() *driver.Server { return &c.server }
+func (c *Connection) Server() *storeapi.Server { return &c.server }
 
 // Reopening reports whether Reopen has yet to succeed.
 func (c *Connection) Reopening() bool { return c.reopening }

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/conn/sighting"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/env"
-	"github.com/postrider/postrider/relay/internal/errclass"
 )
 
 const leftHint = `unless the new server has copies, stop the old server's writers and run "postrider relay --once" with its own address`

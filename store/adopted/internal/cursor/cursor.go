@@ -31,8 +31,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
@@ -89,7 +90,7 @@ func (c *Cursor) Open(ctx context.Context) (err error) {
 	recorded, err := pool.First[string](ctx, c.Pool.DB, "SELECT ordering FROM "+c.ProgressTable+" WHERE source = "+c.source)
 	switch {
 	case c.Table.Dialect.IsDenied(err):
-		return relay.Misconfigured(relay.Hint(err, `run what "postrider grants" prints for the relay's role`))
+		return errclass.Misconfigured(errclass.Hint(err, `run what "postrider grants" prints for the relay's role`))
 	case err != nil:
 		return err
 	case recorded == nil:
@@ -117,7 +118,7 @@ func (c *Cursor) FindStart(ctx context.Context, q sqldialect.Querier) (int64, er
 	}
 	if ok {
 		st := c.Table.Dialect.NewStmt()
-		st.Add("SELECT ", c.Position.value(), " FROM ", c.Table.Name, " t WHERE ", id.In(st, []relay.RowID{row}))
+		st.Add("SELECT ", c.Position.value(), " FROM ", c.Table.Name, " t WHERE ", id.In(st, []storeapi.RowID{row}))
 		if at, err := pool.First[int64](ctx, q, st.String(), st.Args...); err != nil {
 			return 0, err
 		} else if at != nil {
@@ -210,7 +211,7 @@ func (c *Cursor) find(ctx context.Context, q sqldialect.Querier, where string, a
 }
 
 // Record notes rows as sent at a time, or as unsent if the time is zero.
-func (c *Cursor) Record(ctx context.Context, tx *sql.Tx, id query.IDSQL, refs []relay.Ref, at time.Time) error {
+func (c *Cursor) Record(ctx context.Context, tx *sql.Tx, id query.IDSQL, refs []storeapi.Ref, at time.Time) error {
 	st := c.Table.Dialect.NewStmt()
 	where := id.Among(st, refs)
 	rows, err := c.find(ctx, tx, where, st.Args...)

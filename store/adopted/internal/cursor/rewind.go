@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/ledger"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
@@ -176,7 +176,7 @@ func (r *rewinder) correct(ctx context.Context, p *progress, was, now bookmarks)
 	case rewritten && was.Last.Guard != "":
 		return nil
 	case rewritten, retimed && p.closed > beforeAll:
-		return relay.Trouble(relay.Hint(errors.New("its first and its last row have changed, and no mapped column tells whether they were updated or their ids were reused"),
+		return errclass.Trouble(errclass.Hint(errors.New("its first and its last row have changed, and no mapped column tells whether they were updated or their ids were reused"),
 			fmt.Sprintf("if the rows were updated, run DELETE FROM %s WHERE source = %s; if they are new, set start: beginning and delete the rows of %[1]s and %[3]s whose source is %s",
 				r.ProgressTable, r.key(), r.TrackedTable, r.source)), "database: row ids may have been reused")
 	case replaced:

@@ -11,8 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
@@ -236,7 +238,7 @@ func (p *progress) sweep(ctx context.Context, high int64) (low int64, late int, 
 
 // close moves closed by one step after a last sweep, and removes the entries that are then
 // of no use.
-func (p *progress) close(ctx context.Context) (kept relay.Kept, late int, err error) {
+func (p *progress) close(ctx context.Context) (kept storeapi.Kept, late int, err error) {
 	limit, err := p.orElse(ctx, p.closed, "SELECT place"+p.entries("place <= %d ORDER BY place DESC LIMIT 1 OFFSET %d", p.watermark, KeptEntries))
 	if err != nil || limit <= p.closed {
 		return kept, 0, err
@@ -359,7 +361,7 @@ func (p *progress) awaitOlderRows(ctx context.Context) error {
 		case <-time.After(startWait / 20):
 		}
 	}
-	return relay.Hint(errors.New("start: now waits for an open transaction that writes the table"), "the relay starts when that transaction has ended")
+	return errclass.Hint(errors.New("start: now waits for an open transaction that writes the table"), "the relay starts when that transaction has ended")
 }
 
 // olderRows returns a test for transactions that are open now and may have a row up to closed.
@@ -474,7 +476,7 @@ func (c *Cursor) Settled(ctx context.Context, rows int) {
 
 // Maintain moves the watermark and closed, and sweeps the step below the watermark and
 // one of the older steps.
-func (c *Cursor) Maintain(ctx context.Context) (kept relay.Kept, err error) {
+func (c *Cursor) Maintain(ctx context.Context) (kept storeapi.Kept, err error) {
 	pace, late := c.State, 0
 	err = c.step(ctx, func(p *progress) error {
 		newest, n, err := p.sweep(ctx, p.watermark)
@@ -499,7 +501,7 @@ func (c *Cursor) Maintain(ctx context.Context) (kept relay.Kept, err error) {
 		}
 		late, kept.More = late+n, kept.More || more
 		if p.writers != "" && p.waited() > longProof {
-			kept.Findings = append(kept.Findings, relay.Finding{
+			kept.Findings = append(kept.Findings, driver.Finding{
 				Problem: "table " + c.Table.Source + ": an open transaction holds the watermark back, so each fetch passes over all rows that were sent since",
 				Hint:    `end the transaction; "postrider doctor" names old ones`,
 			})
@@ -507,7 +509,7 @@ func (c *Cursor) Maintain(ctx context.Context) (kept relay.Kept, err error) {
 		if behind, err := p.sequenceBehind(ctx); err != nil {
 			return err
 		} else if behind {
-			kept.Findings = append(kept.Findings, relay.Finding{
+			kept.Findings = append(kept.Findings, driver.Finding{
 				Problem: "table " + c.Table.Source + ": its sequence is behind its highest row, which slows each fetch; after a reset of the sequence, new rows are sent late or not at all",
 				Hint:    "set the sequence above the highest row with setval",
 			})
@@ -517,7 +519,7 @@ func (c *Cursor) Maintain(ctx context.Context) (kept relay.Kept, err error) {
 			return err
 		}
 		if restarted {
-			kept.Findings = append(kept.Findings, relay.Finding{
+			kept.Findings = append(kept.Findings, driver.Finding{
 				Problem: "table " + c.Table.Source + ": its highest id is below one that was sent; if its ids have started again, the new rows are not sent",
 				Hint:    "to begin anew, stop the relays and delete the rows of " + c.ProgressTable + " and " + c.TrackedTable,
 			})
@@ -525,13 +527,13 @@ func (c *Cursor) Maintain(ctx context.Context) (kept relay.Kept, err error) {
 		return p.dropOrphans(ctx)
 	})
 	if c.State.altered.Raised() {
-		kept.Findings = append(kept.Findings, relay.Finding{
+		kept.Findings = append(kept.Findings, driver.Finding{
 			Problem: "table " + c.Table.Source + ": its last row has changed; if it was not updated but its id was reused, as after a restore, the new rows up to that id are not sent",
 			Hint:    "to send them, delete their rows from " + c.TrackedTable + "; map created_at or event_id to let the relay tell",
 		})
 	}
 	if err == nil && late > 0 {
-		kept.Findings = append(kept.Findings, relay.Finding{
+		kept.Findings = append(kept.Findings, driver.Finding{
 			Problem: "table " + c.Table.Source + ": rows appeared behind the watermark; they are sent, but late and perhaps out of order",
 			Hint:    "order the table by a sequence without a cache that is drawn in the INSERT",
 		})

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
 )
 
@@ -81,5 +81,5 @@ func (n *Namer) checkLocation(ctx context.Context, hasRows bool) error {
 	if seen.trusted || !hasRows {
 		return nil
 	}
-	return relay.Trouble(relay.Hint(ErrMoved, restoreHint), "database: restored or moved")
+	return errclass.Trouble(errclass.Hint(ErrMoved, restoreHint), "database: restored or moved")
 }

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
 )
 
 // storage keeps the head and each page as a row of the progress table, which every relay's role
@@ -71,7 +71,7 @@ func (s storage) load(ctx context.Context, q sqldialect.Querier, keys []string, 
 			v.version, err = r.version, json.Unmarshal([]byte(r.content), &v.head)
 		}
 		if err != nil {
-			return relay.Hint(fmt.Errorf("row %q of %s is damaged: %w", r.key, s.table, err), "restore that row from a backup, or delete it")
+			return errclass.Hint(fmt.Errorf("row %q of %s is damaged: %w", r.key, s.table, err), "restore that row from a backup, or delete it")
 		}
 		return nil
 	})

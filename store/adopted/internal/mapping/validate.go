@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 )
 
@@ -28,7 +28,7 @@ func (m Spec) Validate() error {
 	v.checkStatus()
 	v.checkWritten()
 	v.checkStart()
-	return relay.Misconfigured(errors.Join(v.errs...))
+	return errclass.Misconfigured(errors.Join(v.errs...))
 }
 
 // validation collects the mistakes of a mapping that has its defaults.
@@ -223,5 +223,5 @@ func (v *validation) checkStart() {
 
 // Refuse returns the error for a set-up that cannot be relayed, with a hint at the remedy.
 func Refuse(hint, format string, args ...any) error {
-	return relay.Misconfigured(relay.Hint(fmt.Errorf(format, args...), hint))
+	return errclass.Misconfigured(errclass.Hint(fmt.Errorf(format, args...), hint))
 }

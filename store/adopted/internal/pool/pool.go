@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/conn/connpool"
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/reconnect"
 	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 )
 
@@ -125,16 +125,16 @@ func (p *Pool) Wrap(what string, err error) error {
 		p.Reconnect()
 	}
 	switch {
-	case p.d.RowFault(err) && !relay.IsMisconfigured(err): // its text quotes what stands in the row
+	case p.d.RowFault(err) && !errclass.IsMisconfigured(err): // its text quotes what stands in the row
 		_, code, _ := strings.Cut(p.d.Reason(err).Error(), " with ")
-		err = relay.Trouble(relay.Hint(errors.New("a row makes the statement fail with "+code),
+		err = errclass.Trouble(errclass.Hint(errors.New("a row makes the statement fail with "+code),
 			"see what where and the types of the columns make of each row"), "database: statement refused")
 	case p.d.Classify(err) == sqldialect.Busy:
-		err = relay.Trouble(relay.Hint(err, "look for a transaction that stays open on the table"), "database: locked")
+		err = errclass.Trouble(errclass.Hint(err, "look for a transaction that stays open on the table"), "database: locked")
 	case p.d.IsDenied(err):
-		err = relay.Trouble(relay.Hint(err, p.GrantHint), "database: missing right")
+		err = errclass.Trouble(errclass.Hint(err, p.GrantHint), "database: missing right")
 	case p.d.Refused(err):
-		err = relay.Trouble(relay.Hint(err, "see whether the table or its columns were changed"), "database: statement refused")
+		err = errclass.Trouble(errclass.Hint(err, "see whether the table or its columns were changed"), "database: statement refused")
 	}
 	return fmt.Errorf("%s table %s: %w", what, p.source, err)
 }
@@ -145,7 +145,7 @@ func (p *Pool) FinalIfRefused(err error, hint string) error {
 	if sqlcode.Of(err).Stale() || !p.d.IsDenied(err) && p.d.Classify(err) != sqldialect.Refused {
 		return err
 	}
-	return relay.Misconfigured(relay.Hint(err, hint))
+	return errclass.Misconfigured(errclass.Hint(err, hint))
 }
 
 // Reconnect drops all connections, and those in use when they return. They lead to a server that is

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 )
@@ -101,7 +101,7 @@ func (b *Backlog) collectScan(ctx context.Context, db sqldialect.Querier, st *di
 		return nil, false, err
 	}
 	defer result.Close() //nolint:errcheck // Err tells
-	seen := map[relay.RowID]bool{}
+	seen := map[storeapi.RowID]bool{}
 	for result.Next() {
 		var closed bool
 		f, ok, err := b.reader.Scan(now, Inline(ctx), result.Scan, &closed)

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/internal/busykeys"
 )
@@ -85,7 +85,7 @@ func (h *Holds) Holding() string {
 
 // IsClosed returns SQL that is 1 if an earlier row of the key is held. An open key with many of the
 // rows in flight is looked up only once (see package busykeys).
-func (h *Holds) IsClosed(st *dialect.Stmt, inFlight []relay.RowID) string {
+func (h *Holds) IsClosed(st *dialect.Stmt, inFlight []storeapi.RowID) string {
 	topic, key := h.table.Topic(), h.table.Key()
 	ofRow := h.isClosed(topic, key, h.table.Dialect.Uncached)
 	sample := busykeys.Sample(inFlight)

@@ -13,15 +13,15 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
 )
 
 // # Row ids
 //
-// The relay names a row by 128 bits, a [relay.RowID]. The database names it by a text, the
+// The relay names a row by 128 bits, a [storeapi.RowID]. The database names it by a text, the
 // raw id. Integers and uuids convert both ways. Any other id, and a composite key, is
 // hashed: its RowID is the first half of the SHA-256 of the raw id.
 //
@@ -38,7 +38,7 @@ type IDCodec struct {
 	Key          []dialect.Column // one column, or those of a composite key
 	DynamicTypes bool             // any column may hold a text, as in SQLite
 	known        *IDCache
-	Exact        map[relay.RowID]string // raw ids that stand in place of all other spellings
+	Exact        map[storeapi.RowID]string // raw ids that stand in place of all other spellings
 }
 
 // Composite reports whether the id has several columns.
@@ -67,10 +67,10 @@ func (r IDCodec) Hashed(raw string) bool {
 }
 
 // Parse converts a raw id, and caches it if encode could not produce it again.
-func (r IDCodec) Parse(raw string) (relay.RowID, bool) {
+func (r IDCodec) Parse(raw string) (storeapi.RowID, bool) {
 	if r.Integers() {
 		n, err := strconv.ParseInt(raw, 10, 64)
-		return relay.IntID(n), err == nil
+		return storeapi.IntID(n), err == nil
 	}
 	if r.Hashed(raw) {
 		sum := sha256.Sum256([]byte(raw))
@@ -150,7 +150,7 @@ func (r IDCodec) sortKey(raw string) string {
 
 // encode returns the raw ids under which a row may stand in the table. It returns none for
 // a composite key that is not remembered.
-func (r IDCodec) encode(id relay.RowID) []string {
+func (r IDCodec) encode(id storeapi.RowID) []string {
 	if r.Integers() {
 		return []string{strconv.FormatInt(id.Int(), 10)}
 	}
@@ -176,7 +176,7 @@ func (r IDCodec) encode(id relay.RowID) []string {
 }
 
 // EncodeAll returns all raw ids that the rows may have in the table.
-func (r IDCodec) EncodeAll(ids []relay.RowID) []string {
+func (r IDCodec) EncodeAll(ids []storeapi.RowID) []string {
 	all := make([]string, 0, len(ids))
 	for _, id := range ids {
 		all = append(all, r.encode(id)...)
@@ -194,12 +194,12 @@ func (r IDCodec) written(raw string) string {
 }
 
 // RowIDOf converts a uuid to a row id.
-func RowIDOf(u outbox.ID) relay.RowID {
-	return relay.RowID{Hi: binary.BigEndian.Uint64(u[:8]), Lo: binary.BigEndian.Uint64(u[8:])}
+func RowIDOf(u outbox.ID) storeapi.RowID {
+	return storeapi.RowID{Hi: binary.BigEndian.Uint64(u[:8]), Lo: binary.BigEndian.Uint64(u[8:])}
 }
 
 // EventIDOf converts a row id to a uuid.
-func EventIDOf(id relay.RowID) (u outbox.ID) {
+func EventIDOf(id storeapi.RowID) (u outbox.ID) {
 	binary.BigEndian.PutUint64(u[:8], id.Hi)
 	binary.BigEndian.PutUint64(u[8:], id.Lo)
 	return u
@@ -229,7 +229,7 @@ func usualSpellings(u outbox.ID) []string {
 // duplicate.
 type IDCache struct {
 	mu         sync.Mutex
-	young, old map[relay.RowID]CachedID
+	young, old map[storeapi.RowID]CachedID
 }
 
 // CachedID is a raw id that cannot be derived from its row id.
@@ -242,21 +242,21 @@ type CachedID struct {
 const CachedIDs = 1 << 16
 
 // Put remembers the raw id of a row.
-func (s *IDCache) Put(id relay.RowID, sp CachedID) {
+func (s *IDCache) Put(id storeapi.RowID, sp CachedID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.add(id, sp)
 }
 
-func (s *IDCache) add(id relay.RowID, sp CachedID) {
+func (s *IDCache) add(id storeapi.RowID, sp CachedID) {
 	if s.young == nil || len(s.young) >= CachedIDs {
-		s.young, s.old = map[relay.RowID]CachedID{}, s.young
+		s.young, s.old = map[storeapi.RowID]CachedID{}, s.young
 	}
 	s.young[id] = sp
 }
 
 // Get returns the remembered raw id of a row.
-func (s *IDCache) Get(id relay.RowID) (sp CachedID, ok bool) {
+func (s *IDCache) Get(id storeapi.RowID) (sp CachedID, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if sp, ok = s.young[id]; ok {
@@ -318,7 +318,7 @@ func (k IDSQL) Is(raw string) string {
 var rawColumn = dialect.Column{Type: "text", Kind: dialect.KindText, Character: true}
 
 // In returns the condition that a row has one of the ids. The index finds the rows.
-func (k IDSQL) In(st *dialect.Stmt, ids []relay.RowID) string {
+func (k IDSQL) In(st *dialect.Stmt, ids []storeapi.RowID) string {
 	raws := k.EncodeAll(ids)
 	switch {
 	case len(raws) == 0:
@@ -331,7 +331,7 @@ func (k IDSQL) In(st *dialect.Stmt, ids []relay.RowID) string {
 }
 
 // NotIn returns the condition that a row has none of the ids. No index sees it.
-func (k IDSQL) NotIn(st *dialect.Stmt, ids []relay.RowID) string {
+func (k IDSQL) NotIn(st *dialect.Stmt, ids []storeapi.RowID) string {
 	raws, expr, c := k.EncodeAll(ids), k.Ref(k.Key[0]), k.Key[0]
 	if len(raws) == 0 {
 		return "1 = 1"
@@ -343,9 +343,9 @@ func (k IDSQL) NotIn(st *dialect.Stmt, ids []relay.RowID) string {
 }
 
 // Among returns a condition for the named rows.
-func (k IDSQL) Among(st *dialect.Stmt, refs []relay.Ref) string {
+func (k IDSQL) Among(st *dialect.Stmt, refs []storeapi.Ref) string {
 	if k.Created == nil {
-		return k.In(st, xslices.Map(refs, func(r relay.Ref) relay.RowID { return r.ID }))
+		return k.In(st, xslices.Map(refs, func(r storeapi.Ref) storeapi.RowID { return r.ID }))
 	}
 	ids, times := k.encodeRefs(refs)
 	return k.d.Pairs(st, k.t, k.Key[0], *k.Created, ids, times)
@@ -368,7 +368,7 @@ func (k IDSQL) Recheck(condition string) string {
 }
 
 // encodeRefs returns all spellings of the rows' ids, each with its time where ids repeat.
-func (k IDSQL) encodeRefs(refs []relay.Ref) (ids, times []string) {
+func (k IDSQL) encodeRefs(refs []storeapi.Ref) (ids, times []string) {
 	for _, ref := range refs {
 		for _, id := range k.encode(ref.ID) {
 			if k.Created == nil {
@@ -385,7 +385,7 @@ func (k IDSQL) encodeRefs(refs []relay.Ref) (ids, times []string) {
 
 // JoinList begins a statement that looks up each of the rows by itself. It returns nil where
 // [IDSQL.Among] is enough.
-func (k IDSQL) JoinList(verb string, refs []relay.Ref) *dialect.Stmt {
+func (k IDSQL) JoinList(verb string, refs []storeapi.Ref) *dialect.Stmt {
 	if k.t.Indexes == nil {
 		return nil
 	}
@@ -401,7 +401,7 @@ func (k IDSQL) JoinList(verb string, refs []relay.Ref) *dialect.Stmt {
 }
 
 // Remove returns a statement that deletes the named rows; conditions may follow.
-func (k IDSQL) Remove(refs []relay.Ref) *dialect.Stmt {
+func (k IDSQL) Remove(refs []storeapi.Ref) *dialect.Stmt {
 	if st := k.JoinList("DELETE t", refs); st != nil {
 		return st
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
@@ -49,7 +49,7 @@ var ForCopy = Projection{allHeaders: true, MaxBytes: math.MaxInt64}
 
 // Inline reads small payloads, and the other parts within the limits of ctx.
 func Inline(ctx context.Context) Projection {
-	return Projection{MaxBytes: relay.LimitsOf(ctx).RowBytes}
+	return Projection{MaxBytes: storeapi.LimitsOf(ctx).RowBytes}
 }
 
 // Expr is an expression for a payload, a type or headers, with expressions for its size.
@@ -302,7 +302,7 @@ func (rd *Reader) LoadNext(ctx context.Context, q sqldialect.Querier, rows []Row
 			batch = append(batch, &rows[i])
 		}
 	}
-	most := relay.LimitsOf(ctx).RowBytes
+	most := storeapi.LimitsOf(ctx).RowBytes
 	if !overdraw {
 		most = min(most, room)
 	}
@@ -318,12 +318,12 @@ func (rd *Reader) LoadNext(ctx context.Context, q sqldialect.Querier, rows []Row
 // loadAll reads the payloads that have at most the given size. The other rows learn their
 // true size, or are unloaded.
 func (rd *Reader) loadAll(ctx context.Context, q sqldialect.Querier, rows []*Row, most int64) error {
-	wanted := make(map[relay.RowID]*Row, len(rows))
+	wanted := make(map[storeapi.RowID]*Row, len(rows))
 	for _, r := range rows {
 		wanted[r.ID] = r
 	}
-	limit := relay.LimitsOf(ctx).RowBytes
-	st := rd.selectPayloads(xslices.Map(rows, func(r *Row) relay.RowID { return r.ID }), most, limit)
+	limit := storeapi.LimitsOf(ctx).RowBytes
+	st := rd.selectPayloads(xslices.Map(rows, func(r *Row) storeapi.RowID { return r.ID }), most, limit)
 	_, err := sqldialect.Collect(ctx, q, st.String(), st.Args, func(scan func(...any) error) (struct{}, error) {
 		var raw, guard string
 		var length sql.NullInt64
@@ -353,7 +353,7 @@ func (rd *Reader) loadAll(ctx context.Context, q sqldialect.Querier, rows []*Row
 
 // selectPayloads selects id, guard, the payload's length, and the payload unless it is
 // longer than most. limit is that of a row.
-func (rd *Reader) selectPayloads(ids []relay.RowID, most, limit int64) *dialect.Stmt {
+func (rd *Reader) selectPayloads(ids []storeapi.RowID, most, limit int64) *dialect.Stmt {
 	d, p, st := rd.table.Dialect, rd.Payload, rd.table.Dialect.NewStmt()
 	id, guard, payload, length := rd.table.ID.Raw(), rd.table.Guard(), d.Bytes(p.SQL, p.Kind), p.Estimate
 	from := rd.table.Name + " t WHERE " + rd.table.ID.In(st, ids)

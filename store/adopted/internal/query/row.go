@@ -8,14 +8,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // Row is a row of the adopted table.
 type Row struct {
-	relay.Row
+	storeapi.Row
 	RawID       string // its id, as the database spells it
 	Guard       string
 	CreatedText string // its time, as the database spells it
@@ -30,12 +30,12 @@ type Row struct {
 	Dead        bool   // a settlement has made a dead letter of it
 	Label       string // its mark, in a sample of the newest rows
 
-	Held    relay.Held
+	Held    storeapi.Held
 	RetryAt int64
 }
 
 // Event returns the row as a relay gets it.
-func (f *Row) Event() relay.Row {
+func (f *Row) Event() storeapi.Row {
 	event := f.Row
 	event.Digest = cmp.Or(f.Stamp, f.Digest)
 	return event

@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
@@ -305,7 +305,7 @@ func (t *Table) IsDead() string {
 
 // CleanText makes an error message safe to store. A database that does not use UTF-8 gets ASCII.
 func (t *Table) CleanText(text string, limit int) string {
-	text = relay.CleanText(text, limit)
+	text = errclass.CleanText(text, limit)
 	if !t.Dialect.ServerEncoding || t.Catalog.Lanes {
 		return text
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 )
 
@@ -126,7 +127,7 @@ func (pr *Pruner) Partitions(ctx context.Context) (all []Partition, err error) {
 }
 
 // dropExpired drops the oldest partition that may go.
-func (pr *Pruner) dropExpired(ctx context.Context, now time.Time) (kept relay.Kept, err error) {
+func (pr *Pruner) dropExpired(ctx context.Context, now time.Time) (kept storeapi.Kept, err error) {
 	all, err := pr.Partitions(ctx)
 	if err != nil {
 		return kept, err
@@ -137,12 +138,12 @@ func (pr *Pruner) dropExpired(ctx context.Context, now time.Time) (kept relay.Ke
 		}))
 	}
 	if left := all[endsBy(now):]; len(left) == 0 || len(left) == 1 && left[0].ends.Valid {
-		kept.Findings = append(kept.Findings, relay.Finding{
+		kept.Findings = append(kept.Findings, driver.Finding{
 			Problem: "table " + pr.table.Source + " has no partition for the time ahead: inserts fail after the last one", Hint: "make partitions ahead, or a default one",
 		})
 	}
 	stays := func(p Partition, o Obstacle) {
-		kept.Findings = append(kept.Findings, relay.Finding{Problem: "partition " + p.Name + " is not dropped: " + o.what, Hint: o.hint})
+		kept.Findings = append(kept.Findings, driver.Finding{Problem: "partition " + p.Name + " is not dropped: " + o.what, Hint: o.hint})
 	}
 	for _, p := range all[:endsBy(now.Add(-pr.retention))] {
 		expired, o, err := pr.expired(ctx, p, now)

@@ -20,8 +20,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
@@ -57,13 +59,13 @@ func NewPruner(t *query.Table, p *pool.Pool, retention time.Duration, s *Schedul
 type Schedule struct {
 	sync.Mutex
 	Next     time.Time
-	findings []relay.Finding
+	findings []driver.Finding
 	err      error
 	batch    retention.Batch
 }
 
 // Prune does a bounded piece of pruning.
-func (pr *Pruner) Prune(ctx context.Context) (kept relay.Kept, err error) {
+func (pr *Pruner) Prune(ctx context.Context) (kept storeapi.Kept, err error) {
 	how, p := pr.table.Mapping.Sent.Prune, pr.schedule
 	if how == "" {
 		return kept, nil
@@ -72,7 +74,7 @@ func (pr *Pruner) Prune(ctx context.Context) (kept relay.Kept, err error) {
 	defer p.Unlock()
 	began := time.Now()
 	if began.Before(p.Next) {
-		return relay.Kept{Findings: p.findings}, p.err
+		return storeapi.Kept{Findings: p.findings}, p.err
 	}
 	now, err := pr.pool.Now(ctx, pr.pool.DB)
 	switch {
@@ -82,8 +84,8 @@ func (pr *Pruner) Prune(ctx context.Context) (kept relay.Kept, err error) {
 	default:
 		kept, err = pr.deleteExpired(ctx, now.Add(-pr.retention))
 	}
-	if errors.Is(err, context.DeadlineExceeded) && relay.HintOf(err) == "" {
-		err = relay.Trouble(relay.Hint(err, fmt.Sprintf("an index on %q finds old rows faster", pr.table.AgeColumn().Name)), "database: no answer in time")
+	if errors.Is(err, context.DeadlineExceeded) && errclass.HintOf(err) == "" {
+		err = errclass.Trouble(errclass.Hint(err, fmt.Sprintf("an index on %q finds old rows faster", pr.table.AgeColumn().Name)), "database: no answer in time")
 	}
 	p.findings, p.err = kept.Findings, pr.pool.Wrap("prune", err)
 	if !kept.More {
@@ -105,13 +107,13 @@ func (pr *Pruner) Check(ctx context.Context) error {
 	}
 	_, err := pr.pool.DB.ExecContext(ctx, pr.table.Dialect.DeleteFrom(pr.table.Name)+" WHERE 1 = 0")
 	if pr.table.Dialect.IsDenied(err) {
-		return relay.Misconfigured(err)
+		return errclass.Misconfigured(err)
 	}
 	return err
 }
 
 // deleteExpired deletes rows whose time is before the cut, in batches and for a bounded time.
-func (pr *Pruner) deleteExpired(ctx context.Context, cut time.Time) (kept relay.Kept, err error) {
+func (pr *Pruner) deleteExpired(ctx context.Context, cut time.Time) (kept storeapi.Kept, err error) {
 	old, err := pr.readRefs(ctx, pr.pool.DB, pr.selectExpired(cut).Add(fmt.Sprint(" LIMIT ", PruneRows)))
 	if err != nil {
 		return kept, err
@@ -130,17 +132,17 @@ func (pr *Pruner) deleteExpired(ctx context.Context, cut time.Time) (kept relay.
 	const hint = "see the table's triggers, and foreign keys that refer to it"
 	switch d := pr.table.Dialect; {
 	case d.RowFault(err):
-		kept.Findings = []relay.Finding{{Problem: fmt.Sprintf("table %s is not pruned: %v", pr.table.Source, d.Reason(err)), Hint: hint}}
+		kept.Findings = []driver.Finding{{Problem: fmt.Sprintf("table %s is not pruned: %v", pr.table.Source, d.Reason(err)), Hint: hint}}
 		return kept, nil
 	case err != nil:
-		return kept, relay.Hint(err, hint)
+		return kept, errclass.Hint(err, hint)
 	}
 	kept.More = kept.Removed > 0 && (cutShort || len(old) > 0)
 	return kept, nil
 }
 
 // deleteUnlocked deletes those of the rows that are still expired, and that nobody has locked.
-func (pr *Pruner) deleteUnlocked(ctx context.Context, rows []relay.Ref, cut time.Time) (removed int64, err error) {
+func (pr *Pruner) deleteUnlocked(ctx context.Context, rows []storeapi.Ref, cut time.Time) (removed int64, err error) {
 	err = pr.pool.Write(ctx, func(tx *sql.Tx) error {
 		st := pr.selectExpired(cut)
 		st.Add(" AND ", pr.table.ID.Among(st, rows))
@@ -158,7 +160,7 @@ func (pr *Pruner) deleteUnlocked(ctx context.Context, rows []relay.Ref, cut time
 }
 
 // deleteLocked repeats the condition: an id's other spellings may name another row.
-func (pr *Pruner) deleteLocked(ctx context.Context, tx *sql.Tx, rows []relay.Ref, cut time.Time) (sql.Result, error) {
+func (pr *Pruner) deleteLocked(ctx context.Context, tx *sql.Tx, rows []storeapi.Ref, cut time.Time) (sql.Result, error) {
 	st := pr.table.ID.Remove(rows)
 	pr.addSentBefore(st.Add(" AND "), cut)
 	return tx.ExecContext(ctx, st.String(), st.Args...)
@@ -173,12 +175,12 @@ func (pr *Pruner) selectExpired(cut time.Time) *dialect.Stmt {
 }
 
 // readRefs reads ids and times of creation.
-func (pr *Pruner) readRefs(ctx context.Context, q sqldialect.Querier, st *dialect.Stmt) ([]relay.Ref, error) {
-	return sqldialect.Collect(ctx, q, st.String(), st.Args, func(scan func(...any) error) (relay.Ref, error) {
+func (pr *Pruner) readRefs(ctx context.Context, q sqldialect.Querier, st *dialect.Stmt) ([]storeapi.Ref, error) {
+	return sqldialect.Collect(ctx, q, st.String(), st.Args, func(scan func(...any) error) (storeapi.Ref, error) {
 		var raw, created string
 		err := scan(&raw, &created)
 		id, _ := pr.table.ID.Parse(raw)
-		return relay.Ref{ID: id, Created: pr.table.ParseCreated(created)}, err
+		return storeapi.Ref{ID: id, Created: pr.table.ParseCreated(created)}, err
 	})
 }
 

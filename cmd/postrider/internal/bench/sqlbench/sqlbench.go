@@ -10,8 +10,8 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 // Tables are the tables of one outbox. They implement dbapi.Scratch.
@@ -120,7 +120,7 @@ func (t Tables) TruncateOutbox(ctx context.Context) error {
 }
 
 // Hold implements bench.Burdener.
-func (t Tables) Hold(ctx context.Context, state relay.Held) error {
+func (t Tables) Hold(ctx context.Context, state storeapi.Held) error {
 	return t.exec(ctx, "UPDATE {{outbox}} SET held = '"+string(state)+"' WHERE held IS NULL")
 }
 

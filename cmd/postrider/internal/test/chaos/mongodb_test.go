@@ -18,9 +18,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // The rounds of the core with the outbox in MongoDB: two by default, and each fault in the soak.
@@ -167,11 +168,11 @@ func (m *mongodb) owners(s *stage) (n int) {
 		leases, err = m.Leases(ctx)
 		return err
 	})
-	var owned relay.Lanes
+	var owned driver.Lanes
 	for _, l := range leases {
 		owned, n = owned.Union(l.Member().Lanes), n+min(len(l.Lanes), 1)
 	}
-	if owned != relay.AllLanes {
+	if owned != storeapi.AllLanes {
 		return 0
 	}
 	return n
@@ -311,7 +312,7 @@ func (w *writer) insertMongoDB(ctx context.Context, db *mongobase.DB, changes []
 	for _, c := range changes {
 		e := c.event
 		doc := bson.M{
-			"seq": bson.Timestamp{}, "event_id": mongobase.UUID(e.ID), "lane": int32(relay.LaneOf(e.Key, e.ID)),
+			"seq": bson.Timestamp{}, "event_id": mongobase.UUID(e.ID), "lane": int32(storeapi.LaneOf(e.Key, e.ID)),
 			"topic": e.Topic, "key": e.Key, "payload": e.Payload, "subject_version": c.version, "created_at": time.Now(),
 		}
 		truth := truthDocument{ID: e.ID.String(), Topic: e.Topic, Key: e.Key, Version: c.version}

@@ -18,8 +18,8 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/compare/report"
 	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func onMongoDB() []contestant {
@@ -42,7 +42,7 @@ func postriderDocument(topic, key string, payload []byte) bson.D {
 	return bson.D{
 		{Key: "seq", Value: bson.Timestamp{}},
 		{Key: "event_id", Value: mongobase.UUID(id)},
-		{Key: "lane", Value: int32(relay.LaneOf(key, id))},
+		{Key: "lane", Value: int32(storeapi.LaneOf(key, id))},
 		{Key: "topic", Value: topic},
 		{Key: "key", Value: key},
 		{Key: "payload", Value: payload},

@@ -14,13 +14,14 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/consume"
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func bodiesOf(requests []handledRequest) string {
@@ -67,10 +68,10 @@ func TestConsume_EachBranchHasItsOwnOrderAndFailures(t *testing.T) {
 	if n := stream.CachedInfo().State.Msgs; n != 6 {
 		t.Errorf("the stream of two branches has %d messages, want 6", n)
 	}
-	if dead := d.Texts(t, "SELECT topic FROM consume_billing_dead"); !slices.Equal(dead, []string{relay.CopyTopic(consume.Topic, "picky")}) {
+	if dead := d.Texts(t, "SELECT topic FROM consume_billing_dead"); !slices.Equal(dead, []string{naming.CopyTopic(consume.Topic, "picky")}) {
 		t.Errorf("dead letters of %q", dead)
 	}
-	if dropped := d.Texts(t, "SELECT payload FROM consume_billing_delivered WHERE last_error = '"+relay.DroppedNote+"'"); !slices.Equal(dropped, []string{"noise"}) {
+	if dropped := d.Texts(t, "SELECT payload FROM consume_billing_delivered WHERE last_error = '"+storeapi.DroppedNote+"'"); !slices.Equal(dropped, []string{"noise"}) {
 		t.Errorf("dropped %q", dropped)
 	}
 }
@@ -95,7 +96,7 @@ func TestIntake_CountsTheBacklogOfEachBranch(t *testing.T) {
 	count := func(t *testing.T, table dbapi.Intake) {
 		for branch, want := range map[string][2]int{"a": {2, 3}, "b": {1, 1}, "none": {0, 0}} {
 			for i, limit := range []int{2, 10} {
-				if n, err := table.TopicBacklog(t.Context(), relay.CopyTopic(consume.Topic, branch), limit); n != want[i] || err != nil {
+				if n, err := table.TopicBacklog(t.Context(), naming.CopyTopic(consume.Topic, branch), limit); n != want[i] || err != nil {
 					t.Errorf("branch %s up to %d: %d, want %d; %v", branch, limit, n, want[i], err)
 				}
 			}
@@ -115,7 +116,7 @@ func TestIntake_CountsTheBacklogOfEachBranch(t *testing.T) {
 	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
 		table := fill(t, d)
 		for _, topic := range topics {
-			d.Exec(t, "UPDATE consume_billing SET topic = '"+relay.CopyTopic(consume.Topic, topic)+"' WHERE topic = '"+topic+"'")
+			d.Exec(t, "UPDATE consume_billing SET topic = '"+naming.CopyTopic(consume.Topic, topic)+"' WHERE topic = '"+topic+"'")
 		}
 		d.Exec(t, "UPDATE consume_billing SET held = 'behind' WHERE id < 3")
 		count(t, table)
@@ -125,7 +126,7 @@ func TestIntake_CountsTheBacklogOfEachBranch(t *testing.T) {
 		d := clitest.Database{URL: testenv.MongoDB(t).Database(t)}
 		table, events := fill(t, d), mongotest.Open(t, d.URL).Collection("consume_billing")
 		for i, topic := range topics {
-			set := bson.M{"topic": relay.CopyTopic(consume.Topic, topic)}
+			set := bson.M{"topic": naming.CopyTopic(consume.Topic, topic)}
 			if i < 2 {
 				set["held"] = "behind"
 			}
@@ -142,7 +143,7 @@ func TestRewind_AppliesToEachBranchAndLosesNoCopy(t *testing.T) {
 	storeLog(t, d, openIntake(t, d), s, 2, 4)
 	const columns = "event_id, key, type, content_type, headers, payload"
 	for _, branch := range []string{"old", "gone"} {
-		d.Exec(t, "INSERT INTO consume_billing (topic, "+columns+") SELECT '"+relay.CopyTopic(consume.Topic, branch)+"', "+columns+
+		d.Exec(t, "INSERT INTO consume_billing (topic, "+columns+") SELECT '"+naming.CopyTopic(consume.Topic, branch)+"', "+columns+
 			" FROM consume_billing WHERE topic = 'received' ORDER BY id")
 	}
 	d.Exec(t, "DELETE FROM consume_billing WHERE topic = 'received'")
@@ -156,7 +157,7 @@ func TestRewind_AppliesToEachBranchAndLosesNoCopy(t *testing.T) {
 		t.Errorf("the handler got %s", got)
 	}
 	r.MustStop(t)
-	gone := relay.CopyTopic(consume.Topic, "gone")
+	gone := naming.CopyTopic(consume.Topic, "gone")
 	if dead := d.Texts(t, "SELECT topic FROM consume_billing_dead"); !slices.Equal(dead, []string{gone, gone}) {
 		t.Errorf("dead letters of %q, want those of the retired branch", dead)
 	}

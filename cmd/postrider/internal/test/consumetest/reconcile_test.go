@@ -22,6 +22,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/nats"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/testenv"
@@ -280,7 +281,7 @@ func TestReconcile_FindsTheConsumerAndExplainsMistakes(t *testing.T) {
 	file := clitest.PutFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf(
 		"databases: [{name: shop, url: %q}, {name: books, url: %q}]\nconsumers: [{name: billing, database: books}]", shop.URL, billing.URL))
 	clitest.Contains(t, clitest.Must(t, nil, "reconcile", "--config", file, "--only", "shop", "--consumer", "billing", "--grace", "1h"), "applied=1 in_flight=2", "--grace 0s")
-	clitest.Contains(t, clitest.Fails(t, shop.Env(), append(args, "--limit", "1")...), ids[1], relay.HashKey("private"), "and 1 more")
+	clitest.Contains(t, clitest.Fails(t, shop.Env(), append(args, "--limit", "1")...), ids[1], naming.HashKey("private"), "and 1 more")
 	clitest.Contains(t, clitest.Must(t, shop.Env(), append(args, "--type", "other")...), "checked=0")
 
 	for flag, want := range map[string]string{

@@ -6,8 +6,9 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 )
 
 // branchedOutbox runs commands on an outbox whose topic orders has branches, and fails the test if
@@ -36,7 +37,7 @@ func (b branchedOutbox) run(code int, command string, wants ...string) string {
 		args = append(args, b.scope...)
 	}
 	r := clitest.Exits(b.t, code, b.env, args...)
-	for _, hidden := range []string{"\x1f", `\x1f`, `\u001f`, "?@", relay.GuardAuthor} {
+	for _, hidden := range []string{"\x1f", `\x1f`, `\u001f`, "?@", storeapi.GuardAuthor} {
 		if strings.Contains(r.Shown(), hidden) {
 			b.t.Errorf("postrider %s shows %q:\n%s", command, hidden, r.Shown())
 		}
@@ -113,7 +114,7 @@ func seeOneEvent(b branchedOutbox) {
 func TestWrite_RefusesTheTopicOfACopy(t *testing.T) {
 	t.Parallel()
 	d := clitest.NewFileDB(t).Migrated(t)
-	clitest.Contains(t, clitest.Exits(t, clitest.ExitMistake, d.Env(), "write", "--topic", relay.CopyTopic("orders", "search"), "--payload", "{}").Errors, "marks a relay's copies")
+	clitest.Contains(t, clitest.Exits(t, clitest.ExitMistake, d.Env(), "write", "--topic", naming.CopyTopic("orders", "search"), "--payload", "{}").Errors, "marks a relay's copies")
 	r := clitest.ProgramWith(t, `{"topic":"a","payload":1}`+"\n"+`{"topic":"orders\u001f@search","payload":1}`, d.Env(), "write", "--jsonl", "-")
 	if clitest.Contains(t, r.Errors, "line 2: topic:"); r.Code != clitest.ExitMistake || len(d.Texts(t, "SELECT id FROM outbox")) > 0 {
 		t.Errorf("exit %d, and the rows %v", r.Code, d.Texts(t, "SELECT id FROM outbox"))

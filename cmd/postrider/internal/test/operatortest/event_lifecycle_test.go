@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay"
 )
 
 func TestAnEventFromWriteToDelivered(t *testing.T) {
@@ -140,7 +140,7 @@ func TestWhy(t *testing.T) {
 		clitest.DecodeJSON(t, clitest.Must(t, env, "why", head, "--json"), &asJSON)
 		if f := asJSON.Findings; len(f) != 1 || f[0].Reasons[0].Code != "head_blocked" || f[0].Event["event_id"] != head {
 			t.Errorf("%+v", asJSON)
-		} else if f[0].Event["key"] != relay.HashKey("k") {
+		} else if f[0].Event["key"] != naming.HashKey("k") {
 			t.Errorf("key %q, want it hashed", f[0].Event["key"])
 		}
 		plain := slices.Concat(env, []string{"POSTRIDER_LOG__KEYS=plain"})

@@ -11,7 +11,7 @@ import (
 	"github.com/postrider/postrider/broker/sqlinbox"
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/conn/connstr"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/naming"
 )
 
 // spelled fills the parts of a test database's URL into a form.
@@ -91,7 +91,7 @@ func TestInput_PrintedIdentifiersAreAcceptedBack(t *testing.T) {
 	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
 		clitest.Must(t, d.Env(), "migrate", "up")
 		const first, second, third = "0190c8e2-0000-7000-8000-00000000000a", "0190c8e2-0000-7000-8000-00000000000b", "0190c8e2-0000-7000-8000-00000000000c"
-		hash := relay.HashKey("order-17")
+		hash := naming.HashKey("order-17")
 		clitest.Must(t, d.Env(), "write", "--topic", "t", "--payload", "{}", "--id", first, "--key", "order-17")
 		clitest.Must(t, d.Env(), "write", "--topic", "t", "--payload", "{}", "--id", second, "--key", "other", "--at", "7d")
 		only := func(want string, args ...string) {

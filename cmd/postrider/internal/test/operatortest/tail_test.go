@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/test/tier"
-	"github.com/postrider/postrider/relay"
 )
 
 func deliverOne(t *testing.T, env []string, args ...string) (id string) {
@@ -42,7 +42,7 @@ func TestTailCommand_ShowsNewDeliveries(t *testing.T) {
 			t.Fatalf("%s%s", &all.Out, &all.Errors)
 		}
 		clitest.SilentOn(t, "tail", all.Out.String())
-		clitest.Contains(t, all.Out.String(), "topic=bills key="+relay.HashKey(clitest.Whisper)+" type=paid id="+ids[0])
+		clitest.Contains(t, all.Out.String(), "topic=bills key="+naming.HashKey(clitest.Whisper)+" type=paid id="+ids[0])
 		var got struct {
 			Database, Key string
 			Headers       map[string]string

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/operate/doctor"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -100,7 +101,7 @@ func (o *memoryOutbox) WriteParts(_ context.Context, parts dbapi.Parts) (dbapi.T
 	tx := o.store.Begin()
 	return memoryTx{tx}, parts.Each(func(events []outbox.Event) error {
 		for _, e := range events {
-			tx.Insert(relay.Row{Ref: relay.Ref{EventID: e.ID}, Key: relay.Key{Topic: e.Topic, Key: e.Key}, Type: e.Type, Payload: e.Payload})
+			tx.Insert(relay.Row{Ref: storeapi.Ref{EventID: e.ID}, Key: relay.Key{Topic: e.Topic, Key: e.Key}, Type: e.Type, Payload: e.Payload})
 		}
 		return nil
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
@@ -113,14 +114,14 @@ func TestStores_KeepTheHistoryOverARotatedLogin(t *testing.T) {
 		if _, err := store.Open(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		fetched, err := store.Fetch(t.Context(), relay.FetchQuery{Rows: 1, Bytes: 1 << 20})
+		fetched, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1, Bytes: 1 << 20})
 		if err != nil {
 			t.Fatal(err)
 		}
 		issueLogin(t, d, file, "", grants)
 		drop()
 		clitest.Eventually(t, func() bool {
-			_, err = store.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{fetched.Rows[0].Ref}})
+			_, err = store.Settle(t.Context(), relay.Settlement{Delivered: []storeapi.Ref{fetched.Rows[0].Ref}})
 			return err == nil
 		}, func() string { return err.Error() })
 		if n := clitest.ValueOf(t, d.Connect(t), "SELECT count(*) FROM outbox_delivered"); n != "1" {

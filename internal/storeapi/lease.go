@@ -1,0 +1,62 @@
+package storeapi
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay/driver"
+)
+
+// Leaser is implemented by a [Store] whose outbox several relays may serve.
+//
+// A relay's lease is a row with a number, its beat. The relay raises it; the
+// others take it as dead when it has not changed for the lease time. Which lanes a relay owns stands in the lane table, and
+// each change of it is one transaction that checks the epochs it rests on.
+type Leaser interface {
+	// Join writes the relay's lease row. claim is the claim mode that it was
+	// configured with; an error wraps errclass.ErrClaimMode if live relays use another.
+	Join(ctx context.Context, m driver.Member) (driver.Fence, error)
+
+	// Renew raises the beat of the caller's row if its epoch is still the one
+	// in f, writes into it which destinations the caller cannot reach, and
+	// returns all relays with the lanes they own, the caller first. The names of
+	// destinations are not empty and hold no line break; there are at most 64.
+	// One more line may follow them, which a store keeps like a name: see selfreport.CutRead.
+	// It can have 40 KB, and an empty line after it, which a store may drop.
+	// It returns errclass.ErrLeaseLost if the row is gone or has another epoch.
+	Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error)
+
+	// Evict ends the lease of a relay that is taken as dead: in one transaction
+	// it locks the row, checks that epoch and beat are still as in dead, removes
+	// the row and frees its lanes. It reports whether it did.
+	Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error)
+
+	// Claim takes those of the lanes that nobody owns and returns what it took.
+	// It takes nothing and returns errclass.ErrLeaseLost if the caller's lease is gone.
+	Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error)
+
+	// Release gives up lanes of the caller. Lanes that it does not own are left
+	// alone.
+	Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error
+
+	// Leave releases everything and removes the lease row.
+	Leave(ctx context.Context, f driver.Fence) error
+}
+
+// Attender is implemented by a [Leaser] that can tell soon after a crash that a relay is gone.
+//
+// A relay attends by holding something that ends with its process, such as a lock of its
+// database session. From the next renewal on, its lease row says so: Member.Attends.
+type Attender interface {
+	// Attend makes the caller attend, also again after a broken connection. Where that is
+	// impossible, as behind a connection pooler, it only watches. It returns the instances of
+	// those of others that do not attend just now. After [errors.ErrUnsupported] the relay does
+	// not call it again.
+	Attend(ctx context.Context, f driver.Fence, others []driver.Member) (absent []string, err error)
+}
+
+// LaneRestorer is implemented by a [Leaser] that can repair its table of lanes.
+type LaneRestorer interface {
+	// RestoreLanes inserts the missing lanes, and frees those whose owner has no lease. The relay
+	// calls it when it could not claim lanes that no relay owns.
+	RestoreLanes(ctx context.Context) error
+}

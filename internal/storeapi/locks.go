@@ -1,0 +1,83 @@
+package storeapi
+
+import (
+	"context"
+	"slices"
+	"sync"
+)
+
+// Locks has the rows that other sessions have locked. The value names the session for an operator,
+// as in "pid 4711 (user ann)", or is empty if the database does not tell.
+type Locks = map[RowID]string
+
+// LockFinder is the part of a store that finds locked rows.
+type LockFinder interface {
+	// FindLocks returns those of the rows for whose lock a settlement or a split would have to wait.
+	// It changes nothing and waits for no row. A row that is gone is not locked. If the whole table
+	// is locked, it fails.
+	FindLocks(ctx context.Context, rows []Ref) (Locks, error)
+}
+
+// RowLocks is embedded by a store whose database has row locks. Under an unexported alias, that
+// adds no name to the store's API.
+type RowLocks struct{ lockFinder LockFinder }
+
+// RowLocksBy returns what such a store embeds.
+func RowLocksBy(f LockFinder) RowLocks { return RowLocks{f} }
+
+func (r RowLocks) findsLocks() LockFinder { return r.lockFinder }
+
+// LockFinderOf returns the finder of a store, or nil.
+func LockFinderOf(store any) LockFinder {
+	if s, ok := store.(interface{ findsLocks() LockFinder }); ok {
+		return s.findsLocks()
+	}
+	return nil
+}
+
+// RowsOf lists the rows that a settlement writes.
+func RowsOf(s Settlement) []Ref {
+	rows := slices.Clone(s.Delivered)
+	for _, m := range s.Marks {
+		rows = append(rows, m.Ref)
+	}
+	for _, d := range s.Dead {
+		rows = append(rows, d.Ref)
+	}
+	return rows
+}
+
+// Holders collects the sessions whose rows a promotion leaves out. It is safe for concurrent use.
+type Holders struct {
+	mu    sync.Mutex
+	names []string
+}
+
+type holdersKey struct{}
+
+// WithHolders returns a context in which [NoteLocks] adds to h.
+func WithHolders(ctx context.Context, h *Holders) context.Context {
+	return context.WithValue(ctx, holdersKey{}, h)
+}
+
+// NoteLocks tells the caller of a promotion of some locks, if it has asked for that.
+func NoteLocks(ctx context.Context, locks Locks) {
+	h, ok := ctx.Value(holdersKey{}).(*Holders)
+	if !ok {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, name := range locks {
+		if !slices.Contains(h.names, name) {
+			h.names = append(h.names, name)
+		}
+	}
+}
+
+// All returns the sessions, sorted.
+func (h *Holders) All() []string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Sorted(slices.Values(h.names))
+}

@@ -1,0 +1,33 @@
+package storeapi
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay/driver"
+)
+
+// SpareLease is a lock that one relay of an outbox can hold without a write. A store needs one if its
+// database can still delete rows when it has no space for a lease.
+type SpareLease interface {
+	// HoldSpare takes the lock or confirms it, without waiting, and reads all lease rows with their
+	// lanes. The lock ends with its holder's session.
+	HoldSpare(ctx context.Context) (held bool, members []driver.Member, err error)
+	// DropSpare frees the lock, if the caller holds it.
+	DropSpare(ctx context.Context) error
+}
+
+// Spare is embedded by such a store, as [RowLocks] is.
+type Spare struct{ spareLease SpareLease }
+
+// SpareIn returns what the store embeds.
+func SpareIn(l SpareLease) Spare { return Spare{l} }
+
+func (s Spare) hasSpare() SpareLease { return s.spareLease }
+
+// SpareLeaseOf returns the spare lease of a store, or nil.
+func SpareLeaseOf(store any) SpareLease {
+	if s, ok := store.(interface{ hasSpare() SpareLease }); ok {
+		return s.hasSpare()
+	}
+	return nil
+}

@@ -1,0 +1,145 @@
+package storeapi
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay/driver"
+)
+
+// Waker is implemented by a [Store] that can tell of new rows before a poll
+// would find them. A wake-up is a hint: losing one loses no event.
+type Waker interface {
+	// Listen calls ring, which does not block, whenever rows may have come,
+	// until ctx is done or the connection is lost. Where no wake-up is to be had
+	// (no trigger, a pooler in the way) it returns an error that says why.
+	// A relay listens only while it owns lanes and does not tail the log.
+	Listen(ctx context.Context, ring func()) error
+	// Arm asks for the bell to be rung for inserts in the next moment, as
+	// FetchQuery.Arm does, without a fetch.
+	Arm(ctx context.Context) error
+}
+
+// Floorer is implemented by a [Store] whose fetch walks over removed rows while
+// an old snapshot is held open, and over the rows of other relays' lanes.
+type Floorer interface {
+	// Floors returns an id upTo of which it is proven that every transaction that
+	// could have drawn it or a lower one has ended, and for each topic an id below
+	// which it has no pending row of the asked lanes, at most one above upTo. Topics
+	// without pending rows up to upTo may be missing. A zero upTo says that nothing
+	// is proven yet: a transaction is open, and the caller asks again later.
+	//
+	// A restore or a reset of ids invalidates floors. The caller passes upTo back
+	// unchanged, so a store with integer ids can number its proofs in upTo.Hi.
+	Floors(ctx context.Context, q FloorQuery) (floors map[string]RowID, upTo RowID, err error)
+}
+
+// FloorQuery says for whom floors are.
+type FloorQuery struct {
+	// Seen is the highest id that the caller has fetched. It may be that of an
+	// imported row, far above the ids that writers draw.
+	Seen RowID
+	// Lanes are the lanes whose rows count; nil means all of them.
+	Lanes *driver.Lanes
+	// Floors and High are what the last call returned for the same lanes, if there
+	// was one: nothing below them need be looked at again.
+	Floors map[string]RowID
+	High   RowID
+}
+
+// Pinger is implemented by a [Store] that lets the relay tell the network's delay from the
+// database's work. Without it, the relay takes its fastest fetch to be all network.
+type Pinger interface {
+	// Ping makes one round trip that costs the database next to nothing. It returns the number
+	// of round trips of an ordinary fetch. A number that is too low delays events.
+	Ping(ctx context.Context) (fetchTrips int, err error)
+}
+
+// Claimer is implemented by a [Store] that offers competing claims: the
+// classical SELECT … FOR UPDATE SKIP LOCKED, publish, mark, commit.
+type Claimer interface {
+	// Compete claims up to limit due rows, oldest first and none of the topics in
+	// without, hands them to publish while it keeps them claimed, and settles what publish returns, in the
+	// claim's own transaction. Rows without an outcome are left as they were.
+	// It returns how many it claimed. What publish reports as delivered is
+	// settled also when ctx is done meanwhile.
+	Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []Row) Settlement) (int, error)
+}
+
+// Pauser is implemented by a [Store] that can write a pause beside those of
+// operators, which Fetched.Paused then lists.
+type Pauser interface {
+	// SetPaused writes c, unless something of its kind and name is paused already.
+	SetPaused(ctx context.Context, c Control) error
+}
+
+// Reporter is implemented by a [Store] that can describe its outbox.
+type Reporter interface {
+	// Report counts with bounded work: no count reads more than a fixed number
+	// of rows, and a count that was cut says so. It is the oldest dead letters that are cut.
+	Report(ctx context.Context) (driver.Report, error)
+}
+
+// Resolver is implemented by a [Store] that can have its database make payloads at
+// the moment at which events are published: relay.Route.Resolve.
+//
+// The query is the operator's own. It has one parameter, the ids of rows in no
+// particular order, and returns two columns: such an id, and that event's payload.
+//
+//	outbox      the ids are those of the column id of the outbox
+//	adopted     the ids are those of the column that id is mapped to
+//	PostgreSQL  $1 is an array of the column's type: bigint[] or uuid[]
+//	others      ? is a text, the JSON array of the ids: numbers, or uuids in each
+//	            spelling that the column may have
+//
+// So a store passes on what it was given and knows nothing of the query.
+type Resolver interface {
+	// Resolve runs the query in a read-only transaction and calls row for each row
+	// of its result. NULL is a nil payload, text is passed on in UTF-8, and binary
+	// data as it is; payload is valid during the call of row only. The first error of
+	// row ends the call and is its error.
+	//
+	// It returns the identity, as [Store.Open] does, of the server that answered: on
+	// another one the ids are other events'.
+	//
+	// The server itself ends a query that outlives ctx. A query must hold up no other
+	// method of the store, however slow it is. Several may run at once.
+	Resolve(ctx context.Context, query string, ids []RowID, row func(id RowID, payload []byte) error) (server string, err error)
+}
+
+// Prober is implemented by a [Resolver] whose ids can be reused. The relay calls it after
+// Resolve, so that no event is sent with the payload of another that has taken its id.
+type Prober interface {
+	// Probe looks up ids as for [Fetched].Probed. Several calls may run at once.
+	Probe(ctx context.Context, ids []RowID) (map[RowID]Ref, error)
+}
+
+// # The disk budget
+//
+// Writers go on through an outage, so the outbox grows. The relay that keeps house
+// compares the tables with the budget and says when they have crossed it. That is all:
+// to refuse writes or to discard events would break a guarantee.
+
+// Sizer is implemented by a [Store] that knows how much disk its tables take.
+type Sizer interface {
+	// DiskBytes returns the size of outbox, history and dead letters with their indexes,
+	// as the database accounts for it. It reads no rows.
+	DiskBytes(ctx context.Context) (int64, error)
+}
+
+// MultiSchema is implemented by a [Store] that stands for the outboxes of many
+// schemas, one for each tenant.
+//
+// Each topic that it returns or is given begins with the naming.SchemaPrefix of its
+// schema, and its row ids are unique over all of them. So all that goes by topic or
+// key (order, closed keys, pauses, counts) keeps the schemas apart without knowing of
+// them. Routes and brokers see the topic as it was written.
+//
+// What [Store] says of one snapshot holds for each schema by itself. A schema that
+// fails does not fail the call: it is left out, and named by Troubles. Settle keeps
+// the outcomes that such a schema does not take, and no row of it is returned before
+// they are written.
+type MultiSchema interface {
+	// Troubles returns at most one trouble of each schema, sorted by schema. It does
+	// not ask the database.
+	Troubles() []driver.SchemaTrouble
+}

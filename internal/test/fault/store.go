@@ -1,0 +1,349 @@
+package fault
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
+)
+
+// NewStore wraps a store. The result implements [storeapi.Leaser] if s does, and
+// always the other optional interfaces: where s has none, Listen says so,
+// Arm and Probe do nothing, and the others return [errors.ErrUnsupported].
+//
+// Close is passed on also after a crash, for a test to clean up.
+func NewStore(s storeapi.Store, in *Injector) storeapi.Store {
+	w := wrapStore(s, in)
+	if l, ok := s.(storeapi.Leaser); ok {
+		return &leasingStore{w, l}
+	}
+	return w
+}
+
+// WithoutLeases hides the leases of a store, so that every relay on it owns
+// everything.
+func WithoutLeases(s storeapi.Store) storeapi.Store {
+	return wrapStore(s, New(nil))
+}
+
+type store struct {
+	storeapi.RowLocks
+	storeapi.BranchConditions
+	storeapi.Spare
+
+	inner storeapi.Store
+	in    *Injector
+}
+
+func wrapStore(s storeapi.Store, in *Injector) *store {
+	return &store{
+		inner: s, in: in, Spare: storeapi.SpareIn(storeapi.SpareLeaseOf(s)),
+		RowLocks: storeapi.RowLocksBy(storeapi.LockFinderOf(s)), BranchConditions: storeapi.BranchConditionsIn(storeapi.ConditionStoreOf(s)),
+	}
+}
+
+// do makes one call: fault, effect, fault.
+func do[T any](ctx context.Context, in *Injector, method string, events int, effect func(context.Context) (T, error)) (T, error) {
+	var zero T
+	f, err := in.begin(ctx, method, events)
+	if err != nil {
+		return zero, err
+	}
+	alive, cancel := in.alive(ctx)
+	out, err := effect(alive)
+	cancel()
+	if lost := in.end(ctx, f); lost != nil {
+		return zero, lost
+	}
+	return out, err
+}
+
+type none = struct{}
+
+type heldPage struct {
+	keys []storeapi.Key
+	next storeapi.Key
+}
+
+func (s *store) Open(ctx context.Context) (storeapi.Server, error) {
+	return do(ctx, s.in, "Open", 0, s.inner.Open)
+}
+
+func (s *store) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
+	return do(ctx, s.in, "Fetch", 0, func(ctx context.Context) (storeapi.Fetched, error) { return s.inner.Fetch(ctx, q) })
+}
+
+func (s *store) ReadKeys(ctx context.Context, keys []storeapi.Key, limit int) ([]storeapi.KeyRead, error) {
+	return do(ctx, s.in, "ReadKeys", 0, func(ctx context.Context) ([]storeapi.KeyRead, error) {
+		return s.inner.ReadKeys(ctx, keys, limit)
+	})
+}
+
+func (s *store) HeldKeys(ctx context.Context, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
+	page, err := do(ctx, s.in, "HeldKeys", 0, func(ctx context.Context) (page heldPage, err error) {
+		page.keys, page.next, err = s.inner.HeldKeys(ctx, after, limit)
+		return page, err
+	})
+	return page.keys, page.next, err
+}
+
+func (s *store) Settle(ctx context.Context, b storeapi.Settlement) (storeapi.Settled, error) {
+	rows := len(b.Delivered) + len(b.Marks) + len(b.Dead)
+	return do(ctx, s.in, "Settle", rows, func(ctx context.Context) (storeapi.Settled, error) { return s.inner.Settle(ctx, b) })
+}
+
+func (s *store) Promote(ctx context.Context, limit int) (int, error) {
+	return do(ctx, s.in, "Promote", 0, func(ctx context.Context) (int, error) { return s.inner.Promote(ctx, limit) })
+}
+
+func (s *store) Keep(ctx context.Context) (storeapi.Kept, error) {
+	return do(ctx, s.in, "Keep", 0, s.inner.Keep)
+}
+
+func (s *store) Close() error { return s.inner.Close() }
+
+func (s *store) Listen(ctx context.Context, ring func()) error {
+	w, ok := s.inner.(storeapi.Waker)
+	if !ok {
+		return errors.New("store has no wake-up")
+	}
+	_, err := do(ctx, s.in, "Listen", 0, func(ctx context.Context) (none, error) { return none{}, w.Listen(ctx, ring) })
+	return err
+}
+
+func (s *store) Arm(ctx context.Context) error {
+	w, ok := s.inner.(storeapi.Waker)
+	if !ok {
+		return nil
+	}
+	_, err := do(ctx, s.in, "Arm", 0, func(ctx context.Context) (none, error) { return none{}, w.Arm(ctx) })
+	return err
+}
+
+func (s *store) Tail(ctx context.Context, t storeapi.Tail) error {
+	tailer, ok := s.inner.(storeapi.Tailer)
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	started := t.Started
+	t.Started = func(inner storeapi.Stream) {
+		if inner != nil {
+			inner = &stream{inner, s.in}
+		}
+		started(inner)
+	}
+	_, err := do(ctx, s.in, "Tail", 0, func(ctx context.Context) (none, error) { return none{}, tailer.Tail(ctx, t) })
+	return err
+}
+
+type stream struct {
+	inner storeapi.Stream
+	in    *Injector
+}
+
+func (s *stream) Next(ctx context.Context, rows int, bytes int64) (storeapi.Tailed, error) {
+	return do(ctx, s.in, "Next", 0, func(ctx context.Context) (storeapi.Tailed, error) { return s.inner.Next(ctx, rows, bytes) })
+}
+
+func (s *store) Floors(ctx context.Context, q storeapi.FloorQuery) (floors map[string]storeapi.RowID, upTo storeapi.RowID, err error) {
+	f, ok := s.inner.(storeapi.Floorer)
+	if !ok {
+		return nil, storeapi.RowID{}, nil
+	}
+	floors, err = do(ctx, s.in, "Floors", 0, func(ctx context.Context) (map[string]storeapi.RowID, error) {
+		floors, to, err := f.Floors(ctx, q)
+		upTo = to
+		return floors, err
+	})
+	if err != nil {
+		upTo = storeapi.RowID{}
+	}
+	return floors, upTo, err
+}
+
+func (s *store) Ping(ctx context.Context) (int, error) {
+	p, ok := s.inner.(storeapi.Pinger)
+	if !ok {
+		return 0, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "Ping", 0, p.Ping)
+}
+
+func (s *store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (int, error) {
+	c, ok := s.inner.(storeapi.Claimer)
+	if !ok {
+		return 0, errors.ErrUnsupported
+	}
+	// The outcomes of a process that died in publish never reach the database.
+	mortal := func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
+		out := publish(ctx, rows)
+		if s.in.pass() != nil {
+			return storeapi.Settlement{}
+		}
+		return out
+	}
+	return do(ctx, s.in, "Compete", 0, func(ctx context.Context) (int, error) { return c.Compete(ctx, limit, without, mortal) })
+}
+
+func (s *store) SetPaused(ctx context.Context, c storeapi.Control) error {
+	p, ok := s.inner.(storeapi.Pauser)
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	_, err := do(ctx, s.in, "SetPaused", 0, func(ctx context.Context) (none, error) { return none{}, p.SetPaused(ctx, c) })
+	return err
+}
+
+func (s *store) Split(ctx context.Context, split storeapi.Split) ([]error, error) {
+	splitter, ok := s.inner.(storeapi.Splitter)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "Split", len(split.Rows), func(ctx context.Context) ([]error, error) { return splitter.Split(ctx, split) })
+}
+
+func (s *store) SetBranches(ctx context.Context, topic string, branches []string) ([]string, error) {
+	splitter, ok := s.inner.(storeapi.Splitter)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "SetBranches", 0, func(ctx context.Context) ([]string, error) { return splitter.SetBranches(ctx, topic, branches) })
+}
+
+func (s *store) Bulk() any { return s.bulk(s) }
+
+// bulk has nothing for a [storeapi.MultiSchema]. The wrapper is none, so a relay would mix the schemas.
+func (s *store) bulk(wrapper storeapi.Store) any {
+	inner := storeapi.BulkOf[storeapi.Split, storeapi.Control](s.inner)
+	if _, many := s.inner.(storeapi.MultiSchema); many || inner.Records == nil {
+		return nil
+	}
+	outer := inner
+	outer.Of = wrapper
+	outer.Split = func(ctx context.Context, splits []storeapi.Split) []storeapi.SplitResult {
+		rows := 0
+		for _, split := range splits {
+			rows += len(split.Rows)
+		}
+		results, err := do(ctx, s.in, "Split", rows, func(ctx context.Context) ([]storeapi.SplitResult, error) { return inner.Split(ctx, splits), nil })
+		if err != nil {
+			return slices.Repeat([]storeapi.SplitResult{{Err: err}}, len(splits))
+		}
+		return results
+	}
+	outer.SetBranches = func(ctx context.Context, wanted map[string][]string) (map[string]storeapi.RecordResult, error) {
+		return do(ctx, s.in, "SetBranches", 0, func(ctx context.Context) (map[string]storeapi.RecordResult, error) {
+			return inner.SetBranches(ctx, wanted)
+		})
+	}
+	outer.Records = func(ctx context.Context, topics []string) ([]storeapi.Control, error) {
+		return do(ctx, s.in, "Records", len(topics), func(ctx context.Context) ([]storeapi.Control, error) { return inner.Records(ctx, topics) })
+	}
+	return outer
+}
+
+func (s *store) WaitingBranches(ctx context.Context, topic string) ([]string, error) {
+	splitter, ok := s.inner.(storeapi.Splitter)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "WaitingBranches", 0, func(ctx context.Context) ([]string, error) { return splitter.WaitingBranches(ctx, topic) })
+}
+
+func (s *store) CheckBranches(ctx context.Context) error {
+	checker, ok := s.inner.(storeapi.BranchChecker)
+	_, err := do(ctx, s.in, "CheckBranches", 0, func(ctx context.Context) (none, error) {
+		if !ok {
+			return none{}, nil
+		}
+		return none{}, checker.CheckBranches(ctx)
+	})
+	return err
+}
+
+func (s *store) Report(ctx context.Context) (driver.Report, error) {
+	r, ok := s.inner.(storeapi.Reporter)
+	if !ok {
+		return driver.Report{}, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "Report", 0, r.Report)
+}
+
+func (s *store) DiskBytes(ctx context.Context) (int64, error) {
+	z, ok := s.inner.(storeapi.Sizer)
+	if !ok {
+		return 0, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "DiskBytes", 0, z.DiskBytes)
+}
+
+func (s *store) Resolve(ctx context.Context, query string, ids []storeapi.RowID, row func(storeapi.RowID, []byte) error) (string, error) {
+	r, ok := s.inner.(storeapi.Resolver)
+	if !ok {
+		return "", errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "Resolve", len(ids), func(ctx context.Context) (string, error) { return r.Resolve(ctx, query, ids, row) })
+}
+
+func (s *store) Probe(ctx context.Context, ids []storeapi.RowID) (map[storeapi.RowID]storeapi.Ref, error) {
+	p, ok := s.inner.(storeapi.Prober)
+	if !ok {
+		return map[storeapi.RowID]storeapi.Ref{}, nil
+	}
+	return do(ctx, s.in, "Probe", len(ids), func(ctx context.Context) (map[storeapi.RowID]storeapi.Ref, error) { return p.Probe(ctx, ids) })
+}
+
+// leasingStore is a store with the leases of what it wraps.
+type leasingStore struct {
+	*store
+	leaser storeapi.Leaser
+}
+
+func (s *leasingStore) Bulk() any { return s.bulk(s) }
+
+func (s *leasingStore) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
+	return do(ctx, s.in, "Join", 0, func(ctx context.Context) (driver.Fence, error) { return s.leaser.Join(ctx, m) })
+}
+
+func (s *leasingStore) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
+	return do(ctx, s.in, "Renew", 0, func(ctx context.Context) ([]driver.Member, error) { return s.leaser.Renew(ctx, f, unreachable) })
+}
+
+func (s *leasingStore) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
+	return do(ctx, s.in, "Evict", 0, func(ctx context.Context) (bool, error) { return s.leaser.Evict(ctx, f, dead) })
+}
+
+func (s *leasingStore) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
+	return do(ctx, s.in, "Claim", 0, func(ctx context.Context) (driver.Lanes, error) { return s.leaser.Claim(ctx, f, lanes) })
+}
+
+func (s *leasingStore) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
+	_, err := do(ctx, s.in, "Release", 0, func(ctx context.Context) (none, error) {
+		return none{}, s.leaser.Release(ctx, f, lanes)
+	})
+	return err
+}
+
+func (s *leasingStore) Leave(ctx context.Context, f driver.Fence) error {
+	_, err := do(ctx, s.in, "Leave", 0, func(ctx context.Context) (none, error) { return none{}, s.leaser.Leave(ctx, f) })
+	return err
+}
+
+func (s *leasingStore) Attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
+	a, ok := s.leaser.(storeapi.Attender)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "Attend", 0, func(ctx context.Context) ([]string, error) { return a.Attend(ctx, f, others) })
+}
+
+func (s *leasingStore) RestoreLanes(ctx context.Context) error {
+	r, ok := s.leaser.(storeapi.LaneRestorer)
+	if !ok {
+		return nil
+	}
+	_, err := do(ctx, s.in, "RestoreLanes", 0, func(ctx context.Context) (none, error) { return none{}, r.RestoreLanes(ctx) })
+	return err
+}
