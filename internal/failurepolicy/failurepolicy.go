@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/postrider/postrider/internal/duration"
 )
 
 // Wiring is the way in which an event reaches its receiver.
@@ -115,14 +117,14 @@ func (w Waits) After(attempt int) time.Duration {
 func (p Policy) String() string {
 	expiresFirst := p.MaxAttempts <= 0 || p.ExpireAfter.Seconds() < p.seconds()
 	if p.ExpireAfter > 0 && expiresFirst {
-		return "a dead letter after about " + inWords(p.ExpireAfter.Seconds()) + " (expire_after)"
+		return "a dead letter after " + duration.About(p.ExpireAfter.Seconds()) + " (expire_after)"
 	}
 	if p.MaxAttempts <= 0 {
 		return "retried without limit"
 	}
 	when := "after its first attempt"
 	if p.MaxAttempts > 1 {
-		when = fmt.Sprintf("after about %s (%d attempts)", inWords(p.seconds()), p.MaxAttempts)
+		when = fmt.Sprintf("after %s (%d attempts)", duration.About(p.seconds()), p.MaxAttempts)
 	}
 	switch p.OnFailure {
 	case DeadLetter:
@@ -142,19 +144,4 @@ func (p Policy) seconds() (sum float64) {
 		sum += wait
 	}
 	return sum + wait*float64(max(p.MaxAttempts-summed, 0))
-}
-
-func inWords(seconds float64) string {
-	const minute, hour, day = 60, 60 * 60, 24 * 60 * 60
-	switch {
-	case seconds < 1.5:
-		return "a second"
-	case seconds < 2*minute:
-		return fmt.Sprintf("%.0f seconds", seconds)
-	case seconds < 2*hour:
-		return fmt.Sprintf("%.0f minutes", seconds/minute)
-	case seconds < 3*day:
-		return fmt.Sprintf("%.0f hours", seconds/hour)
-	}
-	return fmt.Sprintf("%.0f days", seconds/day)
 }

@@ -3,7 +3,6 @@ package input
 import (
 	"bytes"
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -12,7 +11,10 @@ import (
 	"os"
 	"strings"
 	"unicode"
-	"unicode/utf16"
+	"unicode/utf8"
+
+	encoding "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // The size limits in bytes. docs/reference/input.md lists them.
@@ -21,7 +23,10 @@ const (
 	maxSecret = 1 << 20
 )
 
-var errTooLarge = errors.New("too large")
+var (
+	errTooLarge = errors.New("too large")
+	errNotText  = errors.New("not a text in UTF-8, or in UTF-16 with a byte order mark (save the file as UTF-8)")
+)
 
 // ReadBytes is [os.ReadFile] with a size limit, which also ends an endless pipe or device.
 func ReadBytes(name string) ([]byte, error) { return readUpTo(name, maxFile) }
@@ -112,26 +117,21 @@ func Unquote(text string) string {
 func isBlank(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' }
 
 // ReadFile returns a text file as UTF-8 without a byte order mark. It also reads UTF-16
-// with a byte order mark, which Windows PowerShell writes.
+// with a byte order mark, which Windows PowerShell writes. It refuses any other encoding.
 func ReadFile(name string) ([]byte, error) { return readText(name, maxFile) }
 
 func readText(name string, limit int64) ([]byte, error) {
-	text, err := readUpTo(name, limit)
-	switch {
-	case bytes.HasPrefix(text, []byte{0xff, 0xfe}):
-		text = fromUTF16(text, binary.LittleEndian)
-	case bytes.HasPrefix(text, []byte{0xfe, 0xff}):
-		text = fromUTF16(text, binary.BigEndian)
+	raw, err := readUpTo(name, limit)
+	if err != nil {
+		return nil, err
 	}
-	return bytes.TrimPrefix(text, []byte("\ufeff")), err
-}
-
-func fromUTF16(text []byte, order binary.ByteOrder) []byte {
-	units := make([]uint16, len(text)/2)
-	for i := range units {
-		units[i] = order.Uint16(text[2*i:])
+	text, _, err := transform.Bytes(encoding.BOMOverride(transform.Nop), raw)
+	// The decoder of UTF-16 reports no damage, but puts U+FFFD in its place.
+	replaced := bytes.ContainsRune(text, utf8.RuneError) && !bytes.HasSuffix(raw, text)
+	if err != nil || replaced || !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
+		return nil, &fs.PathError{Op: "read", Path: name, Err: errNotText}
 	}
-	return []byte(string(utf16.Decode(units)))
+	return text, nil
 }
 
 // ReadSecret returns the one value in a file without the white space around it. Quotes stay,

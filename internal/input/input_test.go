@@ -1,6 +1,7 @@
 package input
 
 import (
+	"bytes"
 	"errors"
 	"net/url"
 	"os"
@@ -119,6 +120,23 @@ func TestReadSecret_InEveryEncoding(t *testing.T) {
 	}
 }
 
+func TestReadFile_RefusesWhatItWouldHaveToChange(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "text")
+	for name, content := range map[string]string{
+		"ISO 8859-1": "caf\xe9", "the same after a mark": "\ufeffcaf\xe9", "UTF-16 without a mark": "a\x00b\x00",
+		"half a pair": "\xff\xfe\x3d\xd8a\x00", "an odd length": "\xff\xfea\x00b", "UTF-32": "\xff\xfe\x00\x00a\x00\x00\x00",
+	} {
+		testutil.Must(t, os.WriteFile(file, []byte(content), 0o600))
+		if got, err := ReadFile(file); !errors.Is(err, errNotText) {
+			t.Errorf("%s: %q, %v", name, got, err)
+		}
+	}
+	testutil.Must(t, os.WriteFile(file, []byte("\ufeffa\ufffd"), 0o600))
+	if got, err := ReadFile(file); string(got) != "a\ufffd" || err != nil {
+		t.Errorf("a replacement character in UTF-8: %q, %v", got, err)
+	}
+}
+
 // FuzzValues checks that what Postrider prints of an accepted value is read as the same value.
 func FuzzValues(f *testing.F) {
 	for text := range durations {
@@ -148,7 +166,7 @@ func TestFiles_HaveASizeLimit(t *testing.T) {
 	t.Parallel()
 	sized := func(size int64) string {
 		name := filepath.Join(t.TempDir(), "file")
-		testutil.Must(t, errors.Join(os.WriteFile(name, nil, 0o600), os.Truncate(name, size)))
+		testutil.Must(t, os.WriteFile(name, bytes.Repeat([]byte("a"), int(size)), 0o600))
 		return name
 	}
 	for reader, c := range map[string]struct {

@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/duration"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/storeapi"
 )
@@ -49,7 +50,7 @@ func (s *Status) failingRelays() (all []Concern) {
 			})
 		case r.expired && (r.Lanes > 0 || !someLive):
 			all = append(all, Concern{
-				Kind: "down", Text: fmt.Sprintf("The relay on %s has been silent for %s", r.Host, length(r.SilentSeconds)),
+				Kind: "down", Text: fmt.Sprintf("The relay on %s has been silent for %s", r.Host, duration.Text(r.SilentSeconds)),
 				Hint: "It has stopped, or cannot write to the database. Read its log, or start another relay.",
 			})
 		case !r.expired && r.report.Error != "":

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/duration"
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/relay/driver"
@@ -38,7 +39,7 @@ func (s *Status) drains(late time.Duration) (all []Concern) {
 		}
 		if still := float64(idle[copies]); seconds(still) >= late {
 			c.Kind, c.State, c.Topic, c.Branch = "stuck", "pending", topic, branch
-			c.Text += ", and none has been for " + length(still)
+			c.Text += ", and none has been for " + duration.Text(still)
 			c.Hint = "Look up why the former branch's events wait: an outage, a pause or a blocked key."
 		}
 		all = append(all, c)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/duration"
 	"github.com/postrider/postrider/internal/operate/doctor"
 )
 
@@ -23,7 +24,7 @@ func relayErrors(relays []Relay) (found doctor.Findings) {
 			found = append(found, doctor.Finding{Severity: severity, Problem: fmt.Sprintf("the relay on %s %s", r.Host, problem), Hint: cmp.Or(hint, "read its log")})
 		}
 		if r.expired { // its report is not current, and the next relay removes it
-			add(doctor.Note, "has been silent for "+length(r.SilentSeconds), "it has stopped, or cannot write to the database, as on a full disk: read its log")
+			add(doctor.Note, "has been silent for "+duration.Text(r.SilentSeconds), "it has stopped, or cannot write to the database, as on a full disk: read its log")
 			continue
 		}
 		if r.report.Error != "" {

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/duration"
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/outbox"
@@ -51,11 +51,11 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 	case "dead":
 		return []Reason{{
 			Code: "dead", Text: fmt.Sprintf("a dead letter since %s after %s: %s: %s",
-				length(e.EndedSeconds), english.Plural(e.Attempts, "attempt", ""), e.CauseClass, e.Cause),
+				duration.Text(e.EndedSeconds), english.Plural(e.Attempts, "attempt", ""), e.CauseClass, e.Cause),
 			Hint: fmt.Sprintf(`fix the cause, then "postrider dead retry %s"`, selector(e)),
 		}}, nil
 	case "scheduled":
-		return []Reason{{Code: "scheduled", Text: "scheduled by its writer: due in " + length(e.DueInSeconds), Hint: cancelHint(e)}}, nil
+		return []Reason{{Code: "scheduled", Text: "scheduled by its writer: due in " + duration.Text(e.DueInSeconds), Hint: cancelHint(e)}}, nil
 	}
 	if e.Held == heldSent {
 		return []Reason{{Code: "unmarked", Text: "not sent again, but its table refuses the mark: " + e.Cause, Hint: "see the constraints and triggers of the table"}}, nil
@@ -121,7 +121,7 @@ func headReasons(e, head Event) []Reason {
 	if head.ID != e.ID {
 		subject = "event " + head.EventID + " before it"
 		if head.Held == "" && head.Cause == "" || head.Held == string(storeapi.HeldBehind) {
-			return []Reason{{Code: "behind", Text: fmt.Sprintf("behind event %s of its key, pending for %s", head.EventID, length(head.QueuedSeconds))}}
+			return []Reason{{Code: "behind", Text: fmt.Sprintf("behind event %s of its key, pending for %s", head.EventID, duration.Text(head.QueuedSeconds))}}
 		}
 	}
 	switch storeapi.Held(head.Held) {
@@ -139,13 +139,13 @@ func headReasons(e, head Event) []Reason {
 			return []Reason{{
 				Code: code + "_retry",
 				Text: fmt.Sprintf("%s is held, next try in %s, as its destination asked (Retry-After): %s",
-					subject, length(head.DueInSeconds+note.Until.Sub(note.Due()).Seconds()), cause),
+					subject, duration.Text(head.DueInSeconds+note.Until.Sub(note.Due()).Seconds()), cause),
 				Hint: fmt.Sprintf(`to try it sooner, "postrider retry --id %s"`, selector(head)),
 			}}
 		}
 		when := "now"
 		if head.DueInSeconds > 0 {
-			when = "in " + length(head.DueInSeconds)
+			when = "in " + duration.Text(head.DueInSeconds)
 		}
 		return []Reason{{
 			Code: code + "_retry",
@@ -199,24 +199,4 @@ func laneReason(e Event, relays []Relay, lanes Lanes) (Reason, error) {
 	return Reason{Code: "lane_owned", Text: fmt.Sprintf("%s is owned by relay %s, whose lease row is gone", name, owner), Relay: owner}, nil
 }
 
-func ago(s float64) string { return length(s) + " ago" }
-
-// length spells a length of time as people read it: to the second, below ten
-// seconds to the millisecond, without the zeros that Go ends it with.
-func length(s float64) string {
-	if s > longestSeconds {
-		return "more than 200 years"
-	}
-	d := max(seconds(s), 0)
-	if d < 10*time.Second {
-		return d.Round(time.Millisecond).String()
-	}
-	text := d.Round(time.Second).String()
-	if strings.HasSuffix(text, "m0s") {
-		text = strings.TrimSuffix(text, "0s")
-	}
-	if strings.HasSuffix(text, "h0m") {
-		text = strings.TrimSuffix(text, "0m")
-	}
-	return text
-}
+func ago(s float64) string { return duration.Text(s) + " ago" }

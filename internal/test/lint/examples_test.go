@@ -82,7 +82,7 @@ func TestArrows_TheRootPackageLinksNoDriver(t *testing.T) {
 	allowed := map[string][]string{ // package → the libraries that it may reach
 		"":                  nil,
 		"database/postgres": {"github.com/jackc/", "golang.org/x/"},
-		"database/mysql":    {"github.com/go-sql-driver/", "filippo.io/", "github.com/klauspost/compress"}, // zstd, for the binary log
+		"database/mysql":    {"github.com/go-sql-driver/", "filippo.io/", "github.com/klauspost/compress", "golang.org/x/text/"}, // zstd for the binary log, and UTF-16 for secret files
 	}
 	for _, p := range packages(t) {
 		libraries, checked := allowed[p.path()]

@@ -45,7 +45,7 @@ func TestStatus_SuggestsDoctorOnlyIfItKnowsABroker(t *testing.T) {
 
 func TestSpan_DoesNotOverflow(t *testing.T) {
 	t.Parallel()
-	if got := span(3e11); got != "2500000h" {
+	if got := span(3e11); got != "more than 200 years" {
 		t.Errorf("got %s", got)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/postrider/postrider/internal/duration"
 	"github.com/postrider/postrider/internal/pace"
 	"github.com/postrider/postrider/relay"
 )
@@ -170,10 +171,10 @@ func (l Load) pace(period time.Duration) Pace {
 // Print writes the estimate of a load for people.
 func Print(out io.Writer, l Load, e Estimate) error {
 	w := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	outage := span(l.Outage.Seconds())
-	fmt.Fprintf(w, "%s events/s of %s; a batch of %s takes %s\n\n", humanize.Commaf(l.Rate), bytes(float64(l.Row)), count(float64(l.Batch)), span(max(l.Publish, l.Fetch).Seconds()))
+	outage := duration.Text(l.Outage.Seconds())
+	fmt.Fprintf(w, "%s events/s of %s; a batch of %s takes %s\n\n", humanize.Commaf(l.Rate), bytes(float64(l.Row)), count(float64(l.Batch)), duration.Text(max(l.Publish, l.Fetch).Seconds()))
 
-	fmt.Fprintf(w, "\tone batch every %s\tcontinuous fetching\n", span(l.Interval.Seconds()))
+	fmt.Fprintf(w, "\tone batch every %s\tcontinuous fetching\n", duration.Text(l.Interval.Seconds()))
 	both := func(name string, of func(Pace) string) {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", name, of(e.Interval), of(e.Continuous))
 	}
@@ -184,7 +185,7 @@ func Print(out io.Writer, l Load, e Estimate) error {
 	both("drain after an outage of "+outage, func(p Pace) string { return spanOr(p.DrainSeconds, "never") })
 
 	fmt.Fprintf(w, "\ngrowth without cleanup\t%s a day\n", bytes(e.GrowthBytesPerDay))
-	fmt.Fprintf(w, "history of %s\t%s events, %s\n", span(l.Retention.Seconds()), count(e.HistoryEvents), bytes(e.HistoryBytes))
+	fmt.Fprintf(w, "history of %s\t%s events, %s\n", duration.Text(l.Retention.Seconds()), count(e.HistoryEvents), bytes(e.HistoryBytes))
 	fmt.Fprintf(w, "backlog after %s\t%s events, %s\n", outage, count(e.OutageEvents), bytes(e.OutageBytes))
 	fmt.Fprintf(w, "on disk at the peak\t%s\n", bytes(e.PeakBytes))
 	if l.WAL {
@@ -206,7 +207,7 @@ Under steady load, the relay takes events from the change stream, and lets them 
 The median event waits for %s, to which the stream and the broker add their own time.
 `
 	}
-	fmt.Fprintf(w, steady, span(e.SpacingSeconds), span(e.WaitSeconds))
+	fmt.Fprintf(w, steady, duration.Text(e.SpacingSeconds), duration.Text(e.WaitSeconds))
 	return w.Flush()
 }
 
@@ -219,21 +220,9 @@ func bytes(n float64) string {
 	return rounded(value) + " " + prefix + "B"
 }
 
-func span(seconds float64) string {
-	switch {
-	case seconds >= 3600:
-		return rounded(seconds/3600) + " h"
-	case seconds >= 120:
-		return rounded(seconds/60) + " min"
-	case seconds >= 1 || seconds == 0:
-		return rounded(seconds) + " s"
-	}
-	return rounded(seconds*1000) + " ms"
-}
-
 func spanOr(seconds *float64, otherwise string) string {
 	if seconds == nil {
 		return otherwise
 	}
-	return span(*seconds)
+	return duration.Text(*seconds)
 }

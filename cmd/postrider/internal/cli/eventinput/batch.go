@@ -68,8 +68,7 @@ func (b *Batch) fill(in io.Reader) error {
 	}
 	switch err := scanner.Err(); {
 	case errors.Is(err, bufio.ErrTooLong):
-		return relay.Hint(fmt.Errorf("line %d: longer than %d MiB", number, maxLine>>20),
-			"a JSON array, or a file whose lines end in a carriage return (CR) alone, counts as one line")
+		return relay.Hint(fmt.Errorf("line %d: longer than %d MiB", number, maxLine>>20), formatHint)
 	case err != nil:
 		return fmt.Errorf("line %d: %w", number, err)
 	}

@@ -2,7 +2,6 @@ package eventinput
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -43,6 +42,8 @@ var fields = []string{
 }
 
 const lineHint = `each line is one event, such as {"topic": "orders", "key": "17", "payload": {"total": 10}}`
+
+const formatHint = lineHint + `, and ends in LF or CRLF; "jq -c ." puts each object on one line, and "jq -c '.[]'" splits an array`
 
 // parse makes an event of one line.
 func (l Lines) parse(line []byte) (outbox.Event, error) {
@@ -131,14 +132,11 @@ func split(line []byte) (map[string]json.RawMessage, error) {
 		return nil, relay.Hint(errors.New("not UTF-8"), "save the file as UTF-8; Windows PowerShell writes UTF-16 by default")
 	}
 	if problem := syntaxProblem(line); problem != "" {
-		if err := otherFormat(bytes.TrimSpace(line)); err != nil {
-			return nil, err
-		}
-		return nil, relay.Hint(errors.New("not valid JSON: "+problem), lineHint+`; "jq -c" puts each object on one line`)
+		return nil, relay.Hint(errors.New("not valid JSON: "+problem), formatHint)
 	}
 	decoder := json.NewDecoder(bytes.NewReader(line))
 	if first, err := decoder.Token(); err != nil || first != json.Delim('{') {
-		return nil, cmp.Or(otherFormat(bytes.TrimSpace(line)), relay.Hint(errors.New("not a JSON object"), lineHint))
+		return nil, relay.Hint(errors.New("not a JSON object"), formatHint)
 	}
 	values := map[string]json.RawMessage{}
 	for decoder.More() {
@@ -161,28 +159,6 @@ func split(line []byte) (map[string]json.RawMessage, error) {
 	}
 	return values, nil
 }
-
-// otherFormat names what a line that is no JSON object has instead, or returns nil.
-func otherFormat(line []byte) error {
-	if bytes.HasPrefix(line, []byte("[")) {
-		return relay.Hint(errors.New("not a JSON object, but a JSON array"), lineHint+`; "jq -c '.[]'" splits an array into lines`)
-	}
-	rest := line
-	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(line, new(json.RawMessage))); ok {
-		rest = line[max(syntax.Offset-1, 0):]
-	}
-	for _, mark := range []string{"#", "//", "/*"} {
-		if bytes.HasPrefix(rest, []byte(mark)) {
-			return relay.Hint(errors.New("a comment, which JSON Lines does not allow"), "remove the comment")
-		}
-	}
-	if bytes.ContainsRune(line, '\r') {
-		return errCarriageReturns
-	}
-	return nil
-}
-
-var errCarriageReturns = relay.Hint(errors.New("the lines end in a carriage return (CR) alone"), `save the file with LF or CRLF line ends, or pass it through "tr '\r' '\n'"`)
 
 // unknownField quotes only a mistyped name. Any other name may belong to a bare payload.
 func unknownField(name string, position int) error {

@@ -4,7 +4,6 @@
 package connectorfile
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/magiconair/properties"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/input"
@@ -77,10 +78,7 @@ var (
 
 // parse tells the format by the content. kind is that of the Strimzi resource to look for.
 func parse(raw []byte, kind string) (Options, error) {
-	if bytes.IndexByte(raw, 0) >= 0 {
-		return nil, errors.New("not a text in UTF-8")
-	}
-	switch text := lineEnds.Replace(decodeText(raw)); {
+	switch text := lineEnds.Replace(string(raw)); {
 	case looksLikeJSON.MatchString(text):
 		return parseJSON(text, kind)
 	case looksLikeYAML.MatchString(text):
@@ -90,16 +88,26 @@ func parse(raw []byte, kind string) (Options, error) {
 	}
 }
 
-// decodeText falls back to ISO 8859-1, which is the encoding of Java's properties.
-func decodeText(raw []byte) string {
-	if utf8.Valid(raw) {
-		return string(raw)
+// parseProperties reads the format of java.util.Properties.
+func parseProperties(text string) (Options, error) {
+	if strings.Count(text, "\n") > maxItems {
+		return nil, errTooMany
 	}
-	var text strings.Builder
-	for _, b := range raw {
-		text.WriteRune(rune(b))
+	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
+	parsed, err := loader.LoadBytes([]byte(text + "\n")) // the last line may end in a backslash
+	if err != nil {
+		// The library's error may quote a value.
+		return nil, errors.New(`not valid properties: a line has no name, or \u lacks its four hexadecimal digits`)
 	}
-	return text.String()
+	options := Options{}
+	for name, value := range parsed.Map() {
+		// The library turns each half of an escaped surrogate pair into U+FFFD.
+		if strings.ContainsRune(name+value, utf8.RuneError) && !strings.ContainsRune(text, utf8.RuneError) {
+			return nil, fmt.Errorf(`option %s has an escape from \uD800 to \uDFFF: write the character itself, in UTF-8`, input.Quote(name))
+		}
+		options[strings.TrimSpace(name)] = strings.TrimSpace(value)
+	}
+	return options, nil
 }
 
 func parseJSON(text, kind string) (Options, error) {

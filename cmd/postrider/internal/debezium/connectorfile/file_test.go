@@ -21,8 +21,8 @@ const strimzi = "kind: KafkaConnect\nspec: {config: {key.converter: K}}\n---\nki
 var forms = []string{
 	`{"connector.class": "C", "n": 10000000, "r": "ë\\.${v}", "unset": null}`,
 	"\ufeff" + `{"name": "x", "config": {"connector.class": " C", "n": "10000000", "r": "ë\\.${v}"}, "tasks": []}`,
-	"# a comment \\\nconnector.class : C \r\n! another\rn 1000\\\n   0000\nr=\\u00eb\\\\.${v}",
-	"connector.class=C\nn=1\nn=10000000\nr=\xeb\\\\.${v}\\",
+	"# a comment \\\nconnector.class : C \r\n! another\rn 1000\\\r\n   0000\nr=\\u00eb\\\\.${v}",
+	"connector.class=C\nn=1\nn=10000000\nr=ë\\\\.${v}\\",
 	strimzi,
 }
 
@@ -51,16 +51,19 @@ func TestReadConnector_TranslatesDebeziumServer(t *testing.T) {
 
 func TestReadConnector_NamesWhatIsWrong(t *testing.T) {
 	for want, text := range map[string]string{
-		"no connector.class":    "",
-		"line 2: not valid":     "{\"database.password\": \"hunter2\",\n}",
-		"one connector":         "[{}, {}]",
-		"a list or a group":     `{"transforms": ["hunter2"]}`,
-		"several resources":     strimzi + "---\n" + strimzi,
-		"hexadecimal":           `password=hunter2\u12`,
-		"debezium.sink.type":    server + "debezium.sink.type=redis",
-		"debezium.format.value": server + "debezium.format.value=avro",
-		"lines or items":        strings.Repeat("\n", 10*maxItems),
-		"documents":             strimzi + strings.Repeat("---\n", 1000),
+		"no connector.class":     "",
+		"line 2: not valid":      "{\"database.password\": \"hunter2\",\n}",
+		"one connector":          "[{}, {}]",
+		"a list or a group":      `{"transforms": ["hunter2"]}`,
+		"several resources":      strimzi + "---\n" + strimzi,
+		"hexadecimal":            `password=hunter2\u12`,
+		"debezium.sink.type":     server + "debezium.sink.type=redis",
+		"debezium.format.value":  server + "debezium.format.value=avro",
+		"lines or items":         strings.Repeat("\n", 10*maxItems),
+		"save the file as UTF-8": "password=hunter2\xeb",
+		"the character itself":   `password=hunter2\uD83D\uDE00`,
+		"has no name":            "=hunter2",
+		"documents":              strimzi + strings.Repeat("---\n", 1000),
 	} {
 		if _, err := ReadConnector(file(t, text)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("want %q, got %v", want, err)

@@ -14,7 +14,7 @@ func TestSize_ReproducesTheReferenceDesign(t *testing.T) {
 	t.Parallel()
 	const line = "size --rate 200 --row 1kB --batch 500 --interval 500ms --publish 50ms --retention 1h --outage 1h"
 	out := clitest.Must(t, nil, strings.Fields(line)...)
-	clitest.Contains(t, out, "1,000 events/s (5 x)", "550 ms", "17.3 GB a day", "720,000 events, 720 MB", "15 min", "10,000 events/s (50 x)")
+	clitest.Contains(t, out, "1,000 events/s (5 x)", "550ms", "17.3 GB a day", "720,000 events, 720 MB", "15m", "10,000 events/s (50 x)")
 	if !strings.Contains(clitest.Shipped(t, "docs/reference/output.md"), line+"\n"+out) {
 		t.Errorf("docs/reference/output.md does not show this:\n%s", out)
 	}
@@ -24,17 +24,17 @@ func TestSize_ReproducesTheReferenceDesign(t *testing.T) {
 
 func TestSize_FollowsTheLingerTimeAndTheReadBudget(t *testing.T) {
 	t.Parallel()
-	clitest.Contains(t, clitest.Must(t, nil, "size", "--rate", "2000"), "at most every 25 ms", "after 13.5 ms")
-	clitest.Contains(t, clitest.Must(t, nil, "size", "--rate", "1000", "--relays", "3"), "at most every 24 ms")
-	clitest.Contains(t, clitest.Must(t, nil, "size", "--rate", "1000", "--relays", "3", "--fetch", "0.25ms"), "at most every 12.5 ms")
-	clitest.Contains(t, clitest.Must(t, nil, "size", "--relays", "3", "--fetch", "2ms"), "at most every 48 ms", "after 26 ms")
-	clitest.Contains(t, clitest.Must(t, nil, "size", "--fetch", "2ms", "--database", "mysql://relay@db.invalid/shop"), "at most every 8 ms")
-	clitest.Contains(t, clitest.Must(t, nil, "size", "--relays", "3", "--fetch", "2ms", "--read", "tail"), "at most every 16 ms", "after 10 ms")
-	clitest.Contains(t, clitest.Must(t, nil, "size", "--fetch", "8ms", "--read", "stream"), "gather for 5 ms", "waits for 2.5 ms")
-	clitest.Contains(t, clitest.Must(t, nil, "size", "--relays", "3", "--fetch", "2ms", "--read", "stream"), "at most every 48 ms", "after 26 ms")
+	clitest.Contains(t, clitest.Must(t, nil, "size", "--rate", "2000"), "at most every 25ms", "after 13.5ms")
+	clitest.Contains(t, clitest.Must(t, nil, "size", "--rate", "1000", "--relays", "3"), "at most every 24ms")
+	clitest.Contains(t, clitest.Must(t, nil, "size", "--rate", "1000", "--relays", "3", "--fetch", "0.25ms"), "at most every 12.5ms")
+	clitest.Contains(t, clitest.Must(t, nil, "size", "--relays", "3", "--fetch", "2ms"), "at most every 48ms", "after 26ms")
+	clitest.Contains(t, clitest.Must(t, nil, "size", "--fetch", "2ms", "--database", "mysql://relay@db.invalid/shop"), "at most every 8ms")
+	clitest.Contains(t, clitest.Must(t, nil, "size", "--relays", "3", "--fetch", "2ms", "--read", "tail"), "at most every 16ms", "after 10ms")
+	clitest.Contains(t, clitest.Must(t, nil, "size", "--fetch", "8ms", "--read", "stream"), "gather for 5ms", "waits for 2.5ms")
+	clitest.Contains(t, clitest.Must(t, nil, "size", "--relays", "3", "--fetch", "2ms", "--read", "stream"), "at most every 48ms", "after 26ms")
 	clitest.Contains(t, clitest.Must(t, nil, "size", "--fetch", "2s", "--json"), `"worst_latency_seconds": 4,`)
 	clitest.Contains(t, clitest.Must(t, nil, "size", "--fetch", "25ms", "--json"), `"fetch_spacing_seconds": 0.2,`, `"worst_latency_seconds": 0.25,`)
-	clitest.Contains(t, clitest.Must(t, nil, "size", "--fetch", "1s"), "at most every 500 ms")
+	clitest.Contains(t, clitest.Must(t, nil, "size", "--fetch", "1s"), "at most every 500ms")
 }
 
 func TestSize_EstimatesTheWAL(t *testing.T) {
@@ -46,7 +46,7 @@ func TestSize_EstimatesTheWAL(t *testing.T) {
 func TestSize_AtTheEdges(t *testing.T) {
 	t.Parallel()
 	clitest.Contains(t, clitest.Must(t, nil, "size", "--rate", "1000"), "unbounded", "never")
-	clitest.Contains(t, clitest.Must(t, nil, "size", "--publish", "2s"), "250 events/s (1.3 x)     250 events/s")
+	clitest.Contains(t, clitest.Must(t, nil, "size", "--publish", "2s"), "250 events/s (1.3 x)    250 events/s")
 	clitest.Contains(t, clitest.Must(t, nil, "size", "--retention", "0s", "--outage", "1d", "--json"), `"history_bytes": 0,`, `"peak_bytes": 17280000000`)
 	r := clitest.Exits(t, clitest.ExitFailed, nil, "size", "--rate", "10000", "--json")
 	clitest.Contains(t, r.Shown(), `"drain_seconds": null`, "hint: take larger batches")
