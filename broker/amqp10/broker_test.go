@@ -97,6 +97,9 @@ func harness(find func(testing.TB) server) brokertest.Harness {
 			url, isolate := testenv.MockCluster(t, server.url, server.addr)
 			return newTarget(t, server, url), isolate
 		},
+		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
+			return amqp10.New(amqp10.Config{URL: find(t).url, TLS: amqp10.TLS{CAFile: ca}})
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, amqp10.Config{URL: "amqp10://" + testenv.UnusedAddr(t)})
 		},

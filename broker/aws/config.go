@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/internal/options"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 )
 
 // Config is how to reach an AWS service. The zero value is complete where the
@@ -72,6 +73,8 @@ func (c Config) WithDefaults(maxBytes int) (Config, error) {
 		u, err := url.Parse(c.Endpoint)
 		if err != nil || u.Host == "" || u.User != nil || u.Scheme != "http" && u.Scheme != "https" {
 			bad("endpoint: not of the form https://host[:port]")
+		} else if err := (endpoint.TLS{CAFile: c.CAFile}).RefusePlain(u.Scheme == "https", "tls", "https"); err != nil {
+			bad("endpoint and %w", err)
 		}
 	}
 	if strings.ContainsAny(c.Region, "/:@. ") {

@@ -24,6 +24,9 @@ type Harness struct {
 	// Unreachable returns a broker whose server is not there. Nil leaves the
 	// case out.
 	Unreachable func(t testing.TB) relay.Broker
+	// Unencrypted makes a broker for a working server without TLS, and names the authority in
+	// caFile unless that is empty. Nil leaves the case out: the broker takes no certificates.
+	Unencrypted func(t testing.TB, caFile string) (relay.Broker, error)
 	// Spoil changes an event so that the destination refuses it for itself.
 	// Default: it is made larger than Caps.MaxBytes. The cases about refused
 	// events are left out where there is neither.
@@ -107,7 +110,7 @@ type Caps struct {
 
 // Run runs the suite. Cases are parallel.
 func Run(t *testing.T, h Harness) {
-	for _, cases := range [][]testCase{acceptCases, orderCases, contentCases, contextCases, faultCases, clusterCases, closeCases} {
+	for _, cases := range [][]testCase{acceptCases, orderCases, contentCases, contextCases, faultCases, clusterCases, tlsCases, closeCases} {
 		for _, c := range cases {
 			t.Run(c.name, func(t *testing.T) {
 				t.Parallel()

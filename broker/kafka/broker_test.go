@@ -32,6 +32,9 @@ func harness() brokertest.Harness {
 			return newTarget(t, testenv.Kafka(t), kafka.Config{URL: testenv.Kafka(t).URL()})
 		},
 		Faulty: newFaulty,
+		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
+			return kafka.New(kafka.Config{URL: testenv.Kafka(t).URL(), TLS: kafka.TLS{CAFile: ca}})
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, kafka.Config{URL: "kafka://" + testenv.UnusedAddr(t)})
 		},

@@ -35,6 +35,9 @@ func harness() brokertest.Harness {
 			return newTarget(t, url, mqtt.Config{URL: url})
 		},
 		Faulty: newFaulty,
+		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
+			return mqtt.New(mqtt.Config{URL: testenv.Mosquitto(t).URL(), TLS: mqtt.TLS{CAFile: ca}})
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, mqtt.Config{URL: "mqtt://" + testenv.UnusedAddr(t)})
 		},

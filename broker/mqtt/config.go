@@ -22,7 +22,7 @@ type Config struct {
 	// PasswordFile holds the password, or the token (JWT) that a server takes in
 	// its place. It is read again for each new connection. Default: the URL's.
 	PasswordFile string
-	// TLS is needed for a private authority or a client certificate.
+	// TLS is needed for a private authority or a client certificate. It requires mqtts://.
 	TLS TLS
 	// ClientID is the MQTT client id. Each relay needs its own, because two clients with the
 	// same id disconnect each other. Default "postrider-" and a random suffix.
@@ -63,7 +63,7 @@ func (c Config) withDefaults() Config {
 func (c Config) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("mqtt broker: "+format, args...)) }
-	if err := endpoint.CheckURL(c.URL, c.URLFile, parseURL); err != nil {
+	if err := endpoint.CheckURL(c.URL, c.URLFile, c.parseURL); err != nil {
 		bad("%w", err)
 	}
 	if err := endpoint.TLS(c.TLS).Check(); err != nil {

@@ -21,7 +21,7 @@ type address struct {
 var errURL = errors.New("url: not of the form mqtt://[user:password@]host[:port]")
 
 // parseURL never repeats the URL in an error: it may hold a password.
-func parseURL(raw string) (address, error) {
+func (c *Config) parseURL(raw string) (address, error) {
 	u, err := url.Parse(strings.TrimSpace(raw))
 	if err != nil || u.Scheme != "mqtt" && u.Scheme != "mqtts" ||
 		u.Hostname() == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" {
@@ -41,13 +41,13 @@ func parseURL(raw string) (address, error) {
 		a.user = u.User.Username()
 		a.password, _ = u.User.Password()
 	}
-	return a, nil
+	return a, endpoint.TLS(c.TLS).RefusePlain(a.tls, "tls", "mqtts")
 }
 
 // address reads URL and password, from their files if there are any. It is called
 // for each new connection, so that a rotated secret needs no restart.
 func (c *Config) address() (address, error) {
-	a, err := endpoint.LoadURL(c.URL, c.URLFile, parseURL)
+	a, err := endpoint.LoadURL(c.URL, c.URLFile, c.parseURL)
 	if err == nil {
 		a.password, err = endpoint.Secret("password_file", c.PasswordFile, a.password)
 	}

@@ -34,6 +34,9 @@ func harness() brokertest.Harness {
 			url, isolate := testenv.MockCluster(t, server.URL(), server.Addr())
 			return newTarget(t, server.URL(), nats.Config{URL: url}), isolate
 		},
+		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
+			return nats.New(nats.Config{URL: testenv.NATS(t).URL(), TLS: nats.TLS{CAFile: ca}})
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, nats.Config{URL: "nats://" + testenv.UnusedAddr(t)})
 		},

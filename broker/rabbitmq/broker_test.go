@@ -48,6 +48,9 @@ func harness() brokertest.Harness {
 			url, isolate := testenv.MockCluster(t, server.URL(), server.Addr())
 			return newTarget(t, server.URL(), rabbitmq.Config{URL: url}), isolate
 		},
+		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
+			return rabbitmq.New(rabbitmq.Config{URL: testenv.RabbitMQ(t).URL(), TLS: rabbitmq.TLS{CAFile: ca}})
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, rabbitmq.Config{URL: "amqp://" + testenv.UnusedAddr(t)})
 		},

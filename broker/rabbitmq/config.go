@@ -24,7 +24,7 @@ type Config struct {
 	// PasswordFile holds the password alone. It is read again for each new
 	// connection.
 	PasswordFile string
-	// TLS is needed for a private authority or a client certificate.
+	// TLS is needed for a private authority or a client certificate. It requires amqps://.
 	TLS TLS
 	// Name is shown in the server's list of connections. Default "postrider".
 	Name string
@@ -72,7 +72,7 @@ func (c Config) withDefaults() Config {
 func (c Config) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("rabbitmq broker: "+format, args...)) }
-	if err := endpoint.CheckURL(c.URL, c.URLFile, parseURL); err != nil {
+	if err := endpoint.CheckURL(c.URL, c.URLFile, c.parseURL); err != nil {
 		bad("%w", err)
 	}
 	if err := endpoint.TLS(c.TLS).Check(); err != nil {

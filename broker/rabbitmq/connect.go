@@ -185,10 +185,7 @@ func (b *Broker) dialHost(ctx context.Context, addr address, host string) (*link
 
 // greet does the handshakes of TLS and AMQP.
 func (b *Broker) greet(ctx context.Context, s *socket, addr address, host string) (*amqp.Connection, error) {
-	login, err := b.cfg.login(addr)
-	if err != nil {
-		return nil, err
-	}
+	login := b.cfg.login(addr)
 	if err := s.SetDeadline(time.Now().Add(greeting + max(b.cfg.ConnectTimeout, time.Second))); err != nil {
 		return nil, err
 	}

@@ -27,7 +27,7 @@ var urlForm = endpoint.Form{Ports: map[string]string{"amqp": "5672", "amqps": "5
 var errURL = errors.New("url: not of the form amqp://[user:password@]host[:port][,host…][/vhost]")
 
 // parseURL never repeats the URL in an error: it may hold a password.
-func parseURL(raw string) (address, error) {
+func (c *Config) parseURL(raw string) (address, error) {
 	u, ok := urlForm.Parse(raw)
 	vhost, err := url.PathUnescape(u.Path)
 	if !ok || err != nil || strings.Contains(u.Path, "/") {
@@ -38,12 +38,12 @@ func parseURL(raw string) (address, error) {
 		a.user = u.User.Username()
 		a.password, _ = u.User.Password()
 	}
-	return a, nil
+	return a, endpoint.TLS(c.TLS).RefusePlain(a.tls, "tls", "amqps")
 }
 
 // address reads the URL and the password, from their files if there are any.
 func (c *Config) address() (address, error) {
-	a, err := endpoint.LoadURL(c.URL, c.URLFile, parseURL)
+	a, err := endpoint.LoadURL(c.URL, c.URLFile, c.parseURL)
 	if err == nil {
 		a.password, err = endpoint.Secret("password_file", c.PasswordFile, a.password)
 	}
@@ -70,22 +70,15 @@ func (c *Config) validateLogin() error {
 	case c.PasswordFile != "":
 		return errors.New("sasl EXTERNAL: uses no password, remove password_file")
 	}
-	if addr, err := parseURL(c.URL); err == nil { // a URL from a file is checked when it is read
-		_, err = c.login(addr)
-		return err
-	}
 	return nil
 }
 
 // login returns the mechanism for a connection to an address.
-func (c *Config) login(addr address) (amqp.Authentication, error) {
-	switch {
-	case !c.external():
-		return &amqp.PlainAuth{Username: addr.user, Password: addr.password}, nil
-	case !addr.tls:
-		return nil, errors.New("sasl EXTERNAL: needs a URL that begins with amqps://")
+func (c *Config) login(addr address) amqp.Authentication {
+	if c.external() {
+		return &amqp.ExternalAuth{}
 	}
-	return &amqp.ExternalAuth{}, nil
+	return &amqp.PlainAuth{Username: addr.user, Password: addr.password}
 }
 
 // explainLogin adds a hint to a failed handshake for which user and password are not the cause.

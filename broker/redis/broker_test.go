@@ -54,6 +54,9 @@ func harness() brokertest.Harness {
 			url, isolate := testenv.MockCluster(t, server.URL(), server.Addr())
 			return newTarget(t, server, redis.Config{URL: url}), isolate
 		},
+		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
+			return redis.New(redis.Config{URL: testenv.Redis(t).URL(), TLS: redis.TLS{CAFile: ca}})
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, redis.Config{URL: "redis://" + testenv.UnusedAddr(t)})
 		},

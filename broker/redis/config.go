@@ -19,7 +19,7 @@ type Config struct {
 	URL string
 	// URLFile holds the URL instead. It is read again for each new connection.
 	URLFile string
-	// TLS is needed for a private authority or a client certificate.
+	// TLS is needed for a private authority or a client certificate. It requires rediss://.
 	TLS TLS
 	// PasswordFile holds the password of the URL's user. It is read again for
 	// each new connection.
@@ -72,7 +72,7 @@ func (c Config) withDefaults() Config {
 func (c Config) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("redis broker: "+format, args...)) }
-	if err := endpoint.CheckURL(c.URL, c.URLFile, parseURL); err != nil {
+	if err := endpoint.CheckURL(c.URL, c.URLFile, c.parseURL); err != nil {
 		bad("%w", err)
 	}
 	if err := endpoint.TLS(c.TLS).Check(); err != nil {

@@ -27,7 +27,7 @@ var urlForm = endpoint.Form{Ports: map[string]string{"redis": defaultPort, "redi
 var errURL = errors.New("url: not of the form redis://[user:password@]host[:port][,host…][/database]")
 
 // parseURL never repeats the URL in an error: it may hold a password.
-func parseURL(raw string) (address, error) {
+func (c *Config) parseURL(raw string) (address, error) {
 	u, ok := urlForm.Parse(raw)
 	if !ok {
 		return address{}, errURL
@@ -37,13 +37,14 @@ func parseURL(raw string) (address, error) {
 		return address{}, errURL
 	}
 	password, _ := u.User.Password()
-	return address{hosts: u.Hosts, user: u.User.Username(), password: password, db: db, tls: u.Scheme == "rediss"}, nil
+	a := address{hosts: u.Hosts, user: u.User.Username(), password: password, db: db, tls: u.Scheme == "rediss"}
+	return a, endpoint.TLS(c.TLS).RefusePlain(a.tls, "tls", "rediss")
 }
 
 func joinHostPort(host, port string) string { return net.JoinHostPort(host, cmp.Or(port, defaultPort)) }
 
 // address reads the URL, from its file if there is one.
-func (c *Config) address() (address, error) { return endpoint.LoadURL(c.URL, c.URLFile, parseURL) }
+func (c *Config) address() (address, error) { return endpoint.LoadURL(c.URL, c.URLFile, c.parseURL) }
 
 func (c *Config) db() int {
 	a, _ := c.address() // a file that is gone is reported by the dial

@@ -2,6 +2,7 @@ package sqlinbox_test
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/postrider/postrider/broker/brokertest"
@@ -27,6 +28,9 @@ func TestBroker_Postgres(t *testing.T) {
 			f.Restart = func() { server.Kill(); server.Start() }
 			return f
 		},
+		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
+			return unencrypted(newShard(t, pg, database), ca)
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, sqlinbox.Config{URL: "sql+postgres://nobody@" + testenv.UnusedAddr(t) + "/nowhere"})
 		},
@@ -34,6 +38,13 @@ func TestBroker_Postgres(t *testing.T) {
 		Light: true, // each event is a transaction
 		Caps:  caps,
 	})
+}
+
+// unencrypted leaves the choice of TLS to the certificate: the server's URL has a mode of its own.
+func unencrypted(s *shard, ca string) (relay.Broker, error) {
+	cfg := s.config(sqlinbox.Config{TLS: sqlinbox.TLS{CAFile: ca}})
+	cfg.URL, _, _ = strings.Cut(cfg.URL, "?")
+	return sqlinbox.New(cfg)
 }
 
 func TestBroker_MariaDB(t *testing.T) {
@@ -65,6 +76,9 @@ func mysqlHarness(shared *testenv.MySQLServer, start func(testing.TB, testenv.My
 			f := newFaulty(t, newMySQLShard(t, server, mysqlShard), server.Addr())
 			f.Restart = func() { server.Kill(); server.Start() }
 			return f
+		},
+		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
+			return unencrypted(newMySQLShard(t, shared, mysqlShard), ca)
 		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, sqlinbox.Config{URL: "sql+mysql://nobody@" + testenv.UnusedAddr(t) + "/nowhere"})

@@ -117,6 +117,7 @@ func (c Config) parsePostgres(text string) (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sql inbox: url: %w", pgtext.ParseCause(err))
 	}
+	pgserver.VerifyIfAsked(cc)
 	if cc.RuntimeParams["application_name"] == "" {
 		cc.RuntimeParams["application_name"] = "postrider"
 	}

@@ -42,6 +42,10 @@ func harness(tls bool) brokertest.Harness {
 			proxy := testenv.Proxy(t, server.Addr())
 			return adaptertest.Behind(proxy, newTarget(t, server, proxy.Addr()), func() { server.Kill(); server.Start() })
 		},
+		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
+			url := "http://" + testenv.StartWebhook(t, testenv.WebhookConfig{}).Addr() + "/{destination}"
+			return webhook.New(webhook.Config{URL: url, TLS: webhook.TLS{CAFile: ca}, AllowPrivate: []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}})
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, webhook.Config{URL: "http://" + testenv.UnusedAddr(t) + "/hook"})
 		},

@@ -72,7 +72,8 @@ type Config struct {
 	// Default: none.
 	TokenRefused func(token string)
 
-	// TLS is needed for a private authority or a client certificate.
+	// TLS is needed for a private authority or a client certificate. With it, nothing is sent
+	// to an http:// URL: such events wait.
 	TLS TLS
 	// AllowPrivate are the networks that are no part of the internet and may be
 	// connected to all the same: private, loopback, link-local and the like.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/internal/protocol/headercopy"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/relay"
@@ -30,6 +31,9 @@ const patient = 1 << 20
 // request spells an event. Timestamp and signature are those of this moment, over
 // the bytes that are sent.
 func (c *call) request(ctx context.Context, t *target, e *relay.Event, secrets [][]byte) (*http.Request, *body, error) {
+	if err := endpoint.TLS(c.Broker.cfg.TLS).RefusePlain(t.url.Scheme == "https", "tls", "https"); err != nil {
+		return nil, nil, relay.Unavailable(err)
+	}
 	h, err := header(e)
 	if err != nil {
 		return nil, nil, relay.Permanent(err)

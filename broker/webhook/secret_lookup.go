@@ -78,7 +78,7 @@ func (c *Config) validateLookup() error {
 	case u.Scheme == "http" && !c.AllowHTTPSecretURL && !isLoopback(u):
 		return errors.New("secret_url: must use https, because its answers are secrets; in a trusted network, set allow_http_login: true")
 	}
-	return nil
+	return endpoint.TLS{CAFile: c.SecretCAFile}.RefusePlain(u.Scheme == "https", "secret_ca_file", "https")
 }
 
 func isLoopback(u *url.URL) bool {

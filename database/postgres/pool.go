@@ -22,6 +22,7 @@ import (
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/database/internal/sqldb"
+	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/pgxinbox"
 	store "github.com/postrider/postrider/store/postgres"
@@ -63,6 +64,7 @@ func (d pgxDatabase) NewStore(names outbox.Names) (postrider.Store, error) {
 				return nil, err
 			}
 		}
+		pgserver.VerifyIfAsked(cc)
 		return &cc.Config, nil
 	}
 	return store.New(cfg)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/database/internal/sqldb"
+	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/outbox"
 	store "github.com/postrider/postrider/store/postgres"
@@ -54,6 +55,7 @@ func parseDSN(dsn string, libpq bool) (*pgconn.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("DSN: %w", pgtext.ParseCause(err))
 	}
+	pgserver.VerifyIfAsked(parsed.ConnConfig)
 	cc := &parsed.ConnConfig.Config
 	// These options belong to lib/pq. pgx would send them to the server, which refuses them.
 	for _, option := range []string{"binary_parameters", "disable_prepared_binary_result", "fallback_application_name", "sslinline"} {
@@ -94,7 +96,9 @@ func (s *settingsOf) read(ctx context.Context) (*pgconn.Config, error) {
 		if !ok {
 			return fmt.Errorf("%T is not a connection of pgx v5 (hint: pass the DSN to postgres.SQL)", raw)
 		}
-		s.last.Store(&withPgx.Conn().Config().Config)
+		cc := withPgx.Conn().Config()
+		pgserver.VerifyIfAsked(cc)
+		s.last.Store(&cc.Config)
 		return nil
 	})
 	return s.last.Load(), err

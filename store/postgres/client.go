@@ -76,6 +76,7 @@ func (c Config) connConfig(ctx context.Context) (*pgconn.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connection string: %w", redact(err))
 	}
+	pgserver.VerifyIfAsked(pc.ConnConfig)
 	c.prepare(ctx, &pc.ConnConfig.Config)
 	return &pc.ConnConfig.Config, nil
 }

@@ -32,6 +32,9 @@ func harness() brokertest.Harness {
 	return brokertest.Harness{
 		New:    func(t testing.TB) *brokertest.Target { return newTarget(t, testenv.Moto(t).URL()) },
 		Faulty: newFaulty,
+		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
+			return kinesis.New(aws.Config{Endpoint: testenv.Moto(t).URL(), CAFile: ca})
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, aws.Config{Endpoint: "http://" + testenv.UnusedAddr(t)})
 		},

@@ -102,7 +102,9 @@ func TestDatabase_TLS(t *testing.T) {
 	const pg, my = "postgres://db/shop", "mysql://db/shop"
 	accepts(t, Database, [][2]string{
 		{pg + "?sslMode=VERIFY_FULL", pg + "?sslmode=verify-full"},
-		{pg + "?ssl=true", pg + "?sslmode=require"},
+		{pg + "?ssl=true", pg + "?sslmode=verify-full"},
+		{pg + "?sslmode=require&ssl=true", pg + "?sslmode=require"},
+		{my + "?ssl=true&ssl_cert=c.pem&ssl_key=k.pem", my + "?ssl-mode=VERIFY_IDENTITY&ssl-cert=c.pem&ssl-key=k.pem"},
 		{pg + "?ssl=verify-ca", pg + "?sslmode=verify-ca"},
 		{pg + "?sslmode=no-verify", pg + "?sslmode=require"},
 		{pg + "?sslmode=require&sslaccept=strict&sslcert=ca.pem", pg + "?sslmode=verify-full&sslrootcert=ca.pem"},

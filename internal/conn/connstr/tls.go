@@ -132,7 +132,11 @@ func (c *connection) switchTLS(p param) error {
 	mode := modeNamed(p.value)
 	switch value := strings.ReplaceAll(p.value, " ", ""); {
 	case c.kind == postgres && !c.jdbc && p.name == "ssl" && value == "true":
-		c.tls.named = require // libpq reads it as sslmode=require
+		if c.value("sslmode") != "" {
+			c.tls.named = require // libpq reads it as one more sslmode, and the last one holds
+		} else {
+			c.tls.switched = verifyFull // as in Node's drivers, whose users write it
+		}
 	case mode != unset:
 		c.tls.switched = mode
 	case value == `{"rejectUnauthorized":true}`: // Node.js
@@ -212,6 +216,8 @@ func (c *connection) applyTLS() error {
 		t.switched = min(t.switched, require)
 	case t.switched == require && t.ca != "": // MySQL's REQUIRED would not use the authority
 		t.switched = verifyCA
+	case t.switched == require && t.cert != "":
+		t.switched = verifyFull
 	}
 	mode := cmp.Or(t.named, t.switched)
 	if mode == disable && t.least != unset {

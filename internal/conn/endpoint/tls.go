@@ -21,6 +21,16 @@ func (t TLS) Check() error {
 	return nil
 }
 
+// RefusePlain returns an error if a certificate is named for a connection that is not encrypted.
+// Whoever names one expects verified TLS, so no client may ignore it. Call this whenever a URL is
+// read, because a URL in a file can change. setting names the certificate, and scheme has TLS.
+func (t TLS) RefusePlain(encrypted bool, setting, scheme string) error {
+	if encrypted || t == (TLS{}) {
+		return nil
+	}
+	return fmt.Errorf("%s: a certificate is named, but the URL has no TLS (use %s://, or remove %[1]s to connect in plain text)", setting, scheme)
+}
+
 // Config reads the files and returns the configuration for one connection to a server
 // whose certificate must be valid for serverName.
 func (t TLS) Config(serverName string) (*tls.Config, error) {

@@ -39,6 +39,8 @@ func ReadURL(url string) (URL, error) {
 	case strings.Contains(url, ":<db_password>@"), strings.Contains(url, ":<password>@"):
 		return URL{}, errclass.Hint(errors.New("the URL still has Atlas's placeholder for the password"),
 			"replace it, with its angle brackets, by the database user's percent-encoded password")
+	case !parsed.SSL && parsed.SSLCaFile+parsed.SSLClientCertificateKeyFile+parsed.SSLCertificateFile != "":
+		return URL{}, errclass.Hint(errors.New("the URL names a certificate, and turns TLS off"), "remove tls=false, or the certificate to connect in plain text")
 	}
 	return URL{Atlas: slices.ContainsFunc(parsed.Hosts, isAtlas), database: parsed.Database}, nil
 }

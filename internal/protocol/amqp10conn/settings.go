@@ -92,9 +92,10 @@ func (s Settings) parse(raw string) (target, error) {
 }
 
 func (s Settings) checkFor(t target) error {
+	if err := s.TLS.RefusePlain(t.tls, "tls", "amqp10s"); err != nil {
+		return err
+	}
 	switch {
-	case !t.tls && s.TLS != endpoint.TLS{}:
-		return errors.New("tls: the url has no TLS (use amqp10s://)")
 	case s.external() && (t.serviceBus || s.TLS.CertFile == ""):
 		return errors.New("sasl EXTERNAL: needs amqp10s:// and a client certificate")
 	case s.PasswordFile != "" && t.user == "":

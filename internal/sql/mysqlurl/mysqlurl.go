@@ -64,11 +64,14 @@ func Parse(text string) (*mysql.Config, error) {
 // secure sets up TLS.
 func secure(cfg *mysql.Config, host string, query url.Values) error {
 	mode := strings.ToUpper(query.Get("ssl-mode"))
-	if mode == "" {
+	switch {
+	case mode != "":
+	case query.Get("ssl-ca") != "":
+		mode = "VERIFY_CA"
+	case query.Get("ssl-cert") != "": // the system's authorities vouch only for a name
+		mode = "VERIFY_IDENTITY"
+	default:
 		mode = "PREFERRED"
-		if query.Get("ssl-ca") != "" {
-			mode = "VERIFY_CA"
-		}
 	}
 	if mode == "DISABLED" || cfg.Net == "unix" {
 		return nil

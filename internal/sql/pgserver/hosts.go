@@ -27,7 +27,7 @@ const avoidFor = silence.DefaultLease
 // last instead, so that one that is only slow is still reached. Without target_session_attrs, a
 // primary is preferred.
 func ShareAmongHosts(ctx context.Context, cc *pgconn.Config, wait time.Duration) {
-	all := append([]*pgconn.FallbackConfig{{Host: cc.Host, Port: cc.Port, TLSConfig: cc.TLSConfig}}, cc.Fallbacks...)
+	all := attempts(cc)
 	var answering, silent []*pgconn.FallbackConfig
 	hosts := map[string]bool{} // with sslmode=prefer, each has two entries
 	for _, f := range all {
@@ -42,8 +42,7 @@ func ShareAmongHosts(ctx context.Context, cc *pgconn.Config, wait time.Duration)
 	if len(hosts) == 1 {
 		return
 	}
-	all = slices.Concat(answering, silent)
-	cc.Host, cc.Port, cc.TLSConfig, cc.Fallbacks = all[0].Host, all[0].Port, all[0].TLSConfig, all[1:]
+	setAttempts(cc, slices.Concat(answering, silent))
 
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()

@@ -162,9 +162,26 @@ func load(ctx context.Context, c aws.Config) (sdk.Config, *reconnect.Transport, 
 		return answer.StatusCode >= http.StatusInternalServerError
 	})
 	cfg.HTTPClient = &http.Client{
-		Transport:     transport,
+		Transport:     refusingPlain{transport, endpoint.TLS{CAFile: c.CAFile}},
 		Timeout:       c.RequestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return cfg, transport, nil
+}
+
+// refusingPlain looks at each request, because the SDK also takes endpoints from the environment
+// and from profiles.
+type refusingPlain struct {
+	next  http.RoundTripper
+	files endpoint.TLS
+}
+
+func (t refusingPlain) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := t.files.RefusePlain(r.URL.Scheme == "https", "tls", "https"); err != nil {
+		if r.Body != nil {
+			_ = r.Body.Close()
+		}
+		return nil, err
+	}
+	return t.next.RoundTrip(r)
 }

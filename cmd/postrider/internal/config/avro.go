@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/auth/oauthclient"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -177,8 +178,8 @@ func (r Registry) check(path string, problems *Problems) {
 			problems.add(path+".url", "must be http[s]://HOST[:PORT][/PATH] (give credentials as username and password)")
 			break
 		}
-		if u.Scheme == "http" && r.TLS != (TLS{}) {
-			problems.add(path+".tls", "needs an https URL")
+		if err := endpoint.TLS(r.TLS).RefusePlain(u.Scheme == "https", "tls", "https"); err != nil {
+			problems.add(path, "%v", err)
 		}
 	}
 	switch hasPassword := r.Password+r.PasswordFile != ""; {

@@ -14,7 +14,7 @@ func TestAvro_Mistakes(t *testing.T) {
 		`{registry: {url: "r:8081"}}`:                        "must be http[s]://",
 		`{registry: {url: "http://key:12/hunter2@r"}}`:       "must be http[s]://",
 		`{registry: {url: "http://r", password: hunter2}}`:   "username goes together",
-		`{registry: {url: "http://r", tls: {ca_file: x}}}`:   "needs an https URL",
+		`{registry: {url: "http://r", tls: {ca_file: x}}}`:   "the URL has no TLS",
 		`{registry: {url: "http://r", token_file: missing}}`: "registry.token_file",
 		`{registry: {url: "http://r", identity_pool: p}}`:    "need token_file",
 		`{subject: "{key}"}`:                                 "unknown token",

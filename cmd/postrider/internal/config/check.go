@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/internal/conn/connpool"
 	"github.com/postrider/postrider/internal/conn/connstr"
+	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/internal/input"
 )
 
@@ -190,6 +191,28 @@ func (c *Config) checkBrokers(known Known, problems *Problems) {
 		b, path := &c.Brokers[i], index("brokers", i)
 		checkName(b.Name, path, seen, problems)
 		b.check(known.Brokers, path, problems)
+		if !c.choosesHTTPS(*b) {
+			b.checkPlainWebhook(path, problems)
+		}
+	}
+}
+
+// choosesHTTPS reports whether a route or an event can send a webhook broker to a URL with TLS.
+func (c *Config) choosesHTTPS(b Broker) bool {
+	options, _ := b.AllOptions() // making the broker reports the error
+	if eventURLs, _ := input.Bool(options["event_urls"]); eventURLs {
+		return true
+	}
+	return slices.ContainsFunc(c.Targets(), func(t Target) bool {
+		return cmp.Or(t.Broker, b.Name) == b.Name && strings.HasPrefix(t.Destination, "https://")
+	})
+}
+
+// checkPlainWebhook reports at the start what the broker, which does not know its routes, would
+// report for each event.
+func (b Broker) checkPlainWebhook(path string, problems *Problems) {
+	if err := endpoint.TLS(b.TLS).RefusePlain(b.scheme() != "http", "tls", "https"); err != nil {
+		problems.add(path, "%v", err)
 	}
 }
 

@@ -81,6 +81,7 @@ func (c *Consumer) checkHandlers(known Known, path string, problems *Problems) {
 func (h *Handler) check(known Known, path string, problems *Problems) {
 	if h.To.IsSet() {
 		h.To.Broker().check(known.Brokers, path+".to", problems)
+		h.To.Broker().checkPlainWebhook(path+".to", problems)
 	}
 	if strings.ContainsAny(h.Destination, "{}") || strings.Contains(h.Destination, "://") {
 		problems.add(path+".destination", "must be a fixed name, not a template or a URL")

@@ -133,6 +133,7 @@ func postgresConfig(text string) (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, checkPostgres(text)
 	}
+	pgserver.VerifyIfAsked(cfg)
 	cfg.DefaultQueryExecMode = pgx.QueryExecModeExec
 	pgtext.SpeakUTF8(&cfg.Config)
 	if cfg.RuntimeParams["application_name"] == "" {

@@ -200,6 +200,8 @@ func (c Config) validate() error {
 		errs = append(errs, errors.New("token_url: not of the form https://HOST/PATH"))
 	case u.Scheme == "http" && !c.AllowHTTP && u.Hostname() != "localhost" && !net.ParseIP(u.Hostname()).IsLoopback():
 		errs = append(errs, errors.New("token_url: must use https, because the request carries the client secret; in a trusted network, set allow_http_login: true"))
+	default:
+		errs = append(errs, endpoint.TLS{CAFile: c.CAFile}.RefusePlain(u.Scheme == "https", "token_ca_file", "https"))
 	}
 	if c.ClientID == "" {
 		errs = append(errs, errors.New("client_id: missing"))
