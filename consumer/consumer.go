@@ -118,6 +118,11 @@ func (c *Consumer) receive(ctx context.Context, begin func(*job)) {
 	if room == 0 {
 		return
 	}
+	// A message that cannot be applied may use up its deliveries. After a broken connection, no
+	// message is left in hand to notice that the database is back.
+	if c.database.Cause() != "" {
+		_ = c.check(ctx) // a database that refuses is reported for each message
+	}
 	waiting, stop := c.source.Await(ctx)
 	deliveries, err := c.cfg.Client.Receive(waiting, room)
 	stop()

@@ -2,11 +2,16 @@ package amqp10
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
+	"github.com/postrider/postrider/internal/redelivery"
 )
 
 // When a connection breaks, Artemis puts its messages back while it may still be about to send
@@ -22,32 +27,89 @@ const (
 	standbyInterval = time.Second
 )
 
-// attachToArtemis is attach for Artemis. It stands by for as long as the queue admits no further consumer.
-func (s *subscription) attachToArtemis(ctx context.Context) (*amqp.Session, *amqp.Receiver, error) {
-	session, receiver, err := s.attach()
-	if amqp10conn.AtConsumerLimit(err) {
-		s.log.Info("standing by: the queue has as many consumers as it admits", "queue", s.cfg.Queue)
-		for amqp10conn.AtConsumerLimit(err) {
-			signal(s.accepted)
-			if err := pause(ctx, standbyInterval); err != nil {
-				return nil, nil, err
-			}
-			session, receiver, err = s.attach()
-		}
-		if err == nil {
-			s.log.Info("taking over the queue", "queue", s.cfg.Queue)
-		}
+var artemisLimit = redelivery.Limit{Default: 10, Remedy: "set the address's max-delivery-attempts to -1 and its redelivery-delay to 0"}
+
+// liftArtemisLimit changes the settings with which Artemis removes a message after failed deliveries, or
+// lets later ones pass it. Reading them needs the same permission as changing them.
+func (s *subscription) liftArtemisLimit() error {
+	if s.cfg.DeliveryLimitLifted {
+		return nil
 	}
+	settings, err := s.conn.AddressSettings(s.address.Name)
 	if err != nil {
-		return nil, nil, err
+		return s.assumeLimit(artemisLimit)
 	}
-	// Reading the queue's settings would need the permission to manage the server. A second link
-	// shows as much, and Artemis assigns no message group to a link without credit.
-	if s.attachAndDetach() == nil {
-		s.log.Warn("the queue admits several consumers, so Artemis can reorder, corrupt or lose events when a connection breaks",
-			"queue", s.cfg.Queue, "hint", "set the queue's max-consumers to 1; further processes then stand by")
+	changes := map[string]any{}
+	if fmt.Sprint(settings["maxDeliveryAttempts"]) != "-1" {
+		changes["maxDeliveryAttempts"] = -1
 	}
-	return session, receiver, pause(ctx, handoverPause)
+	if delay := settings["redeliveryDelay"]; delay != nil && fmt.Sprint(delay) != "0" && !s.cfg.Shared {
+		changes["redeliveryDelay"] = 0
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	if err := s.conn.ChangeAddressSettings(s.address.Name, changes); err != nil {
+		return errclass.Hint(fmt.Errorf("its address has a delivery limit or a redelivery delay, which could not be removed: %w", err), artemisLimit.Remedy)
+	}
+	s.log.Info("changed the address's settings, so that Artemis neither drops nor delays a redelivery", "queue", s.cfg.Queue, "settings", changes)
+	return nil
+}
+
+// attachToArtemis is attach for Artemis. It limits the queue to one consumer, or refuses it.
+func (s *subscription) attachToArtemis(ctx context.Context) (*amqp.Session, *amqp.Receiver, error) {
+	for limited := false; ; limited = true {
+		session, receiver, err := s.awaitTurn(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		if s.cfg.Shared {
+			return session, receiver, pause(ctx, handoverPause)
+		}
+		// Reading the queue's settings would need the permission to manage the server. A second link
+		// shows as much, and Artemis assigns no message group to a link without credit.
+		switch err := s.attachAndDetach(); {
+		case amqp10conn.AtConsumerLimit(err):
+			return session, receiver, pause(ctx, handoverPause)
+		case err != nil:
+			return nil, nil, err
+		}
+		_ = s.conn.Do(receiver.Close) // the next request reports a broken connection
+		_ = s.conn.Do(session.Close)
+		if limited {
+			return nil, nil, s.refuseSeveralConsumers(errors.New("the change had no effect"))
+		}
+		if err := s.conn.AdmitOneConsumer(s.address.Name); err != nil {
+			return nil, nil, s.refuseSeveralConsumers(err)
+		}
+		s.log.Info("set the queue's max-consumers to 1, which keeps the order of keys", "queue", s.cfg.Queue)
+	}
+}
+
+func (s *subscription) refuseSeveralConsumers(cause error) error {
+	name := s.address.Name[strings.LastIndex(s.address.Name, ":")+1:]
+	return errclass.Hint(fmt.Errorf("it admits several consumers, so a broken connection could reorder or lose events, and the client could not limit it: %v", amqp10conn.Explain(cause)), //nolint:errorlint // the hint below replaces that of the cause
+		fmt.Sprintf(`declare it in broker.xml as <queue name='%s' max-consumers='1'/>, or set Shared (shared=true) if order does not matter`, name))
+}
+
+// awaitTurn attaches, and stands by for as long as the queue admits no further consumer.
+func (s *subscription) awaitTurn(ctx context.Context) (*amqp.Session, *amqp.Receiver, error) {
+	session, receiver, err := s.attach()
+	if !amqp10conn.AtConsumerLimit(err) {
+		return session, receiver, err
+	}
+	s.log.Info("standing by: the queue has as many consumers as it admits", "queue", s.cfg.Queue)
+	for amqp10conn.AtConsumerLimit(err) {
+		signal(s.accepted)
+		if err := pause(ctx, standbyInterval); err != nil {
+			return nil, nil, err
+		}
+		session, receiver, err = s.attach()
+	}
+	if err == nil {
+		s.log.Info("taking over the queue", "queue", s.cfg.Queue)
+	}
+	return session, receiver, err
 }
 
 func pause(ctx context.Context, d time.Duration) error {

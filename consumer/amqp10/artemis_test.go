@@ -3,7 +3,9 @@ package amqp10_test
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -70,7 +72,7 @@ func TestArtemis_AStandbyIsHealthyAndTakesOverInOrder(t *testing.T) {
 	proxy := testenv.Proxy(t, p.addr)
 	p.send(t, "k", "k")
 	active := startWaiter(t.Context(), t, open(t, amqp10.Config{URL: p.url(proxy.Addr()), Queue: p.cfg.Queue}))
-	if got := active.first(t); got != "0" || active.log.String() != "" {
+	if got := active.first(t); got != "0" || strings.Contains(active.log.String(), "WARN") {
 		t.Errorf("the first client received %q and logged %q", got, active.log.String())
 	}
 
@@ -127,22 +129,94 @@ func TestArtemis_ANewConsumerLetsTheServerFinishWithTheLast(t *testing.T) {
 	}
 }
 
-func TestArtemis_AQueueForSeveralConsumersWorksWithAWarning(t *testing.T) {
+func asReader(url string) string {
+	return strings.Replace(url, "admin:admin-secret", "reader:reader-secret", 1)
+}
+
+func TestArtemis_AQueueForSeveralConsumersIsLimitedOrRefused(t *testing.T) {
 	t.Parallel()
 	for _, arguments := range []map[string]any{nil, {"exclusive": true}, {"max-consumers": 2}} {
 		p := realQueue(t, testenv.Artemis(t).URL(), arguments)
 		p.send(t, "k")
-		w := startWaiter(t.Context(), t, open(t, p.cfg))
-		if got, log := w.first(t), w.log.String(); got != "0" || !strings.Contains(log, "WARN") || !strings.Contains(log, "max-consumers") {
-			t.Errorf("with %v, the client received %q and logged %q", arguments, got, log)
+		reader := open(t, amqp10.Config{URL: asReader(p.cfg.URL), Queue: p.cfg.Queue})
+		_ = wantFailure(t, reader, "max-consumers='1'")
+
+		admin := open(t, p.cfg)
+		receive(t, admin, 1)
+		standby := startWaiter(t.Context(), t, reader)
+		testutil.Must(t, admin.Close(t.Context()))
+		if got, log := standby.first(t), standby.log.String(); got != "0" || !strings.Contains(log, "standing by") {
+			t.Errorf("with %v, the second client received %q and logged %q", arguments, got, log)
 		}
 	}
+}
+
+func TestArtemis_MakingAQueueSafeKeepsItsOtherSettings(t *testing.T) {
+	t.Parallel()
+	cfg := amqp10.Config{URL: testenv.Artemis(t).URL(), Queue: "small." + rand.Text()}
+	conn, err := amqp10conn.Dial(t.Context(), amqp10conn.Settings{URL: cfg.URL, Timeout: patience})
+	testutil.Must(t, err)
+	defer conn.Close()
+	testutil.Must(t, conn.CreateQueue(cfg.Queue, map[string]any{"filter-string": "JMSXGroupID = 'wanted'"}))
+	testutil.Must(t, conn.ChangeAddressSettings(cfg.Queue, map[string]any{"expiryAddress": "expired", "redeliveryDelay": 5000}))
+	want, err := conn.AddressSettings(cfg.Queue)
+	testutil.Must(t, err)
+	want["maxDeliveryAttempts"], want["redeliveryDelay"] = json.Number("-1"), json.Number("0")
+
+	w := startWaiter(t.Context(), t, open(t, cfg))
+	place{url: func(string) string { return cfg.URL }, cfg: cfg}.send(t, "other", "wanted")
+	if got := w.first(t); got != "1" {
+		t.Errorf("received %q, which the queue's filter excludes", got)
+	}
+	if got, err := conn.AddressSettings(cfg.Queue); err != nil || !reflect.DeepEqual(got, want) || got["expiryAddress"] != "expired" {
+		t.Errorf("the settings are %v, %v, want %v", got, err, want)
+	}
+}
+
+// The login may not manage the server, which removes a message after ten deliveries.
+func TestArtemis_ALimitThatCannotBeReadIsNotUsedUp(t *testing.T) {
+	t.Parallel()
+	p := realQueue(t, testenv.Artemis(t).URL(), oneConsumer)
+	p.send(t, "a", "b", "c")
+	proxy := testenv.Proxy(t, p.addr)
+	cfg := amqp10.Config{URL: asReader(p.url(proxy.Addr())), Queue: p.cfg.Queue}
+	breakUntilItStops(t, open(t, cfg), 3, proxy.Cut, "max-delivery-attempts")
+	restarted := open(t, cfg)
+	for want := range 3 {
+		d := receive(t, restarted, 1)[0]
+		if testutil.Must(t, d.Receipt.Ack(t.Context())); string(d.Payload) != fmt.Sprint(want) {
+			t.Fatalf("message %s in place of %d", d.Payload, want)
+		}
+	}
+}
+
+// breakUntilItStops takes all messages, and then breaks each connection that has brought one. It
+// expects the client to stop, with a remedy, while the first message is still there.
+func breakUntilItStops(t *testing.T, c consumer.Client, messages int, cut func(), remedy string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	held := receive(t, c, messages)
+	for range 30 { // not every break counts
+		if string(held[0].Payload) != "0" {
+			t.Fatalf("message %s comes first", held[0].Payload)
+		}
+		cut()
+		<-held[0].Lost
+		var err error
+		for held = nil; len(held) == 0; held, err = c.Receive(ctx, messages) {
+			if testutil.Must(t, ctx.Err()); strings.Contains(fmt.Sprint(err), remedy) {
+				return
+			}
+		}
+	}
+	t.Fatal("the client does not stop")
 }
 
 func TestArtemis_SeveralConsumersShareTheKeys(t *testing.T) {
 	t.Parallel()
 	p := realQueue(t, testenv.Artemis(t).URL(), nil)
-	p.cfg.Prefetch = 1
+	p.cfg.Prefetch, p.cfg.Shared = 1, true
 	p.send(t, "a", "b")
 	for _, key := range []string{"a", "b"} {
 		if got := receive(t, open(t, p.cfg), 1)[0].Key; got != key {

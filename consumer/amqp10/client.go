@@ -8,11 +8,13 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/outage"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
+	"github.com/postrider/postrider/internal/redelivery"
 )
 
 // Client receives over AMQP 1.0. It implements [consumer.Client].
 type Client struct {
-	cfg Config
+	cfg   Config
+	guard redelivery.Guard
 
 	receiving chan struct{} // held by Receive and Close, which own the fields below
 	closed    bool
@@ -39,7 +41,7 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 		return nil, errClosed
 	}
 	if c.source == nil {
-		c.source = subscribe(c.cfg, outage.Logger(ctx))
+		c.source = subscribe(c.cfg, &c.guard, outage.Logger(ctx))
 	}
 	s := c.source
 	for {

@@ -3,6 +3,7 @@ package amqp10_test
 import (
 	"context"
 	"crypto/rand"
+	"math"
 	"net/url"
 	"os"
 	"strings"
@@ -27,7 +28,7 @@ const patience = 3 * time.Minute
 
 func TestClient_Artemis(t *testing.T) {
 	t.Parallel()
-	run(t, true, func(t testing.TB) place { return realQueue(t, testenv.Artemis(t).URL(), oneConsumer) })
+	run(t, consumertest.Caps{Ordered: true, DeliveryLimit: 10}, func(t testing.TB) place { return realQueue(t, testenv.Artemis(t).URL(), nil) })
 }
 
 func TestClient_RabbitMQ(t *testing.T) {
@@ -35,9 +36,11 @@ func TestClient_RabbitMQ(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"quorum", "classic"} {
 		t.Run(kind, func(t *testing.T) {
-			run(t, true, func(t testing.TB) place {
-				return realQueue(t, rabbitMQ(t), map[string]any{"x-queue-type": kind, "x-single-active-consumer": true})
-			})
+			arguments := map[string]any{"x-queue-type": kind, "x-single-active-consumer": true}
+			if kind == "quorum" {
+				arguments["x-delivery-limit"] = int32(math.MaxInt32)
+			}
+			run(t, consumertest.Caps{Ordered: true, DeliveryLimit: 20}, func(t testing.TB) place { return realQueue(t, rabbitMQ(t), arguments) })
 		})
 	}
 }
@@ -45,7 +48,7 @@ func TestClient_RabbitMQ(t *testing.T) {
 func TestClient_ServiceBusMockWithSessions(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	run(t, true, func(t testing.TB) place {
+	run(t, consumertest.Caps{Ordered: true}, func(t testing.TB) place {
 		_, p := mockQueue(t, servicebustest.Config{}, true)
 		p.cfg.Sessions = 64 // one case holds 50 events without a key
 		return p
@@ -55,7 +58,7 @@ func TestClient_ServiceBusMockWithSessions(t *testing.T) {
 func TestClient_ServiceBusMockWithoutSessions(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	run(t, false, func(t testing.TB) place {
+	run(t, consumertest.Caps{}, func(t testing.TB) place {
 		_, p := mockQueue(t, servicebustest.Config{Lock: 4 * time.Second}, false) // a killed client's locks run out
 		return p
 	})
@@ -69,7 +72,8 @@ type place struct {
 	cfg amqp10.Config
 }
 
-func run(t *testing.T, ordered bool, newPlace func(testing.TB) place) {
+func run(t *testing.T, caps consumertest.Caps, newPlace func(testing.TB) place) {
+	caps.Tombstones = true
 	consumertest.Run(t, consumertest.Harness{
 		New: func(t testing.TB) *consumertest.Source {
 			p := newPlace(t)
@@ -100,7 +104,7 @@ func run(t *testing.T, ordered bool, newPlace func(testing.TB) place) {
 				},
 			}
 		},
-		Caps: consumertest.Caps{Ordered: ordered, Tombstones: true},
+		Caps: caps,
 	})
 }
 

@@ -48,8 +48,12 @@ type Config struct {
 	// share of Prefetch. A key whose event keeps failing occupies one. Default 32.
 	Sessions int
 	// Shared gives up the order of keys. It is needed for a Service Bus entity without sessions,
-	// and for a RabbitMQ queue without a single active consumer. Default false.
+	// for a RabbitMQ queue without a single active consumer, and for an Artemis queue that is to
+	// admit several consumers. Default false.
 	Shared bool
+	// DeliveryLimitLifted says that the server removes no message after failed deliveries, although
+	// the client cannot see that. The client then neither checks nor changes the limit. Default false.
+	DeliveryLimitLifted bool
 }
 
 // TLS names PEM files. They are read again for each new connection.

@@ -8,13 +8,19 @@
 //   - Service Bus locks a session, which is a key. The client holds several sessions, takes a
 //     limited number of messages from each, and releases a session when all of those are
 //     acknowledged. Processes share the sessions.
-//   - An Artemis queue needs max-consumers set to 1. The other processes stand by. Without that,
-//     they share the keys, but a broken connection can reorder, corrupt or lose messages.
+//   - An Artemis queue needs max-consumers set to 1. The client sets that if its login may, and
+//     otherwise refuses the queue. The other processes stand by.
 //   - A RabbitMQ queue needs a single active consumer. The other processes stand by.
 //
 // When a link ends, its unacknowledged messages return to their old positions together. A
 // single released message would come again behind later ones, and could count as a failed
 // delivery. So a message that the consumer hands back stays unacknowledged until [Client.Close].
+//
+// # Delivery limits
+//
+// A broken connection uses a delivery of each message in hand. The client lifts the limit on
+// Artemis if its login may, and refuses a RabbitMQ queue that has one. Where it cannot read the
+// limit, it takes a message that has failed several times alone.
 //
 // # Locks
 //

@@ -20,7 +20,8 @@ import (
 type link struct {
 	source   *subscription
 	receiver *amqp.Receiver
-	window   int
+	// fullWindow is how many messages the link may hold once it is safe to prefetch.
+	fullWindow int
 	// refills gives the server new credit as messages are acknowledged. Without it, the link
 	// gets one window of messages in all.
 	refills bool
@@ -28,14 +29,21 @@ type link struct {
 	emptied func()
 
 	mu     sync.Mutex
+	window int
 	credit int
 	// settling counts the acknowledgements in flight. Their messages have left held.
 	settling int
-	held     map[*amqp.Message]context.CancelFunc // which ends the renewal of the message's lock
+	held     map[*amqp.Message]context.CancelFunc // which ends the renewal of the message's lock, or its timer
 }
 
+// newLink begins with one message if the queue may have a delivery limit.
 func newLink(s *subscription, receiver *amqp.Receiver, window int) *link {
-	return &link{source: s, receiver: receiver, window: window, credit: window, held: map[*amqp.Message]context.CancelFunc{}}
+	l := &link{source: s, receiver: receiver, fullWindow: window, held: map[*amqp.Message]context.CancelFunc{}}
+	if s.limit != nil {
+		window = 1
+	}
+	l.window, l.credit = window, window
+	return l
 }
 
 // receive passes messages on until ctx ends or the link fails.
@@ -43,6 +51,7 @@ func (l *link) receive(ctx context.Context) error {
 	if err := l.receiver.IssueCredit(uint32(l.window)); err != nil {
 		return err
 	}
+	defer l.stopTimers()
 	for {
 		m, err := l.receiver.Receive(ctx, nil)
 		if err != nil {
@@ -51,8 +60,40 @@ func (l *link) receive(ctx context.Context) error {
 		if !l.hold(ctx, m) {
 			return ctx.Err()
 		}
-		l.source.offer(l.delivery(m))
+		acknowledged, err := l.widen(m)
+		if err != nil {
+			return err
+		}
+		l.source.offer(l.delivery(m, acknowledged))
 	}
+}
+
+func (l *link) stopTimers() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, stop := range l.held {
+		stop()
+	}
+}
+
+// widen opens the full window, unless the message has to stay alone. It returns what [redelivery.Guard.Arrive] does.
+func (l *link) widen(m *amqp.Message) (acknowledged func(), err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.source
+	if s.limit == nil || l.window > 1 {
+		return nil, nil //nolint:nilnil // the message need not stay alone
+	}
+	failed := 0
+	if m.Header != nil {
+		failed = int(m.Header.DeliveryCount)
+	}
+	acknowledged = s.guard.Arrive(s.log, *s.limit, failed)
+	if more := l.fullWindow - l.window; acknowledged == nil && more > 0 {
+		l.window, l.credit = l.fullWindow, l.credit+more
+		err = l.receiver.IssueCredit(uint32(more))
+	}
+	return acknowledged, err
 }
 
 // hold records a message, and reports whether the link is still in use.
@@ -74,6 +115,10 @@ func (l *link) hold(ctx context.Context, m *amqp.Message) bool {
 			}
 		})
 	}
+	if s := l.source; s.longestHold > 0 {
+		late := time.AfterFunc(s.longestHold, func() { s.end(errHeldTooLong) })
+		l.held[m] = func() { late.Stop() }
+	}
 	l.refill()
 	return true
 }
@@ -88,9 +133,10 @@ func (l *link) refill() {
 	}
 }
 
-func (l *link) delivery(m *amqp.Message) consumer.Delivery {
+func (l *link) delivery(m *amqp.Message, acknowledged func()) consumer.Delivery {
 	d := consumer.Delivery{
-		Message: amqp10conn.Read(m), Properties: amqp10conn.Properties(m), Topic: l.source.cfg.Queue, Lost: l.source.lost, Receipt: receipt{l, m},
+		Message: amqp10conn.Read(m), Properties: amqp10conn.Properties(m), Topic: l.source.cfg.Queue, Lost: l.source.lost,
+		Receipt: receipt{l, m, acknowledged},
 	}
 	// On Service Bus, an event without a key has its message id as the session id.
 	if p := m.Properties; p != nil && p.GroupID != nil && p.MessageID != *p.GroupID {
@@ -134,6 +180,8 @@ func (l *link) unlockMessages() {
 type receipt struct {
 	link    *link
 	message *amqp.Message
+	// acknowledged is set for a message that is taken alone.
+	acknowledged func()
 }
 
 var errReleased = errors.New("the message has gone back to the server")
@@ -152,6 +200,9 @@ func (r receipt) Ack(ctx context.Context) error {
 	l.settling++
 	l.mu.Unlock()
 	err := l.receiver.AcceptMessage(ctx, r.message)
+	if err == nil && r.acknowledged != nil {
+		r.acknowledged()
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.settling--

@@ -275,8 +275,36 @@ func TestRabbitMQ_RefusesAQueueThatWouldLoseOrReorder(t *testing.T) {
 	p := realQueue(t, rabbitMQ(t), nil)
 	_ = wantFailure(t, open(t, p.cfg), "x-single-active-consumer")
 	_ = wantFailure(t, open(t, realQueue(t, rabbitMQ(t), map[string]any{"x-queue-type": "stream"}).cfg), "it is a stream")
+	limited := realQueue(t, rabbitMQ(t), map[string]any{"x-queue-type": "quorum", "x-single-active-consumer": true})
+	_ = wantFailure(t, open(t, limited.cfg), "delivery_limit_lifted")
+	limited.cfg.DeliveryLimitLifted = true
+	limited.send(t, "k")
+	receive(t, open(t, limited.cfg), 1)
 	_ = wantFailure(t, open(t, amqp10.Config{URL: p.cfg.URL, Queue: "missing"}), "create the queue")
 	p.cfg.Shared = true
 	p.send(t, "k")
 	receive(t, open(t, p.cfg), 1)
+}
+
+func TestRabbitMQ_AttachesAnewBeforeTheConsumerTimeout(t *testing.T) {
+	t.Parallel()
+	p := realQueue(t, rabbitMQ(t), map[string]any{
+		"x-queue-type": "quorum", "x-single-active-consumer": true, "x-delivery-limit": int32(-1), "x-consumer-timeout": int32(2000),
+	})
+	p.send(t, "k")
+	c := open(t, p.cfg)
+	held := receive(t, c, 1)[0]
+	_ = wantFailure(t, c, "consumer timeout")
+	<-held.Lost
+	receive(t, c, 1)
+}
+
+func TestServiceBus_DoesNotUseUpTheDeliveryLimit(t *testing.T) {
+	t.Parallel()
+	bus, p := mockQueue(t, servicebustest.Config{Lock: 500 * time.Millisecond}, true) // it expires before its first renewal
+	p.send(t, "k", "k", "k")
+	breakUntilItStops(t, open(t, p.cfg), 1, func() {}, "MaxDeliveryCount")
+	if last := bus.Messages("orders")[2]; last.Header.DeliveryCount > 3 {
+		t.Errorf("a message that only waited has failed %d times", last.Header.DeliveryCount)
+	}
 }

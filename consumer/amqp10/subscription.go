@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
+	"github.com/postrider/postrider/internal/redelivery"
 )
 
 // subscription is a connection with the links that receive. It is never repaired: when it has
@@ -32,11 +34,16 @@ type subscription struct {
 	arrived  chan struct{} // has a token if waiting has grown
 	accepted chan struct{} // has a token if the server has accepted a request for messages
 	log      *slog.Logger
+	guard    *redelivery.Guard
 
 	// The next fields are set before the first link is attached.
 	cfg     Config
 	conn    *amqp10conn.Conn
 	address amqp10conn.Address
+	// limit is set if the queue may have a delivery limit.
+	limit *redelivery.Limit
+	// longestHold is how long a message may stay in hand, or 0 for any time.
+	longestHold time.Duration
 
 	delivered atomic.Bool // since watch has last looked
 	running   sync.WaitGroup
@@ -46,11 +53,11 @@ type subscription struct {
 	waiting []consumer.Delivery // bounded by the links' credit
 }
 
-func subscribe(cfg Config, log *slog.Logger) *subscription {
+func subscribe(cfg Config, guard *redelivery.Guard, log *slog.Logger) *subscription {
 	ctx, end := context.WithCancelCause(context.Background())
 	s := &subscription{
 		end: end, lost: ctx.Done(), ended: make(chan error, 1), setbacks: make(chan error),
-		arrived: make(chan struct{}, 1), accepted: make(chan struct{}, 1), log: log,
+		arrived: make(chan struct{}, 1), accepted: make(chan struct{}, 1), log: log, guard: guard,
 	}
 	go func() {
 		s.run(ctx, cfg)
@@ -102,6 +109,9 @@ func (s *subscription) prepare() (err error) {
 	}
 	switch s.conn.Server {
 	case amqp10conn.ServiceBus:
+		if err := s.assumeLimit(serviceBusLimit); err != nil {
+			return err
+		}
 		if err := s.conn.Authorize(s.address.Name); err != nil {
 			return err
 		}
@@ -112,11 +122,26 @@ func (s *subscription) prepare() (err error) {
 	if strings.Contains(s.address.Name, "::") { // the queue of a topic is not of the kind "queue"
 		s.address.Capabilities = nil
 	}
-	return nil
+	if s.conn.Server == amqp10conn.Artemis {
+		return s.liftArtemisLimit()
+	}
+	return s.assumeLimit(redelivery.Limit{Remedy: "make sure that the server has no delivery limit"})
+}
+
+var serviceBusLimit = redelivery.Limit{Default: 10, Remedy: "set the MaxDeliveryCount of the queue or subscription to 2147483647"}
+
+// assumeLimit makes the links take care of a delivery limit that cannot be read.
+func (s *subscription) assumeLimit(limit redelivery.Limit) error {
+	if s.cfg.DeliveryLimitLifted {
+		return nil
+	}
+	s.limit = &limit
+	return s.guard.Check(limit)
 }
 
 func (s *subscription) checkRabbitMQ() error {
-	switch queue, err := s.conn.DescribeQueue(s.address); {
+	queue, err := s.conn.DescribeQueue(s.address)
+	switch {
 	case err != nil:
 		return err
 	case queue.Stream:
@@ -124,9 +149,27 @@ func (s *subscription) checkRabbitMQ() error {
 	case !queue.SingleActiveConsumer && !s.cfg.Shared:
 		return errclass.Hint(errors.New("it has no single active consumer, so several processes would break the order of keys"),
 			"declare the queue with x-single-active-consumer, or set Shared (shared=true) if order does not matter")
+	case !queue.Quorum:
+		return nil
 	}
-	return nil
+	s.longestHold = consumerTimeout(queue) * 9 / 10
+	if s.cfg.DeliveryLimitLifted {
+		return nil
+	}
+	return redelivery.CheckQuorumQueue(queue.Arguments[redelivery.RabbitMQArgument], true)
 }
+
+// consumerTimeout returns the time after which a quorum queue takes back a message, unless a policy or
+// the server's configuration has changed it. Since RabbitMQ 4.3, the link then stays open and gets no
+// more messages. The client library does not report that, so the client attaches anew in good time.
+func consumerTimeout(queue amqp10conn.Queue) time.Duration {
+	if ms, err := strconv.ParseInt(fmt.Sprint(queue.Arguments["x-consumer-timeout"]), 10, 32); err == nil && ms > 0 {
+		return time.Duration(ms) * time.Millisecond
+	}
+	return 30 * time.Minute
+}
+
+var errHeldTooLong = errors.New("a message was in hand for nearly the server's consumer timeout, so all messages are received anew")
 
 // receiveQueue receives on one link until the subscription ends.
 func (s *subscription) receiveQueue(ctx context.Context) error {

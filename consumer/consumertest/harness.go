@@ -51,6 +51,9 @@ type Caps struct {
 	OneByOne bool
 	// Tombstones: a nil payload stays apart from one of 0 bytes.
 	Tombstones bool
+	// DeliveryLimit is the number of deliveries after which a server with stock settings removes a
+	// message. 0 leaves the case about that out.
+	DeliveryLimit int
 }
 
 // Run runs the suite. Cases are parallel.

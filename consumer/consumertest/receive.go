@@ -178,6 +178,24 @@ var returnCases = []testCase{
 		s.send(t, event("k0", "12"), event("k1", "13"))
 		expect(t, h, s.open(t), append(want, "12", "13")...)
 	}},
+	{"a crash loop does not let the server remove messages", func(t *testing.T, h Harness) {
+		if h.Caps.DeliveryLimit == 0 {
+			t.Skip("the server has no delivery limit")
+		}
+		s := h.New(t)
+		s.send(t, event("k", "1"), event("k", "2"), event("k", "3"))
+		for crashes := range h.Caps.DeliveryLimit + 2 {
+			s.send(t, event("k", fmt.Sprint("later ", crashes))) // which comes if the others are gone
+			c := s.Open(t)
+			id := identity(t, receive(t, c, 1)[0])
+			s.Kill(c)
+			_ = c.Close(t.Context()) // it has no connection
+			if id != "1" {
+				t.Fatalf("after %d crashes, %s comes first", crashes, id)
+			}
+		}
+		expect(t, h, s.open(t), "1", "2", "3")
+	}},
 	{"what Receive has not returned is handed back by Close, which may be called twice", func(t *testing.T, h Harness) {
 		s := h.New(t)
 		for i := range 10 {

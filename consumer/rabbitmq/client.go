@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/redelivery"
 )
 
 // Client receives from RabbitMQ. It implements [consumer.Client].
@@ -17,6 +18,9 @@ type Client struct {
 	// What follows belongs to whoever receives.
 	receiving chan struct{} // held by Receive and Close
 	closed    bool
+	// exhausted says that a subscription has ended with messages near an unknown delivery limit.
+	exhausted bool
+	warned    bool        // of that limit
 	opening   chan opened // a subscription that is being made, nil if none is
 	source    *subscription
 	queue     presence // belongs to the subscription that is being made, if there is one
@@ -60,7 +64,7 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 		if !ok {
 			c.source.leave()
 			err := c.source.end()
-			c.source = nil
+			c.source, c.exhausted = nil, c.source.isExhausted()
 			return nil, fmt.Errorf("rabbitmq queue %q: %w", c.cfg.Queue, err)
 		}
 		deliveries = append(deliveries, c.source.delivery(m, c.cfg.Queue))
@@ -87,6 +91,9 @@ func (c *Client) connect(ctx context.Context) error {
 	if c.source != nil {
 		return nil
 	}
+	if c.exhausted {
+		return redelivery.RabbitMQ.Exhausted()
+	}
 	if c.opening == nil {
 		c.opening = make(chan opened, 1)
 		go func(to chan<- opened) {
@@ -102,6 +109,11 @@ func (c *Client) connect(ctx context.Context) error {
 			outage.Logger(ctx).Warn("queue created: it has no bindings", "queue", c.cfg.Queue,
 				"hint", `if the queue should have existed, check its name; if events go to an exchange, bind the queue to it; `+
 					`if it was deleted, send the lost events again with "postrider replay"`)
+		}
+		if o.err == nil && o.source.limitUnknown && !c.warned {
+			c.warned = true
+			outage.Logger(ctx).Warn("the queue's delivery limit cannot be checked: a quorum queue that has one drops messages after 20 restarts", "queue", c.cfg.Queue,
+				"hint", "give the user configure permission on the queue; or "+redelivery.RabbitMQ.Hint())
 		}
 		return o.err
 	case <-ctx.Done():

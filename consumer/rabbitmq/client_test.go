@@ -2,6 +2,7 @@ package rabbitmq_test
 
 import (
 	"crypto/rand"
+	"math"
 	"os"
 	"testing"
 	"time"
@@ -30,7 +31,7 @@ func harness(kind string) consumertest.Harness {
 	return consumertest.Harness{
 		New: func(t testing.TB) *consumertest.Source {
 			server := testenv.RabbitMQ(t)
-			queue := newQueue(t, amqp.Table{amqp.QueueTypeArg: kind, amqp.SingleActiveConsumerArg: true})
+			queue := newQueue(t, safe(kind))
 			b, err := broker.New(broker.Config{URL: server.URL()})
 			testutil.Must(t, err)
 			t.Cleanup(func() { b.Close(t.Context()) })
@@ -56,8 +57,17 @@ func harness(kind string) consumertest.Harness {
 				},
 			}
 		},
-		Caps: consumertest.Caps{Ordered: true, Tombstones: true},
+		Caps: consumertest.Caps{Ordered: true, Tombstones: true, DeliveryLimit: defaultDeliveryLimit},
 	}
+}
+
+// safe returns the arguments that the manual asks for.
+func safe(kind string) amqp.Table {
+	arguments := amqp.Table{amqp.QueueTypeArg: kind, amqp.SingleActiveConsumerArg: true}
+	if kind == amqp.QueueTypeQuorum {
+		arguments["x-delivery-limit"] = math.MaxInt32
+	}
+	return arguments
 }
 
 func open(t testing.TB, cfg rabbitmq.Config) *rabbitmq.Client {

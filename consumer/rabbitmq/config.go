@@ -26,6 +26,9 @@ type Config struct {
 	// Shared lets all processes of a consumer receive at once. The order of keys is not
 	// kept then. Default false.
 	Shared bool
+	// DeliveryLimitLifted says that a policy has lifted the queue's delivery limit, which the client
+	// cannot see. Otherwise it refuses a quorum queue that has a limit. Default false.
+	DeliveryLimitLifted bool
 }
 
 func (c Config) withDefaults() Config {

@@ -11,6 +11,13 @@
 // This holds only for messages that return together. A message that the consumer hands
 // back therefore stays unacknowledged until [Client.Close] closes the channel.
 //
+// # Delivery limits
+//
+// Each message that returns to a quorum queue uses one of its deliveries, so the client refuses
+// a queue that limits them. If it may not read the queue's arguments, it stops reconnecting
+// when messages near the default limit. It never lowers its prefetch: messages that have returned
+// keep their order only if they are all taken, and returned, together.
+//
 // # Several processes
 //
 // The server delivers to one process, and the others stand by. For more throughput, use

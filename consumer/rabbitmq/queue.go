@@ -3,12 +3,14 @@ package rabbitmq
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/protocol/amqpqueue"
+	"github.com/postrider/postrider/internal/redelivery"
 )
 
 // presence is what a client knows of its queue. One subscription uses it at a time.
@@ -17,8 +19,8 @@ type presence struct {
 	created bool // this client has created it, and has not logged that yet
 }
 
-// ensure creates a queue that the client has never seen, and refuses one that would give events
-// of a key to several processes at once. A queue that has vanished is left to the operator,
+// ensure creates a queue that the client has never seen, and refuses one that would drop events or
+// give those of a key to several processes at once. A queue that has vanished is left to the operator,
 // because a new one would lack its bindings and arguments.
 func (s *subscription) ensure(cfg Config, queue *presence) error {
 	err := s.aside(func(ch *amqp.Channel) error {
@@ -38,15 +40,23 @@ func (s *subscription) ensure(cfg Config, queue *presence) error {
 			*queue = presence{seen: true, created: true}
 		}
 		return err
-	case err != nil || cfg.Shared:
+	case err != nil || cfg.Shared && cfg.DeliveryLimitLifted:
 		return err
 	}
-	differs, err := amqpqueue.Differs(wanted, amqp.SingleActiveConsumerArg, declare)
-	if differs {
+	found, err := amqpqueue.Read(wanted, declare)
+	switch {
+	case err != nil:
+		return err
+	case !cfg.Shared && slices.Contains(found.Differences, amqp.SingleActiveConsumerArg):
 		return errclass.Hint(errors.New("it has no single active consumer, so several processes would break the order of keys"),
 			"declare the queue again with x-single-active-consumer, or set Shared if order does not matter")
+	case cfg.DeliveryLimitLifted, found.Arguments[amqp.QueueTypeArg] != amqp.QueueTypeQuorum:
+		return nil
+	case !found.Complete:
+		s.limitUnknown = amqpqueue.HasDefaultLimit(s.conn.Properties)
+		return nil
 	}
-	return err
+	return redelivery.CheckQuorumQueue(found.Arguments[redelivery.RabbitMQArgument], amqpqueue.HasDefaultLimit(s.conn.Properties))
 }
 
 // vanishedHint is a part of the error's text, because a consumer logs a hint only at the start of an outage.

@@ -58,7 +58,9 @@ func TestQueue_MissingIsMadeAndKeepsTheOrder(t *testing.T) {
 func TestQueue_WithoutASingleActiveConsumerIsRefusedUnlessShared(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{amqp.QueueTypeClassic, amqp.QueueTypeQuorum} {
-		queue := newQueue(t, amqp.Table{amqp.QueueTypeArg: kind})
+		arguments := safe(kind)
+		delete(arguments, amqp.SingleActiveConsumerArg)
+		queue := newQueue(t, arguments)
 		c := open(t, rabbitmq.Config{Queue: queue, Dial: dial(testenv.RabbitMQ(t).URL())})
 		_, err := c.Receive(t.Context(), 1)
 		if err == nil || !strings.Contains(err.Error(), "single active consumer") || errclass.HintOf(err) == "" {
@@ -77,7 +79,7 @@ func TestQueue_WithoutASingleActiveConsumerIsRefusedUnlessShared(t *testing.T) {
 func TestSubscription_ASilentOneIsReplaced(t *testing.T) {
 	t.Parallel()
 	server := testenv.RabbitMQ(t)
-	queue := newQueue(t, amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, amqp.SingleActiveConsumerArg: true})
+	queue := newQueue(t, safe(amqp.QueueTypeQuorum))
 	proxy := testenv.Proxy(t, server.Addr())
 	c := open(t, rabbitmq.Config{Queue: queue, Dial: func() (*amqp.Connection, error) {
 		return amqp.DialConfig(proxy.URL(t, server.URL()), amqp.Config{Heartbeat: time.Second, Locale: "en_US"})
@@ -162,8 +164,8 @@ func TestQueue_KeepsAMessageOverManyRestarts(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		// prepare creates the queue, unless the broker is to create it.
-		prepare func(t *testing.T, server *testenv.RabbitMQServer, queue string)
-		shared  bool
+		prepare        func(t *testing.T, server *testenv.RabbitMQServer, queue string)
+		shared, lifted bool
 	}{
 		"created by the consumer": {prepare: func(t *testing.T, server *testenv.RabbitMQServer, queue string) {
 			client := open(t, rabbitmq.Config{Queue: queue, Dial: dial(server.URL())})
@@ -173,7 +175,7 @@ func TestQueue_KeepsAMessageOverManyRestarts(t *testing.T) {
 			closed(t, client)
 		}},
 		"created by the broker": {prepare: func(*testing.T, *testenv.RabbitMQServer, string) {}, shared: true},
-		"created without the argument, with the documented policy": {prepare: func(t *testing.T, server *testenv.RabbitMQServer, queue string) {
+		"created without the argument, with the documented policy": {lifted: true, prepare: func(t *testing.T, server *testenv.RabbitMQServer, queue string) {
 			declare(t, server, queue, true, false, amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, amqp.SingleActiveConsumerArg: true})
 			result := server.Eval(t, fmt.Sprintf(
 				`rabbit_policy:set(<<"/">>, <<%q>>, <<%q>>, [{<<"delivery-limit">>, -1}], 0, <<"quorum_queues">>, <<"test">>).`, queue, "^"+queue+"$"))
@@ -197,7 +199,7 @@ func TestQueue_KeepsAMessageOverManyRestarts(t *testing.T) {
 				testutil.Must(t, b.Publish(t.Context(), []driver.Event{{Identity: id, Destination: queue, Payload: []byte(id)}})[0])
 			}
 			for restart := range defaultDeliveryLimit + 3 {
-				client := open(t, rabbitmq.Config{Queue: queue, Dial: dial(server.URL()), Prefetch: 1, Shared: c.shared})
+				client := open(t, rabbitmq.Config{Queue: queue, Dial: dial(server.URL()), Prefetch: 1, Shared: c.shared, DeliveryLimitLifted: c.lifted})
 				got := receive(t, client)
 				closed(t, client)
 				if string(got.Payload) != "first" {
@@ -240,11 +242,11 @@ func TestQueue_SingleActiveConsumerIsCheckedWhateverElseDiffers(t *testing.T) {
 		transient, autoDelete bool
 		arguments             amqp.Table
 	}{
-		"quorum":                 {arguments: amqp.Table{"x-queue-type": "quorum"}},
-		"a dead-letter exchange": {arguments: amqp.Table{"x-queue-type": "quorum", "x-dead-letter-exchange": "dlx"}},
+		"quorum":                 {arguments: amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": math.MaxInt32}},
+		"a dead-letter exchange": {arguments: amqp.Table{"x-queue-type": "quorum", "x-dead-letter-exchange": "dlx", "x-delivery-limit": math.MaxInt32}},
 		"quorum with many": {arguments: amqp.Table{
 			"x-queue-type": "quorum", "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "42", "x-dead-letter-strategy": "at-least-once",
-			"x-overflow": "reject-publish", "x-max-length": int16(1000), "x-max-length-bytes": int64(1 << 40), "x-delivery-limit": int32(50),
+			"x-overflow": "reject-publish", "x-max-length": int16(1000), "x-max-length-bytes": int64(1 << 40), "x-delivery-limit": int32(5_000_000),
 		}},
 		"classic with many": {arguments: amqp.Table{
 			"x-expires": int32(3_600_000), "x-message-ttl": int64(3_600_000), "x-max-priority": byte(3), "x-dead-letter-exchange": "it's für späti",

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/conn/failover"
 	"github.com/postrider/postrider/internal/property"
+	"github.com/postrider/postrider/internal/redelivery"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -33,6 +35,12 @@ type subscription struct {
 	// waitingSince is set while Receive waits for a message.
 	waitingSince atomic.Pointer[time.Time]
 	unacked      atomic.Int64
+
+	// limitUnknown says that the queue may have a delivery limit. nearLimit then counts the
+	// unacknowledged messages that are near it, and moreNearLimit says that others may be on their way.
+	limitUnknown  bool
+	nearLimit     atomic.Int64
+	moreNearLimit atomic.Bool
 }
 
 // subscribe opens a connection and begins to receive.
@@ -124,6 +132,9 @@ func (s *subscription) watch(closed <-chan *amqp.Error, cfg Config) {
 		var err error
 		if s.mayProbe(cfg, interval) {
 			err = s.askWithin(s.silence*2/3, func() error { return s.probe(cfg.Queue) })
+			if err == nil { // the server answers, and has sent all
+				s.moreNearLimit.Store(false)
+			}
 		} else { // this changes nothing, but a channel that hangs does not answer it
 			err = s.ask(func() error { return s.channel.Qos(cfg.Prefetch, 0, false) })
 		}
@@ -170,7 +181,7 @@ func (s *subscription) end() error {
 	if s.cause != nil {
 		return s.cause
 	}
-	return errors.New("the server sends no more messages: was the queue deleted?")
+	return errors.New("the server has cancelled the subscription: the queue was deleted, or a message was in hand for longer than the consumer timeout")
 }
 
 // hangUp closes the connection, with or without the server's consent.
@@ -178,14 +189,19 @@ func (s *subscription) hangUp() { _ = s.conn.CloseDeadline(time.Now().Add(s.sile
 
 // receipt is a message in hand.
 type receipt struct {
-	of      *subscription
-	message amqp.Delivery
+	of        *subscription
+	message   amqp.Delivery
+	nearLimit bool
 }
 
 // Ack implements [consumer.Receipt].
 func (r receipt) Ack(context.Context) error {
 	defer r.of.unacked.Add(-1)
-	return r.message.Ack(false)
+	err := r.message.Ack(false)
+	if err == nil && r.nearLimit {
+		r.of.nearLimit.Add(-1)
+	}
+	return err
 }
 
 // Return implements [consumer.Receipt]. The message goes back with the others that the
@@ -212,9 +228,26 @@ func (s *subscription) delivery(m amqp.Delivery, queue string) consumer.Delivery
 	}
 	return consumer.Delivery{
 		Message: wire.Message{Headers: headers, ContentType: m.ContentType, Payload: m.Body},
-		Topic:   queue, ID: m.MessageId, Properties: properties, Lost: s.over, Receipt: receipt{s, m},
+		Topic:   queue, ID: m.MessageId, Properties: properties, Lost: s.over, Receipt: receipt{s, m, s.noteCount(&m)},
 	}
 }
+
+// noteCount reports whether a message may be near a delivery limit.
+func (s *subscription) noteCount(m *amqp.Delivery) bool {
+	if !s.limitUnknown {
+		return false
+	}
+	failed, _ := strconv.Atoi(fmt.Sprint(m.Headers["x-delivery-count"])) // a first delivery has none
+	near := redelivery.RabbitMQ.IsNear(failed)
+	s.moreNearLimit.Store(near)
+	if near {
+		s.nearLimit.Add(1)
+	}
+	return near
+}
+
+// isExhausted reports whether a further subscription could use up the last deliveries of a message.
+func (s *subscription) isExhausted() bool { return s.nearLimit.Load() > 0 || s.moreNearLimit.Load() }
 
 // fields returns a message's route and those of its properties that a delivery has no field for.
 func fields(m *amqp.Delivery) (p property.Map) {

@@ -15,7 +15,9 @@ import (
 
 // Queue describes a RabbitMQ queue.
 type Queue struct {
-	Durable, Stream, SingleActiveConsumer bool
+	Durable, Stream, Quorum, SingleActiveConsumer bool
+	// Arguments are those of its declaration. They do not show policies.
+	Arguments map[string]any
 }
 
 // DescribeQueue asks RabbitMQ about a queue.
@@ -27,8 +29,8 @@ func (c *Conn) DescribeQueue(a Address) (Queue, error) {
 	fields, _ := reply.(map[string]any)
 	arguments, _ := fields["arguments"].(map[string]any)
 	return Queue{
-		Durable: fields["durable"] == true, Stream: fields["type"] == "stream",
-		SingleActiveConsumer: arguments["x-single-active-consumer"] == true,
+		Durable: fields["durable"] == true, Stream: fields["type"] == "stream", Quorum: fields["type"] == "quorum",
+		SingleActiveConsumer: arguments["x-single-active-consumer"] == true, Arguments: arguments,
 	}, err
 }
 
@@ -52,7 +54,8 @@ func (c *Conn) CreateQueue(name string, arguments map[string]any) error {
 		if err != nil {
 			return err
 		}
-		return c.askArtemis("createQueue", string(queue), true)
+		_, err = c.askArtemis("broker", "createQueue", string(queue), true)
+		return err
 	}
 	return errors.ErrUnsupported
 }
@@ -67,7 +70,8 @@ func (c *Conn) DeleteQueue(name string) error {
 		_, err := c.askRabbitMQ("DELETE", a.Name, amqp.Null{})
 		return err
 	case c.Server == Artemis:
-		return c.askArtemis("destroyQueue", name, true, true) // with its consumers and its address
+		_, err := c.askArtemis("broker", "destroyQueue", name, true, true) // with its consumers and its address
+		return err
 	}
 	return errors.ErrUnsupported
 }
@@ -90,18 +94,4 @@ func (c *Conn) askRabbitMQ(method, path string, body any) (any, error) {
 		return nil, &StatusError{code, fmt.Sprint(reply.Value)}
 	}
 	return reply.Value, nil
-}
-
-func (c *Conn) askArtemis(operation string, arguments ...any) error {
-	body, err := json.Marshal(arguments)
-	if err != nil {
-		return err
-	}
-	reply, err := c.request("activemq.management", &amqp.Message{
-		ApplicationProperties: map[string]any{"_AMQ_ResourceName": "broker", "_AMQ_OperationName": operation}, Value: string(body),
-	})
-	if err == nil && reply.ApplicationProperties["_AMQ_OperationSucceeded"] != true {
-		err = fmt.Errorf("%s: %v", operation, reply.Value)
-	}
-	return err
 }

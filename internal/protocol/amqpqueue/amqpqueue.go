@@ -6,20 +6,14 @@ package amqpqueue
 import (
 	"errors"
 	"maps"
-	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
 	amqp "github.com/rabbitmq/amqp091-go"
-)
 
-const (
-	deliveryLimitArg = "x-delivery-limit"
-	// noDeliveryLimit is never reached in practice. RabbitMQ 4 also accepts -1, but
-	// RabbitMQ 3 takes -1 as a limit and drops a message the first time that it is requeued.
-	// A cluster has nodes of both versions during an upgrade.
-	noDeliveryLimit = int32(math.MaxInt32)
+	"github.com/postrider/postrider/internal/redelivery"
 )
 
 // Arguments returns the arguments for a new queue of a type ("quorum" or "classic").
@@ -31,10 +25,16 @@ const (
 // argument, because every other client that declares the queue would have to repeat it.
 func Arguments(server amqp.Table, queueType string) amqp.Table {
 	arguments := amqp.Table{amqp.QueueTypeArg: queueType}
-	if version, _ := server["version"].(string); queueType == amqp.QueueTypeQuorum && !strings.HasPrefix(version, "3.") {
-		arguments[deliveryLimitArg] = noDeliveryLimit
+	if queueType == amqp.QueueTypeQuorum && HasDefaultLimit(server) {
+		arguments[redelivery.RabbitMQArgument] = int32(redelivery.Unlimited)
 	}
 	return arguments
+}
+
+// HasDefaultLimit reports whether the server is RabbitMQ 4 or later.
+func HasDefaultLimit(server amqp.Table) bool {
+	version, _ := server["version"].(string)
+	return !strings.HasPrefix(version, "3.")
 }
 
 // Declaration is what a client says about a queue when it declares it.
@@ -43,32 +43,42 @@ type Declaration struct {
 	Arguments           amqp.Table
 }
 
-// Differs reports whether an existing queue is known to differ from a declaration in one
-// argument. declare sends a declaration of that queue on a new channel.
+// Queue is what the server has told of an existing queue.
+type Queue struct {
+	// Declaration is the queue's own if Complete is set.
+	Declaration
+	Complete bool
+	// Differences names the arguments in which the queue is known to differ from the first declaration.
+	Differences []string
+}
+
+// Read finds out how an existing queue was declared. d is a guess, and declare sends a
+// declaration of that queue on a new channel.
 //
 // AMQP cannot read a queue's arguments. But the server refuses a declaration that differs
-// from the queue, and names the first difference with the queue's value. Differs adopts
-// that value and declares again, until the server accepts or names the argument.
+// from the queue, and names the first difference with the queue's value. Read adopts
+// that value and declares again, until the server accepts.
 //
-// The result is false if the server does not tell: the user may not configure the queue,
+// The result is incomplete if the server does not tell: the user may not configure the queue,
 // or the server cut its answer, which has at most 255 bytes, before the end of the value.
-func Differs(d Declaration, argument string, declare func(Declaration) error) (bool, error) {
-	d.Arguments = maps.Clone(d.Arguments)
-	adopted := map[string]bool{}
+func Read(d Declaration, declare func(Declaration) error) (Queue, error) {
+	q := Queue{Declaration: d}
+	q.Arguments = maps.Clone(d.Arguments)
 	for {
-		err := declare(d)
+		err := declare(q.Declaration)
 		refused, ok := errors.AsType[*amqp.Error](err)
 		if !ok || refused.Code != amqp.PreconditionFailed && refused.Code != amqp.AccessRefused {
-			return false, err
+			q.Complete = err == nil
+			return q, err
 		}
 		name := differingName(refused.Reason)
-		if name == argument {
-			return true, nil
+		if name == "" || slices.Contains(q.Differences, name) {
+			return q, nil
 		}
-		if name == "" || adopted[name] || !d.adopt(name, refused.Reason) {
-			return false, nil
+		q.Differences = append(q.Differences, name)
+		if !q.adopt(name, refused.Reason) {
+			return q, nil
 		}
-		adopted[name] = true
 	}
 }
 

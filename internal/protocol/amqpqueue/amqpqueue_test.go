@@ -36,7 +36,7 @@ func refusal(name, rest string) string {
 	return "PRECONDITION_FAILED - inequivalent arg '" + name + "' for queue 'q' in vhost '/': received " + rest
 }
 
-func TestDiffers_EndsWhereTheServerDoesNotTell(t *testing.T) {
+func TestRead_EndsWhereTheServerDoesNotTell(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		answer, want error
@@ -48,9 +48,9 @@ func TestDiffers_EndsWhereTheServerDoesNotTell(t *testing.T) {
 		"no connection":   {io.EOF, io.EOF, 1},
 	} {
 		calls := 0
-		differs, err := Differs(Declaration{Arguments: amqp.Table{}}, "x-wanted", func(Declaration) error { calls++; return c.answer })
-		if differs || !errors.Is(err, c.want) || calls != c.calls {
-			t.Errorf("%s: %v, %v after %d declarations", name, differs, err, calls)
+		q, err := Read(Declaration{Arguments: amqp.Table{}}, func(Declaration) error { calls++; return c.answer })
+		if q.Complete || !errors.Is(err, c.want) || calls != c.calls {
+			t.Errorf("%s: %+v, %v after %d declarations", name, q, err, calls)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"math"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/postrider/postrider/broker/aws/internal/session"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/redelivery"
 )
 
 // Client receives from SQS. It implements [consumer.Client] and [consumer.Extender].
@@ -32,6 +34,12 @@ type Client struct {
 	receiving chan struct{} // held by Receive and Close
 	closed    bool
 	answer    chan answer // of the request on its way, nil if there is none
+	checked   time.Time   // when the redrive policy was found safe, or could not be read
+	// limitUnknown says that it could not be read. Messages then come one at a time, unless the
+	// last one was fresh.
+	limitUnknown, fresh bool
+	guard               redelivery.Guard
+	alone               *receipt // the last message, if no other may be taken until it has ended
 
 	mu    sync.Mutex
 	url   string              // of the queue, once it is known
@@ -85,8 +93,12 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 			return c.deliveries(r), nil
 		}
 		if c.answer == nil {
+			n, err := c.room(ctx, min(limit, most))
+			if err != nil {
+				return nil, fmt.Errorf("sqs queue %q: %w", c.cfg.Queue, err)
+			}
 			c.answer = make(chan answer, 1)
-			go c.ask(context.WithoutCancel(ctx), min(limit, most), c.answer)
+			go c.ask(context.WithoutCancel(ctx), n, c.answer)
 		}
 		select {
 		case a := <-c.answer:
@@ -95,11 +107,46 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 				return nil, fmt.Errorf("sqs queue %q: %w", c.cfg.Queue, a.err)
 			}
 			c.keep(a.received)
+			c.noteReceives(outage.Logger(ctx), a.received)
 			outage.Answered(ctx)
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
 	}
+}
+
+// room waits until messages may be requested, and returns how many.
+func (c *Client) room(ctx context.Context, limit int) (int, error) {
+	if c.alone != nil {
+		outage.Answered(ctx)
+		select {
+		case <-c.alone.over:
+			c.alone = nil
+		case <-ctx.Done():
+			return 0, context.Cause(ctx)
+		}
+	}
+	err := c.checkRedrive(ctx)
+	if c.limitUnknown && !c.fresh {
+		return 1, err
+	}
+	return limit, err
+}
+
+// noteReceives decides by the counts of new messages how the next ones are requested.
+func (c *Client) noteReceives(log *slog.Logger, received []types.Message) {
+	if !c.limitUnknown || len(received) == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, m := range received {
+		if c.guard.Arrive(log, unknownRedrive, failedReceives(&m)) != nil {
+			c.alone, c.fresh = c.held[sdk.ToString(m.MessageId)], false
+			return
+		}
+	}
+	c.fresh = true
 }
 
 func (c *Client) take(limit int) []*receipt {
@@ -122,7 +169,7 @@ func (c *Client) keep(received []types.Message) {
 			r.handle = m.ReceiptHandle
 			continue
 		}
-		c.held[id] = &receipt{client: c, id: id, handle: m.ReceiptHandle, message: m}
+		c.held[id] = &receipt{client: c, id: id, handle: m.ReceiptHandle, message: m, over: make(chan struct{})}
 		c.ready = append(c.ready, c.held[id])
 	}
 }

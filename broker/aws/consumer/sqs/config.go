@@ -17,6 +17,9 @@ type Config struct {
 	// Visibility is after what time SQS gives a message to somebody else unless that is
 	// extended: how long keys stand still after a kill. Whole seconds. Default 30s.
 	Visibility time.Duration
+	// DeliveryLimitLifted says that no redrive policy will take a healthy message. Otherwise the client
+	// refuses a policy with a maxReceiveCount below 100. Default false.
+	DeliveryLimitLifted bool
 }
 
 func (c Config) withDefaults() Config {

@@ -15,6 +15,9 @@ import (
 // scripted returns the client of a queue that brings two messages, and leaves other requests to answer.
 func scripted(t *testing.T, answer func(awstest.Request) awstest.Response) *sqs.Client {
 	server := awstest.Interpose(t, "", func(r awstest.Request) awstest.Response {
+		if r.Action == "GetQueueAttributes" {
+			return awstest.JSON(http.StatusOK, "{}")
+		}
 		if r.Action != "ReceiveMessage" {
 			return answer(r)
 		}

@@ -20,6 +20,7 @@ type receipt struct {
 	client  *Client
 	id      string
 	message types.Message
+	over    chan struct{} // closed when it is no longer in hand
 	// handle is that of the latest copy. The client's lock guards it.
 	handle *string
 }
@@ -41,7 +42,10 @@ func (r *receipt) Return(ctx context.Context) error {
 func (c *Client) end(r *receipt) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.held, r.id)
+	if c.held[r.id] == r {
+		delete(c.held, r.id)
+		close(r.over)
+	}
 }
 
 func (c *Client) ended(r *receipt) bool {
@@ -59,6 +63,7 @@ func (c *Client) latest(r *receipt) *string {
 const (
 	groupAttribute = "MessageGroupId"
 	idAttribute    = "MessageDeduplicationId"
+	countAttribute = "ApproximateReceiveCount"
 )
 
 func (c *Client) deliveries(receipts []*receipt) []consumer.Delivery {

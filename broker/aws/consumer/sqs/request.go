@@ -26,7 +26,7 @@ func (c *Client) ask(ctx context.Context, limit int, to chan<- answer) {
 		out, err := client.ReceiveMessage(ctx, &sqs.ReceiveMessageInput{
 			QueueUrl: &url, MaxNumberOfMessages: int32(limit), MessageAttributeNames: []string{"All"},
 			VisibilityTimeout: seconds(c.cfg.Visibility), WaitTimeSeconds: seconds(stand),
-			MessageSystemAttributeNames: []types.MessageSystemAttributeName{groupAttribute, idAttribute},
+			MessageSystemAttributeNames: []types.MessageSystemAttributeName{groupAttribute, idAttribute, countAttribute},
 		})
 		if err != nil {
 			return err

@@ -70,7 +70,7 @@ func New(cfg Config) *Reader {
 	cfg.Logger = cfg.Logger.With("consumer", cfg.owner())
 	db := &database{Config: &cfg, outage: outage.Tracker{What: "database", Log: cfg.Logger}}
 	room := &backlog{database: db}
-	return &Reader{source: newSource(&cfg), follower: newFollower(db, room), backlog: room}
+	return &Reader{source: newSource(&cfg, &db.outage), follower: newFollower(db, room), backlog: room}
 }
 
 // Run reads until ctx ends, and waits out every outage. It returns an error if the database

@@ -43,6 +43,7 @@ func (m *message) isLost() bool {
 type source struct {
 	*Config
 	outage             outage.Tracker
+	database           *outage.Tracker
 	acks               outage.Acks
 	received, returned atomic.Int64
 
@@ -52,8 +53,8 @@ type source struct {
 	held     sync.Map // its keys are the unsettled messages
 }
 
-func newSource(cfg *Config) *source {
-	return &source{Config: cfg, outage: outage.Tracker{What: "source", Log: cfg.Logger}, largest: requestBytes / 32}
+func newSource(cfg *Config, database *outage.Tracker) *source {
+	return &source{Config: cfg, database: database, outage: outage.Tracker{What: "source", Log: cfg.Logger}, largest: requestBytes / 32}
 }
 
 // start extends the deadlines of unsettled messages. Call stop after ctx has ended.
@@ -122,8 +123,13 @@ func (s *source) gather(messages []*message) []*message {
 	}
 }
 
-// receive pauses after an error, and returns nothing.
+// receive pauses after an error, and returns nothing. It does the same while the database fails,
+// because a message that cannot be stored may use up its deliveries.
 func (s *source) receive(ctx context.Context, limit int) []*message {
+	if s.database.Cause() != "" {
+		sleep(ctx, recheckFull)
+		return nil
+	}
 	waiting, stop := s.outage.Await(ctx)
 	deliveries, err := s.Source.Receive(waiting, limit)
 	if stop(); err != nil {

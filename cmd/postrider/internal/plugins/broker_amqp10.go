@@ -24,6 +24,7 @@ func amqp10Config(b config.Broker, options map[string]string) (amqp10.Config, er
 
 func amqp10Source(c config.Consumer, o *sourceOptions) (consumer.Client, error) {
 	queue, shared, sessions := o.text("queue"), o.enabled("shared"), o.number("sessions")
+	lifted := o.enabled("delivery_limit_lifted")
 	server, err := amqp10Config(c.From.Broker(), o.rest)
 	if err != nil {
 		return nil, err
@@ -31,7 +32,7 @@ func amqp10Source(c config.Consumer, o *sourceOptions) (consumer.Client, error) 
 	return source.New(source.Config{
 		URL: server.URL, URLFile: server.URLFile, PasswordFile: server.PasswordFile, Token: server.Token, SASL: server.SASL,
 		TLS: source.TLS(server.TLS), Name: server.Name, ConnectTimeout: server.ConnectTimeout,
-		Queue: queue, Shared: shared, Sessions: sessions,
+		Queue: queue, Shared: shared, Sessions: sessions, DeliveryLimitLifted: lifted,
 	})
 }
 

@@ -24,10 +24,10 @@ func awsConfig(b config.Broker, options map[string]string) (aws.Config, error) {
 }
 
 func sqsSource(c config.Consumer, o *sourceOptions) (consumer.Client, error) {
-	queue, visibility := o.required("queue"), o.duration("visibility")
+	queue, visibility, lifted := o.required("queue"), o.duration("visibility"), o.enabled("delivery_limit_lifted")
 	service, err := awsConfig(c.From.Broker(), o.rest)
 	if err != nil {
 		return nil, err
 	}
-	return source.New(source.Config{AWS: service, Queue: queue, Visibility: visibility})
+	return source.New(source.Config{AWS: service, Queue: queue, Visibility: visibility, DeliveryLimitLifted: lifted})
 }

@@ -22,7 +22,7 @@ func rabbitmqConfig(b config.Broker, options map[string]string) (rabbitmq.Config
 }
 
 func rabbitmqSource(c config.Consumer, o *sourceOptions) (consumer.Client, error) {
-	cfg := source.Config{Queue: o.required("queue"), Shared: o.enabled("shared")}
+	cfg := source.Config{Queue: o.required("queue"), Shared: o.enabled("shared"), DeliveryLimitLifted: o.enabled("delivery_limit_lifted")}
 	server, err := rabbitmqConfig(c.From.Broker(), o.rest)
 	if err == nil {
 		err = checkConnection(rabbitmq.New(server))
