@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/percent"
 	"github.com/postrider/postrider/broker/internal/shutdown"
@@ -19,6 +20,7 @@ type Broker struct {
 	closed shutdown.Signal
 	dialer dialer
 	outage failover.Outage
+	guard  *dropguard.Guard
 }
 
 var (
@@ -40,6 +42,7 @@ func New(cfg Config) (*Broker, error) {
 	}
 	b := &Broker{cfg: cfg, closed: shutdown.New()}
 	b.dialer.settings, b.dialer.closed = cfg.settings(), &b.closed
+	b.guard = dropguard.New(cfg.AcceptDrops, dropguard.ByDestination, b.checkDurable)
 	return b, nil
 }
 
@@ -55,12 +58,14 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	if err != nil {
 		return keychain.FailAll(errs, err)
 	}
-	began := time.Now()
-	newCall(conn, events, errs, b.cfg.MaxPending).run(ctx)
-	if conn.HasOtherHosts() && b.outage.Record(ctx, b.Destination(events[0]), began, errs...) {
-		b.dialer.replace(conn)
-	}
-	return keychain.Postpone(errs)
+	return b.guard.Publish(ctx, events, func(events []relay.Event) []error {
+		errs, began := errs[:len(events)], time.Now()
+		newCall(conn, events, errs, b.cfg.MaxPending).run(ctx)
+		if conn.HasOtherHosts() && b.outage.Record(ctx, b.Destination(events[0]), began, errs...) {
+			b.dialer.replace(conn)
+		}
+		return keychain.Postpone(errs)
+	})
 }
 
 // Close implements [relay.Broker].

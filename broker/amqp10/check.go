@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/internal/conn/passive"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/relay"
@@ -32,7 +33,7 @@ func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]re
 	}
 	done := make(chan report, 1)
 	go func() {
-		findings, err := examine(conn.Conn, destination, !passive.Is(ctx) || conn.Server == amqp10conn.RabbitMQ || conn.Server == amqp10conn.ServiceBus)
+		findings, err := b.examine(conn.Conn, destination, !passive.Is(ctx) || conn.Server == amqp10conn.RabbitMQ || conn.Server == amqp10conn.ServiceBus)
 		done <- report{findings, err}
 	}()
 	select {
@@ -43,7 +44,7 @@ func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]re
 	}
 }
 
-func examine(conn *amqp10conn.Conn, destination string, attach bool) ([]relay.Finding, error) {
+func (b *Broker) examine(conn *amqp10conn.Conn, destination string, attach bool) ([]relay.Finding, error) {
 	finding := func(problem, hint string) ([]relay.Finding, error) {
 		return []relay.Finding{{Problem: fmt.Sprintf("address %q: %s", destination, problem), Hint: hint}}, nil
 	}
@@ -75,8 +76,41 @@ func examine(conn *amqp10conn.Conn, destination string, attach bool) ([]relay.Fi
 	switch {
 	case err != nil:
 		return nil, errors.ErrUnsupported
-	case !queue.Durable:
-		return finding("the queue is not durable, so a restart of the server loses its messages", "declare it again as a durable queue")
+	case !queue.Durable && !b.cfg.AcceptDrops:
+		return []relay.Finding{notDurable(destination)}, nil
 	}
 	return nil, nil
+}
+
+func notDurable(destination string) relay.Finding {
+	return relay.Finding{
+		Problem: fmt.Sprintf("address %q: the queue is not durable, so a restart of the server loses its messages", destination),
+		Hint:    "declare it again as a durable queue",
+	}
+}
+
+// checkDurable finds nothing unless RabbitMQ describes the queue.
+func (b *Broker) checkDurable(ctx context.Context, e *relay.Event) (rule dropguard.Rule, err error) {
+	conn, err := b.dialer.connect(ctx)
+	if err != nil || conn.Server != amqp10conn.RabbitMQ {
+		return nil, err
+	}
+	destination, transient := e.Destination, make(chan bool, 1)
+	go func() {
+		var queue amqp10conn.Queue
+		address, err := conn.Address(destination)
+		if err == nil {
+			queue, err = conn.DescribeQueue(address)
+		}
+		transient <- err == nil && !queue.Durable
+	}()
+	select {
+	case drops := <-transient:
+		if drops {
+			rule = dropguard.All(notDurable(destination))
+		}
+		return rule, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
 }

@@ -40,6 +40,9 @@ type Config struct {
 	// ConnectTimeout is the time limit for connecting to one host, and for the answer to each
 	// request other than a message, such as opening a link. Default 10s.
 	ConnectTimeout time.Duration
+	// AcceptDrops also sends events to a queue of RabbitMQ that is not durable.
+	// Default false: they wait in the outbox.
+	AcceptDrops bool
 }
 
 // TLS names PEM files. They are read again for each new connection.
@@ -77,6 +80,7 @@ func (c Config) validate() error {
 // options are those of a configuration file and of a URL's query, by name.
 func (c *Config) options() options.Set {
 	return options.Set{
+		"accept_drops":    options.Bool(&c.AcceptDrops),
 		"password_file":   options.Text(&c.PasswordFile),
 		"sasl":            options.Text(&c.SASL),
 		"name":            options.Text(&c.Name),

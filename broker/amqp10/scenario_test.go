@@ -149,6 +149,10 @@ func TestRabbitMQ_S79_AnUnroutableMessageIsNotAccepted(t *testing.T) {
 	transient, err := ch.QueueDeclare("q-"+rand.Text(), false, false, false, false, nil)
 	testutil.Must(t, err)
 	wantFinding(t, b, transient.Name, "not durable")
+	if err := publishTo(t, b, transient.Name); !relay.IsUnavailable(err) || !strings.Contains(relay.HintOf(err), "accept_drops") {
+		t.Errorf("to a queue that is not durable: %v", err)
+	}
+	testutil.Must(t, publishTo(t, newBroker(t, amqp10.Config{URL: s.url, AcceptDrops: true}), transient.Name))
 }
 
 func TestRabbitMQ_OutagesAreNotTheEventsFault(t *testing.T) {

@@ -53,6 +53,9 @@ type Config struct {
 	PayloadOnly bool
 	// Source is the source of all EventBridge events, which rules can match. Default "postrider".
 	Source string
+	// AcceptDrops also sends events to an SNS topic without a subscriber, and to an event bus without a rule.
+	// Default false: they wait in the outbox.
+	AcceptDrops bool
 }
 
 var accountNumber = regexp.MustCompile(`^[0-9]{12}$`)
@@ -89,6 +92,7 @@ func (c Config) WithDefaults(maxBytes int) (Config, error) {
 // options are those of a configuration file and of a URL's query, by name.
 func (c *Config) options() options.Set {
 	return options.Set{
+		"accept_drops":    options.Bool(&c.AcceptDrops),
 		"region":          options.Text(&c.Region),
 		"account":         options.Text(&c.Account),
 		"endpoint":        options.Text(&c.Endpoint),

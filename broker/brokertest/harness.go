@@ -27,6 +27,9 @@ type Harness struct {
 	// Unencrypted makes a broker for a working server without TLS, and names the authority in
 	// caFile unless that is empty. Nil leaves the case out: the broker takes no certificates.
 	Unencrypted func(t testing.TB, caFile string) (relay.Broker, error)
+	// Dropping returns a broker, with or without the option accept_drops, whose destination would
+	// acknowledge events and drop them. After fix, it keeps them. Nil leaves the cases out.
+	Dropping func(t testing.TB, accept bool) (d *Target, fix func())
 	// Spoil changes an event so that the destination refuses it for itself.
 	// Default: it is made larger than Caps.MaxBytes. The cases about refused
 	// events are left out where there is neither.
@@ -110,7 +113,7 @@ type Caps struct {
 
 // Run runs the suite. Cases are parallel.
 func Run(t *testing.T, h Harness) {
-	for _, cases := range [][]testCase{acceptCases, orderCases, contentCases, contextCases, faultCases, clusterCases, tlsCases, closeCases} {
+	for _, cases := range [][]testCase{acceptCases, orderCases, contentCases, contextCases, faultCases, clusterCases, tlsCases, dropCases, closeCases} {
 		for _, c := range cases {
 			t.Run(c.name, func(t *testing.T) {
 				t.Parallel()

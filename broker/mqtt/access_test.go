@@ -34,7 +34,7 @@ func TestAccess_UserAndPassword(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	b := newBroker(t, mqtt.Config{URL: "mqtt://u:wrong-" + secret + "@" + s.Addr()})
+	b := newBroker(t, mqtt.Config{AcceptDrops: true, URL: "mqtt://u:wrong-" + secret + "@" + s.Addr()})
 	err := publishOne(t, b, event("e", "access", nil))
 	if !relay.IsUnavailable(err) || relay.HintOf(err) == "" || strings.Contains(err.Error(), secret) {
 		t.Errorf("wrong password: %v (hint %q), want unavailable, a hint and no password", err, relay.HintOf(err))
@@ -47,7 +47,7 @@ func TestAccess_RotatedPassword(t *testing.T) {
 	s := testenv.StartMosquitto(t, testenv.MosquittoConfig{User: "u", Password: "first"})
 	file := filepath.Join(t.TempDir(), "url")
 	adaptertest.WriteFile(t, file, s.URL())
-	b := newBroker(t, mqtt.Config{URLFile: file})
+	b := newBroker(t, mqtt.Config{AcceptDrops: true, URLFile: file})
 	testutil.Must(t, publishOne(t, b, event("e1", "access", nil)))
 	s.Stop()
 	s.Configure(testenv.MosquittoConfig{User: "u", Password: "second"})
@@ -60,7 +60,7 @@ func TestAccess_TLS(t *testing.T) {
 	t.Parallel()
 	s := testenv.StartMosquitto(t, testenv.MosquittoConfig{TLS: true, VerifyClients: true})
 	cert, key := s.ClientCert()
-	b := newBroker(t, mqtt.Config{URL: s.URL(), TLS: mqtt.TLS{CAFile: s.CAFile(), CertFile: cert, KeyFile: key}})
+	b := newBroker(t, mqtt.Config{AcceptDrops: true, URL: s.URL(), TLS: mqtt.TLS{CAFile: s.CAFile(), CertFile: cert, KeyFile: key}})
 	if err := publishOne(t, b, event("e", "access", make([]byte, 100_000))); err != nil {
 		t.Error(err)
 	}
@@ -69,7 +69,7 @@ func TestAccess_TLS(t *testing.T) {
 		"unknown authority":     {CertFile: cert, KeyFile: key},
 		"missing file":          {CAFile: "/nowhere/ca.pem"},
 	} {
-		b := newBroker(t, mqtt.Config{URL: s.URL(), TLS: tls})
+		b := newBroker(t, mqtt.Config{AcceptDrops: true, URL: s.URL(), TLS: tls})
 		if err := publishOne(t, b, event("e", "access", nil)); !relay.IsUnavailable(err) {
 			t.Errorf("%s: %v, want unavailable", name, err)
 		}
@@ -82,7 +82,7 @@ func TestAccess_TLS(t *testing.T) {
 func TestS75_ForbiddenTopic(t *testing.T) {
 	t.Parallel()
 	s := testenv.StartMosquitto(t, testenv.MosquittoConfig{User: "u", Password: "p", ACL: "user u\ntopic write open/#"})
-	b := newBroker(t, mqtt.Config{URL: s.URL()})
+	b := newBroker(t, mqtt.Config{AcceptDrops: true, URL: s.URL()})
 	adaptertest.WaitFor(t, "a refusal with its hint", func() bool {
 		err := publishOne(t, b, event("closed", "closed/a", nil))
 		if err == nil || relay.IsPermanent(err) || relay.IsRejected(err) {
@@ -102,7 +102,7 @@ func TestAccess_SameClientID(t *testing.T) {
 	defer cancel()
 	var both sync.WaitGroup
 	for range 2 {
-		b := newBroker(t, mqtt.Config{URL: s.URL(), ClientID: "same"})
+		b := newBroker(t, mqtt.Config{AcceptDrops: true, URL: s.URL(), ClientID: "same"})
 		both.Go(func() {
 			for named.Err() == nil {
 				if err := publishOne(t, b, event("e", "access", nil)); strings.Contains(relay.HintOf(err), "client_id") {

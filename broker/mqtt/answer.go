@@ -9,6 +9,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 	"github.com/eclipse/paho.golang/paho/session"
 
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
@@ -82,13 +83,10 @@ func notSent(err error) error { return keychain.Untried(fmt.Errorf("not sent: %w
 // may come with it is left out: a server is free to quote the message there.
 func (b *Broker) answer(e *relay.Event, ack *paho.PublishResponse) error {
 	code := ack.ReasonCode
-	if code == codeNoSubscribers {
-		b.unheard.Add(1)
-		if !b.cfg.RequireSubscriber {
-			return nil
-		}
-		err := topicError(e, errors.New("no session is subscribed"))
-		return relay.Unavailable(relay.Hint(err, "start its consumer with a session that outlives the connection, or turn require_subscriber off"))
+	if code == codeNoSubscribers && b.cfg.needsSubscriber() {
+		return topicError(e, dropguard.Outage(relay.Finding{
+			Problem: "no session is subscribed", Hint: "start its consumer with a session that outlives the connection",
+		}))
 	}
 	if code < 0x80 {
 		return nil

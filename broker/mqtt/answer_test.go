@@ -108,7 +108,7 @@ func reply(conn net.Conn, window uint16, answer func() (code byte, answered bool
 func TestS90_EventThatEndsTheConnection(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartMosquitto(t, testenv.MosquittoConfig{})
-	b := newBroker(t, mqtt.Config{URL: server.URL()})
+	b := newBroker(t, mqtt.Config{URL: server.URL(), AcceptDrops: true})
 	db := startRelay(t, b, relay.Route{OnFailure: relay.OnFailureDeadLetter})
 	deep := "s90" + strings.Repeat("/x", 250)
 	insert(db, deep, 1)
@@ -126,7 +126,7 @@ func TestS90_EventThatEndsTheConnection(t *testing.T) {
 func TestTrial_BlamesNobodyElse(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartMosquitto(t, testenv.MosquittoConfig{})
-	b := newBroker(t, mqtt.Config{URL: server.URL()})
+	b := newBroker(t, mqtt.Config{URL: server.URL(), AcceptDrops: true})
 	const culprit = 20
 	events := make([]relay.Event, 50)
 	for i := range events {

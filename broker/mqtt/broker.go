@@ -3,7 +3,6 @@ package mqtt
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 
@@ -26,8 +25,6 @@ type Broker struct {
 
 	// suspicious is set while a server ends connections because of some event.
 	suspicious atomic.Bool
-	// unheard counts accepted events that had no subscriber.
-	unheard atomic.Int64
 }
 
 var (
@@ -66,10 +63,9 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	return keychain.Postpone(errs)
 }
 
-// Destination implements [relay.Destinationer]. It is the topic: what a server
-// refuses to one user it refuses by topic, and one route makes all names of a
-// topic. A lost connection fails each topic by itself.
-func (b *Broker) Destination(e relay.Event) string { return e.Topic }
+// Destination implements [relay.Destinationer]. It is the MQTT topic, because each has its own
+// subscribers: a device that never subscribes must not delay the others.
+func (b *Broker) Destination(e relay.Event) string { return e.Destination }
 
 // Close implements [relay.Broker].
 func (b *Broker) Close(context.Context) error {
@@ -134,7 +130,7 @@ func (b *Broker) send(ctx context.Context, l *link, e *relay.Event) error {
 
 // Check implements [relay.Checker]. The protocol has no way to ask a server for
 // its persistence or for a topic's subscribers; what is known comes from its
-// greeting and from its acks.
+// greeting.
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 	l, err := b.connect(ctx)
 	if err != nil {
@@ -151,12 +147,6 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 		found = append(found, relay.Finding{
 			Problem: "the server keeps no retained messages, and retain is on: it refuses every event",
 			Hint:    "turn retain off, or allow retained messages on the server",
-		})
-	}
-	if n := b.unheard.Load(); n > 0 && !b.cfg.RequireSubscriber {
-		found = append(found, relay.Finding{
-			Problem: fmt.Sprintf("%d accepted events had no subscriber: the server has dropped them", n),
-			Hint:    "give each consumer a session that outlives its connection, or set require_subscriber: true",
 		})
 	}
 	return found, nil

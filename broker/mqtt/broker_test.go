@@ -38,6 +38,11 @@ func harness() brokertest.Harness {
 		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
 			return mqtt.New(mqtt.Config{URL: testenv.Mosquitto(t).URL(), TLS: mqtt.TLS{CAFile: ca}})
 		},
+		Dropping: func(t testing.TB, accept bool) (*brokertest.Target, func()) {
+			url, name := testenv.Mosquitto(t).URL(), newTargetName()
+			d := &brokertest.Target{Broker: newBroker(t, mqtt.Config{URL: url, AcceptDrops: accept}), Destination: name + "/events"}
+			return d, func() { d.Read = readerOf(t, url, name) }
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, mqtt.Config{URL: "mqtt://" + testenv.UnusedAddr(t)})
 		},
@@ -51,7 +56,7 @@ func harness() brokertest.Harness {
 func newFaulty(t testing.TB) *brokertest.Faulty {
 	server := testenv.StartMosquitto(t, testenv.MosquittoConfig{})
 	proxy := testenv.Proxy(t, server.Addr())
-	d := newTarget(t, server.URL(), mqtt.Config{URL: proxy.URL(t, server.URL()), RequireSubscriber: true})
+	d := newTarget(t, server.URL(), mqtt.Config{URL: proxy.URL(t, server.URL())})
 	f := adaptertest.Behind(proxy, d, func() { server.Kill(); server.Start() })
 	f.Mute = nil // TestConnect_Unanswered covers this fault
 	return f
@@ -59,25 +64,28 @@ func newFaulty(t testing.TB) *brokertest.Faulty {
 
 var targetNumber atomic.Int64
 
+func newTargetName() string { return "t" + strconv.FormatInt(targetNumber.Add(1), 10) }
+
 // newTarget subscribes to a topic of the test's own and makes a broker for it.
 func newTarget(t testing.TB, serverURL string, cfg mqtt.Config) *brokertest.Target {
-	name := "t" + strconv.FormatInt(targetNumber.Add(1), 10)
+	name := newTargetName()
+	return &brokertest.Target{Read: readerOf(t, serverURL, name), Broker: newBroker(t, cfg), Destination: name + "/events"}
+}
+
+// readerOf subscribes to the topics under a name.
+func readerOf(t testing.TB, serverURL, name string) func(testing.TB) []brokertest.Received {
 	r := subscribe(t, serverURL, name+"/#")
-	return &brokertest.Target{
-		Broker:      newBroker(t, cfg),
-		Destination: name + "/events",
-		Read: func(t testing.TB) (out []brokertest.Received) {
-			for _, m := range r.messages(t) {
-				headers := mqtt.Headers(m.Properties)
-				for _, name := range []string{"id", "source", "subject"} { // the suite's attributes, without their prefix
-					headers["ce-"+name] = headers[name]
-				}
-				out = append(out, brokertest.Received{
-					ID: headers["id"], Headers: headers, ContentType: mqtt.ContentType(m.Properties), Payload: m.Payload,
-				})
+	return func(t testing.TB) (out []brokertest.Received) {
+		for _, m := range r.messages(t) {
+			headers := mqtt.Headers(m.Properties)
+			for _, name := range []string{"id", "source", "subject"} { // the suite's attributes, without their prefix
+				headers["ce-"+name] = headers[name]
 			}
-			return out
-		},
+			out = append(out, brokertest.Received{
+				ID: headers["id"], Headers: headers, ContentType: mqtt.ContentType(m.Properties), Payload: m.Payload,
+			})
+		}
+		return out
 	}
 }
 

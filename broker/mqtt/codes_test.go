@@ -17,7 +17,7 @@ func TestErrorCodes(t *testing.T) {
 	t.Parallel()
 	acks := map[byte]errclass.Class{
 		packets.PubackSuccess:                     errclass.Accepted,
-		packets.PubackNoMatchingSubscribers:       errclass.Accepted,
+		packets.PubackNoMatchingSubscribers:       errclass.Unavailable,
 		packets.PubackUnspecifiedError:            errclass.Unknown,
 		packets.PubackImplementationSpecificError: errclass.Unknown,
 		packets.PubackNotAuthorized:               errclass.Unavailable,

@@ -39,9 +39,11 @@ type Config struct {
 	// MessageExpiry is how long, in whole seconds, the server keeps a message that a
 	// subscriber has not received. Default 0: without limit.
 	MessageExpiry time.Duration
-	// RequireSubscriber keeps an event in the outbox while the server answers "no matching
-	// subscribers" (0x10). Otherwise that answer counts as a delivery. Default false.
+	// RequireSubscriber makes an event wait for a subscriber also with retain. Default false.
 	RequireSubscriber bool
+	// AcceptDrops counts events as delivered although no session is subscribed.
+	// Default false: they wait in the outbox.
+	AcceptDrops bool
 }
 
 // TLS names PEM files. They are read again for each new connection.
@@ -60,6 +62,9 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+// needsSubscriber reports whether an event without one must wait. The server keeps a retained message.
+func (c *Config) needsSubscriber() bool { return c.RequireSubscriber || !c.Retain && !c.AcceptDrops }
+
 func (c Config) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("mqtt broker: "+format, args...)) }
@@ -71,6 +76,9 @@ func (c Config) validate() error {
 	}
 	if !carries(c.ClientID) || len(c.ClientID) > maxString {
 		bad("client_id %q: not a text that MQTT carries", c.ClientID)
+	}
+	if c.RequireSubscriber && c.AcceptDrops {
+		bad("require_subscriber and accept_drops: only one of them")
 	}
 	if c.ConnectTimeout < 0 {
 		bad("connect_timeout: negative")
@@ -87,6 +95,7 @@ func (c Config) validate() error {
 // options are those of a configuration file and of a URL's query, by name.
 func (c *Config) options() options.Set {
 	return options.Set{
+		"accept_drops":       options.Bool(&c.AcceptDrops),
 		"password_file":      options.Text(&c.PasswordFile),
 		"client_id":          options.Text(&c.ClientID),
 		"connect_timeout":    options.Duration(&c.ConnectTimeout),

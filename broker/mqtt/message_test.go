@@ -6,10 +6,12 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
+	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/mqtt"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
 )
 
 // TestHeaders_MeetAttributes: CloudEvents attributes have no prefix in MQTT, so a
@@ -40,25 +42,30 @@ func TestHeaders_MeetAttributes(t *testing.T) {
 	}
 }
 
-// TestNoSubscriber: 0x10 is a success by default, and waits where it is asked to.
-func TestNoSubscriber(t *testing.T) {
+// The server keeps a retained message, so that needs a subscriber only if the user says so.
+func TestNoSubscriber_WithRetain(t *testing.T) {
 	t.Parallel()
-	server := testenv.Mosquitto(t)
-	b := newBroker(t, mqtt.Config{URL: server.URL()})
-	if err := publishOne(t, b, event("e", "nobody/a", nil)); err != nil {
-		t.Error(err)
+	server := testenv.StartMosquitto(t, testenv.MosquittoConfig{})
+	for _, required := range []bool{false, true} {
+		b := newBroker(t, mqtt.Config{URL: server.URL(), Retain: true, RequireSubscriber: required})
+		if err := publishOne(t, b, event("e", "nobody/a", []byte("x"))); relay.IsUnavailable(err) != required {
+			t.Errorf("require_subscriber %v: %v", required, err)
+		}
 	}
-	found, err := b.Check(t.Context())
-	if err != nil || len(found) != 1 || !strings.Contains(found[0].Problem, "1 accepted events had no subscriber") {
-		t.Errorf("check: %v, %v", found, err)
-	}
-	strict := newBroker(t, mqtt.Config{URL: server.URL(), RequireSubscriber: true})
-	if err := publishOne(t, strict, event("e", "nobody/a", nil)); !relay.IsUnavailable(err) || relay.HintOf(err) == "" {
-		t.Errorf("%v, want unavailable with a hint", err)
-	}
-	r := subscribe(t, server.URL(), "nobody/#")
-	if err := publishOne(t, strict, event("e", "nobody/a", nil)); err != nil || len(r.messages(t)) != 1 {
-		t.Errorf("with a subscriber: %v", err)
+}
+
+func TestNoSubscriber_DelaysNoOtherDestinationOfTheTopic(t *testing.T) {
+	t.Parallel()
+	server, name, db := testenv.Mosquitto(t), newTargetName(), memory.New(memory.Config{})
+	r := subscribe(t, server.URL(), name+"/heard")
+	db.Insert(relay.Row{Key: relay.Key{Topic: "doors", Key: "unheard"}, Payload: []byte("1")})
+	running := adaptertest.RunRelay(t, db, newBroker(t, mqtt.Config{URL: server.URL()}), adaptertest.PatientConfig(relay.Route{Destination: name + "/{key}"}))
+	down := func() int { return len(running.Status(t.Context()).Databases[0].Destinations) }
+	adaptertest.WaitFor(t, "the outage", func() bool { return down() == 1 })
+	db.Insert(relay.Row{Key: relay.Key{Topic: "doors", Key: "heard"}, Payload: []byte("2")})
+	adaptertest.WaitFor(t, "the other device's event", func() bool { return len(db.Pending()) == 1 })
+	if len(r.messages(t)) != 1 || down() != 1 {
+		t.Errorf("%d messages, and %d destinations are down", len(r.messages(t)), down())
 	}
 }
 
@@ -92,7 +99,7 @@ func TestRetain(t *testing.T) {
 func TestReceiveMaximum(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartMosquitto(t, testenv.MosquittoConfig{ReceiveMaximum: 1})
-	b := newBroker(t, mqtt.Config{URL: server.URL()})
+	b := newBroker(t, mqtt.Config{URL: server.URL(), AcceptDrops: true})
 	results := make(chan []error, 3)
 	for range 3 {
 		go func() {

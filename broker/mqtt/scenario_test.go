@@ -164,7 +164,7 @@ func TestS85_TopicNames(t *testing.T) {
 func TestS90_OversizedEvent(t *testing.T) {
 	t.Parallel()
 	server := testenv.StartMosquitto(t, testenv.MosquittoConfig{MaxPacketSize: 64 << 10})
-	b := newBroker(t, mqtt.Config{URL: server.URL()})
+	b := newBroker(t, mqtt.Config{AcceptDrops: true, URL: server.URL()})
 	db := startRelay(t, b, relay.Route{OnFailure: relay.OnFailureDeadLetter})
 	for _, size := range []int{10, 100 << 10, 10} {
 		db.Insert(relay.Row{Key: relay.Key{Topic: "s90", Key: "k"}, Payload: make([]byte, size)})
@@ -180,7 +180,7 @@ func TestS90_ExactLimit(t *testing.T) {
 	t.Parallel()
 	const limit = 20_000 // where lengths have one byte, and three
 	server := testenv.StartMosquitto(t, testenv.MosquittoConfig{MaxPacketSize: limit})
-	b := newBroker(t, mqtt.Config{URL: server.URL(), MessageExpiry: time.Hour})
+	b := newBroker(t, mqtt.Config{AcceptDrops: true, URL: server.URL(), MessageExpiry: time.Hour})
 	accepted := 0
 	for size := limit - 100; size <= limit; size++ {
 		switch err := publishOne(t, b, event("e", "s90", make([]byte, size))); {
@@ -214,7 +214,7 @@ func TestConnect_Unanswered(t *testing.T) {
 	t.Parallel()
 	server := testenv.Mosquitto(t)
 	proxy := testenv.Proxy(t, server.Addr())
-	b := newBroker(t, mqtt.Config{URL: proxy.URL(t, server.URL()), KeepAlive: time.Second})
+	b := newBroker(t, mqtt.Config{AcceptDrops: true, URL: proxy.URL(t, server.URL()), KeepAlive: time.Second})
 	accepted := func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/internal/conn/failover"
@@ -31,6 +32,8 @@ type Broker struct {
 	// servers drop what goes beyond a stream's max_buffered_msgs (10,000).
 	slots   chan struct{}
 	streams streams
+	catalog catalog
+	guard   *dropguard.Guard
 }
 
 var (
@@ -50,27 +53,32 @@ func New(cfg Config) (*Broker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Broker{
+	b := &Broker{
 		cfg:     cfg,
 		dialing: make(chan struct{}, 1),
 		closed:  shutdown.New(),
 		slots:   make(chan struct{}, cfg.MaxPending),
 		streams: streams{seen: map[string]bool{}, made: map[string]bool{}},
-	}, nil
+	}
+	b.guard = dropguard.New(cfg.AcceptDrops, b.catalog.checkName, b.checkInterest)
+	return b, nil
 }
 
 // Publish implements [relay.Broker].
 func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
-	errs := make([]error, len(events))
 	if len(events) == 0 {
-		return errs
+		return []error{}
 	}
 	l, err := b.connect(ctx)
 	if err != nil {
-		return keychain.FailAll(errs, err)
+		return keychain.FailAll(make([]error, len(events)), err)
 	}
 	defer l.cutAfter(ctx)()
+	return b.guard.Publish(ctx, events, func(events []relay.Event) []error { return b.publish(ctx, l, events) })
+}
 
+func (b *Broker) publish(ctx context.Context, l *link, events []relay.Event) []error {
+	errs := make([]error, len(events))
 	began, socket := time.Now(), l.wire.Load()
 	c := newCall(events, errs)
 	if b.cfg.CreateStream {

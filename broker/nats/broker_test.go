@@ -28,7 +28,8 @@ func harness() brokertest.Harness {
 		New: func(t testing.TB) *brokertest.Target {
 			return newTarget(t, testenv.NATS(t).URL(), nats.Config{URL: testenv.NATS(t).URL()})
 		},
-		Faulty: newFaulty,
+		Faulty:   newFaulty,
+		Dropping: newDropping,
 		Clustered: func(t testing.TB) (*brokertest.Target, func(...string)) {
 			server := testenv.NATS(t)
 			url, isolate := testenv.MockCluster(t, server.URL(), server.Addr())

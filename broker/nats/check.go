@@ -142,8 +142,8 @@ func (b *Broker) judge(info *jetstream.StreamInfo) []relay.Finding {
 	if c.Storage == jetstream.MemoryStorage {
 		add("use file storage", "keeps accepted events in memory only: they are lost with its servers")
 	}
-	if c.Retention == jetstream.InterestPolicy && info.State.Consumers == 0 {
-		add("add its consumers first, or use limits retention", "drops accepted events while it has no consumer")
+	if c.Retention == jetstream.InterestPolicy && info.State.Consumers == 0 && !b.cfg.AcceptDrops {
+		found = append(found, noConsumer(c.Name))
 	}
 	if c.Discard == jetstream.DiscardOld && (c.MaxMsgs > 0 || c.MaxBytes > 0) {
 		add("use discard: new, so that a full stream makes the relay wait", "discards its oldest events when it is full, read or not")
@@ -237,7 +237,7 @@ func (b *Broker) checkMissingStream(ctx context.Context, l *link, js jetstream.J
 	if b.cfg.CreateStream {
 		hint = "add the subject to the stream and to the option subjects"
 		_, err := js.Stream(ctx, b.cfg.Stream.Name)
-		if errors.Is(err, jetstream.ErrStreamNotFound) && slices.ContainsFunc(b.cfg.Stream.Subjects, func(filter string) bool { return filterTakes(filter, subject) }) {
+		if errors.Is(err, jetstream.ErrStreamNotFound) && anyFilterTakes(b.cfg.Stream.Subjects, subject) {
 			return nil, nil // a relay creates it
 		}
 	}
@@ -291,11 +291,19 @@ func (s traceStep) mayLeadToStream() bool {
 
 // filterTakes reports whether a subject with wildcards matches one without.
 func filterTakes(filter, subject string) bool {
-	wanted, tokens := strings.Split(filter, "."), strings.Split(subject, ".")
-	if wanted[len(wanted)-1] == ">" {
-		tokens = tokens[:min(len(tokens), len(wanted))]
+	for {
+		wanted, filterRest, moreWanted := strings.Cut(filter, ".")
+		token, subjectRest, moreTokens := strings.Cut(subject, ".")
+		switch {
+		case wanted == ">":
+			return true
+		case wanted != token && wanted != "*":
+			return false
+		case !moreWanted || !moreTokens:
+			return moreWanted == moreTokens
+		}
+		filter, subject = filterRest, subjectRest
 	}
-	return slices.EqualFunc(wanted, tokens, func(w, token string) bool { return w == token || w == "*" || w == ">" })
 }
 
 // checkCreation reports a stream that has the name or a subject of the stream to be created.

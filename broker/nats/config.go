@@ -1,6 +1,7 @@
 package nats
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -55,6 +56,9 @@ type Config struct {
 	// RetryHorizon is the longest expected time between sending an event and resending it. The
 	// broker's check reports streams with a shorter duplicate window. Default 1m.
 	RetryHorizon time.Duration
+	// AcceptDrops also sends the events that a stream with interest retention drops for lack of a consumer.
+	// Default false: they wait in the outbox.
+	AcceptDrops bool
 }
 
 // Stream is what CreateStream makes. Streams are stored in files, and refuse new
@@ -65,9 +69,11 @@ type Stream struct {
 	// Subjects are the subjects of a single stream to create. Default: one stream for each
 	// first token of the events' subjects.
 	Subjects []string
-	// Replicas is the number of replicas of a created stream. Default 1.
+	// Replicas is the number of replicas of a created stream. Default: 3, or as many as the
+	// servers allow.
 	Replicas int
-	// DuplicateWindow is how long a created stream recognizes duplicates. Default 2m.
+	// DuplicateWindow is how long a created stream recognizes duplicates. Default: 2m, or
+	// RetryHorizon if that is longer, but at most MaxAge.
 	DuplicateWindow time.Duration
 	// MaxAge is how long a created stream keeps messages. Default 0: without limit.
 	MaxAge time.Duration
@@ -89,8 +95,8 @@ func (c Config) withDefaults() Config {
 	options.Default(&c.ConnectTimeout, 2*time.Second)
 	options.Default(&c.PingInterval, 5*time.Second)
 	options.Default(&c.RetryHorizon, time.Minute)
-	options.Default(&c.Stream.Replicas, 1)
-	options.Default(&c.Stream.DuplicateWindow, 2*time.Minute)
+	window := max(2*time.Minute, c.RetryHorizon)
+	options.Default(&c.Stream.DuplicateWindow, min(window, cmp.Or(c.Stream.MaxAge, window)))
 	if c.Stream.Name == "" && len(c.Stream.Subjects) > 0 {
 		token, _, _ := strings.Cut(c.Stream.Subjects[0], ".")
 		c.Stream.Name = streamName(token)
@@ -132,6 +138,7 @@ func (c Config) validate() error {
 // options are those of a configuration file and of a URL's query, by name.
 func (c *Config) options() options.Set {
 	return options.Set{
+		"accept_drops":     options.Bool(&c.AcceptDrops),
 		"creds_file":       options.Text(&c.CredsFile),
 		"nkey_file":        options.Text(&c.NkeyFile),
 		"token_file":       options.Text(&c.TokenFile),

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/relay"
@@ -18,6 +19,7 @@ type Broker struct {
 	closed shutdown.Signal
 	links  links
 	topics topics
+	guard  *dropguard.Guard
 	// slots bounds the requests on their way, over all calls: a connection carries
 	// 100 at a time, and more would wait unseen.
 	slots chan struct{}
@@ -40,7 +42,9 @@ func New(cfg Config) (*Broker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Broker{cfg: cfg, closed: shutdown.New(), slots: make(chan struct{}, cfg.MaxRequests)}, nil
+	b := &Broker{cfg: cfg, closed: shutdown.New(), slots: make(chan struct{}, cfg.MaxRequests)}
+	b.guard = dropguard.New(cfg.AcceptDrops, dropguard.ByDestination, b.checkSubscribed)
+	return b, nil
 }
 
 // Publish implements [relay.Broker].
@@ -55,12 +59,16 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	if err != nil {
 		return keychain.FailAll(errs, err)
 	}
-	c := &call{b: b, link: l, events: events, errs: errs}
-	chains, heads := keychain.New(events)
-	keychain.Each(c.runs(chains, heads), cap(b.slots), func(r run) { c.deliver(ctx, r) })
-	chains.ShareOutage(errs)
-	b.release(l, c.unanswered.Load() || c.unavailable.Load() && !slices.Contains(errs, nil))
-	return keychain.Postpone(errs)
+	failed := false
+	defer func() { b.release(l, failed) }()
+	return b.guard.Publish(ctx, events, func(events []relay.Event) []error {
+		c := &call{b: b, link: l, events: events, errs: errs[:len(events)]}
+		chains, heads := keychain.New(events)
+		keychain.Each(c.runs(chains, heads), cap(b.slots), func(r run) { c.deliver(ctx, r) })
+		chains.ShareOutage(c.errs)
+		failed = c.unanswered.Load() || c.unavailable.Load() && !slices.Contains(c.errs, nil)
+		return keychain.Postpone(c.errs)
+	})
 }
 
 // Destination implements [relay.Destinationer]: a topic of Pub/Sub.

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -33,7 +34,7 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 	}
 	var found []relay.Finding
 	for _, name := range names {
-		finding, err := l.judge(ctx, name)
+		finding, err := b.judge(ctx, l, name)
 		if err != nil {
 			why, err := unseen(err)
 			return append(found, why...), err
@@ -56,7 +57,7 @@ func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]re
 		return nil, err
 	}
 	defer b.release(l, false)
-	found, err := l.judge(ctx, name)
+	found, err := b.judge(ctx, l, name)
 	if err != nil {
 		return unseen(err)
 	}
@@ -87,23 +88,53 @@ func unseen(err error) ([]relay.Finding, error) {
 }
 
 // judge says where the accept of a topic is weaker than it looks.
-func (l *link) judge(ctx context.Context, name string) ([]relay.Finding, error) {
-	topic, err := l.client.GetTopic(ctx, &pubsubpb.GetTopicRequest{Topic: name})
-	if status.Code(err) == codes.NotFound {
+func (b *Broker) judge(ctx context.Context, l *link, name string) ([]relay.Finding, error) {
+	drops, err := l.drops(ctx, name)
+	switch {
+	case status.Code(err) == codes.NotFound:
 		return []relay.Finding{{Problem: fmt.Sprintf("there is no topic %q", name), Hint: "create it, or correct the route's destination"}}, nil
+	case drops && !b.cfg.AcceptDrops:
+		return []relay.Finding{noSubscription(name)}, nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	if topic.GetMessageRetentionDuration().AsDuration() > 0 {
-		return nil, nil
+	return nil, err
+}
+
+// drops reports whether a topic has neither retention nor a subscription.
+func (l *link) drops(ctx context.Context, name string) (bool, error) {
+	topic, err := l.client.GetTopic(ctx, &pubsubpb.GetTopicRequest{Topic: name})
+	if err != nil || topic.GetMessageRetentionDuration().AsDuration() > 0 {
+		return false, err
 	}
 	_, err = l.client.ListTopicSubscriptions(ctx, &pubsubpb.ListTopicSubscriptionsRequest{Topic: name, PageSize: 1}).Next()
 	if errors.Is(err, iterator.Done) {
-		return []relay.Finding{{
-			Problem: fmt.Sprintf("topic %q has no subscription and keeps no messages: what it accepts is gone", name),
-			Hint:    "create the subscriptions first, or set the topic's message retention",
-		}}, nil
+		return true, nil
 	}
-	return nil, err
+	return false, err
+}
+
+func noSubscription(topic string) relay.Finding {
+	return relay.Finding{
+		Problem: fmt.Sprintf("topic %q has no subscription and keeps no messages: what it accepts is gone", topic),
+		Hint:    "create the subscriptions first, or set the topic's message retention",
+	}
+}
+
+func (b *Broker) checkSubscribed(ctx context.Context, e *relay.Event) (rule dropguard.Rule, err error) {
+	name, err := b.topic(e.Destination)
+	if err != nil {
+		return nil, err
+	}
+	l, err := b.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer b.release(l, false)
+	drops, err := l.drops(ctx, name)
+	if drops {
+		rule = dropguard.All(noSubscription(name))
+	}
+	if status.Code(err) == codes.PermissionDenied {
+		err = nil
+	}
+	return rule, err
 }

@@ -36,7 +36,7 @@ func TestCheck(t *testing.T) {
 	}
 	_ = publishOne(t, b, event("e", ""))
 	want("there is no topic")
-	f.create(t, "orders")
+	f.createBare(t, "orders")
 	want("no subscription")
 	if _, err := f.GServer.CreateSubscription(context.Background(), &pubsubpb.Subscription{
 		Name: "projects/shop/subscriptions/s", Topic: "projects/shop/topics/orders", AckDeadlineSeconds: 10,

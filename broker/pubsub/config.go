@@ -33,6 +33,9 @@ type Config struct {
 	// the server is then pinged and has a third of this time to answer. An unused connection
 	// is closed before a NAT or a firewall forgets it. Default 1m.
 	KeepAlive time.Duration
+	// AcceptDrops also sends events to a topic that has neither a subscription nor retention.
+	// Default false: they wait in the outbox.
+	AcceptDrops bool
 }
 
 func (c Config) withDefaults() Config {
@@ -90,6 +93,7 @@ func (c Config) project() string {
 // options are those of a configuration file and of a URL's query, by name.
 func (c *Config) options() options.Set {
 	return options.Set{
+		"accept_drops":     options.Bool(&c.AcceptDrops),
 		"credentials_file": options.Text(&c.CredentialsFile),
 		"endpoint":         options.Text(&c.Endpoint),
 		"emulator":         options.Text(&c.Emulator),

@@ -35,7 +35,22 @@ func newFake(t testing.TB, topics ...string) *fake {
 	return f
 }
 
+// create makes a topic with a subscription.
 func (f *fake) create(t testing.TB, topic string) {
+	t.Helper()
+	f.createBare(t, topic)
+	f.subscribe(t, topic)
+}
+
+func (f *fake) subscribe(t testing.TB, topic string) {
+	t.Helper()
+	wanted := &pubsubpb.Subscription{Name: "projects/shop/subscriptions/of-" + topic, Topic: "projects/shop/topics/" + topic}
+	if _, err := f.GServer.CreateSubscription(context.Background(), wanted); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (f *fake) createBare(t testing.TB, topic string) {
 	t.Helper()
 	if _, err := f.GServer.CreateTopic(context.Background(), &pubsubpb.Topic{Name: "projects/shop/topics/" + topic}); err != nil {
 		t.Fatal(err)

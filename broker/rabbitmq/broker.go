@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/internal/conn/failover"
@@ -31,6 +32,7 @@ type Broker struct {
 
 	queues queues
 	used   used
+	guard  *dropguard.Guard
 }
 
 var (
@@ -50,21 +52,26 @@ func New(cfg Config) (*Broker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Broker{cfg: cfg, dialing: make(chan struct{}, 1), closed: shutdown.New()}, nil
+	b := &Broker{cfg: cfg, dialing: make(chan struct{}, 1), closed: shutdown.New()}
+	b.guard = dropguard.New(cfg.AcceptDrops, queueOf, b.checkDurable)
+	return b, nil
 }
 
 // Publish implements [relay.Broker].
 func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
-	errs := make([]error, len(events))
 	if len(events) == 0 {
-		return errs
+		return []error{}
 	}
 	l, err := b.connect(ctx)
 	if err != nil {
-		return keychain.FailAll(errs, err)
+		return keychain.FailAll(make([]error, len(events)), err)
 	}
 	defer l.wire.cutAfter(ctx)()
+	return b.guard.Publish(ctx, events, func(events []relay.Event) []error { return b.publish(ctx, l, events) })
+}
 
+func (b *Broker) publish(ctx context.Context, l *link, events []relay.Event) []error {
+	errs := make([]error, len(events))
 	began := time.Now()
 	c := newCall(b, l, events, errs)
 	if b.cfg.CreateQueue {

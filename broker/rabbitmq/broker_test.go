@@ -4,11 +4,14 @@ import (
 	"os"
 	"testing"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/postrider/postrider/broker/brokertest"
 	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/rabbitmq"
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
@@ -51,6 +54,12 @@ func harness() brokertest.Harness {
 		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
 			return rabbitmq.New(rabbitmq.Config{URL: testenv.RabbitMQ(t).URL(), TLS: rabbitmq.TLS{CAFile: ca}})
 		},
+		Dropping: func(t testing.TB, accept bool) (*brokertest.Target, func()) {
+			url := testenv.RabbitMQ(t).URL()
+			d := newTarget(t, url, rabbitmq.Config{URL: url, AcceptDrops: accept})
+			redeclare(t, url, d.Destination, false)
+			return d, func() { redeclare(t, url, d.Destination, true) }
+		},
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, rabbitmq.Config{URL: "amqp://" + testenv.UnusedAddr(t)})
 		},
@@ -66,4 +75,17 @@ func newFaulty(t testing.TB, server *testenv.RabbitMQServer) *brokertest.Faulty 
 	f := adaptertest.Behind(proxy, d, func() { server.Kill(); server.Start() })
 	f.Mute = nil // TestConnect_Unanswered covers this fault
 	return f
+}
+
+// redeclare replaces a queue of RabbitMQ by an empty one.
+func redeclare(t testing.TB, url, queue string, durable bool) {
+	conn, err := amqp.Dial(url)
+	testutil.Must(t, err)
+	defer conn.Close()
+	ch, err := conn.Channel()
+	testutil.Must(t, err)
+	_, err = ch.QueueDelete(queue, false, false, false)
+	testutil.Must(t, err)
+	_, err = ch.QueueDeclare(queue, durable, false, false, false, nil)
+	testutil.Must(t, err)
 }

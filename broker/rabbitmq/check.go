@@ -12,6 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -118,10 +119,46 @@ func (l *link) judge(ctx context.Context, name string) (found []relay.Finding, m
 	case refused.Code == amqp.NotFound && l.broker.cfg.CreateQueue: // it is made for the next event
 	case refused.Code == amqp.NotFound:
 		add("there is no queue %q", "declare it, durable")
-	case strings.Contains(refused.Reason, "'durable'"):
-		add("queue %q is not durable: a restart of the server loses accepted events", "delete it and declare it as durable, best as a quorum queue")
+	case isTransient(err) && !l.broker.cfg.AcceptDrops:
+		found = append(found, notDurable(name))
 	}
 	return found, length.Load(), nil
+}
+
+// isTransient reports whether an error of examine says that the queue is not durable.
+func isTransient(err error) bool {
+	refused, ok := errors.AsType[*amqp.Error](err)
+	return ok && refused.Code == amqp.PreconditionFailed && strings.Contains(refused.Reason, "'durable'")
+}
+
+func notDurable(queue string) relay.Finding {
+	return relay.Finding{
+		Problem: fmt.Sprintf("queue %q is not durable: a restart of the server loses accepted events", queue),
+		Hint:    "delete it and declare it as durable, best as a quorum queue",
+	}
+}
+
+// queueOf returns the queue that an event's destination names, or "" for an exchange.
+func queueOf(e *relay.Event) string {
+	if exchange, key := split(e.Destination); exchange == "" && checkAddress(exchange, key) == nil {
+		return key
+	}
+	return ""
+}
+
+func (b *Broker) checkDurable(ctx context.Context, e *relay.Event) (rule dropguard.Rule, err error) {
+	name, l := queueOf(e), b.link.Load()
+	if name == "" || l == nil {
+		return rule, err
+	}
+	err = within(ctx, func() error { return l.examine(name, new(atomic.Int64)) })
+	if isTransient(err) {
+		rule = dropguard.All(notDurable(name))
+	}
+	if refused, ok := errors.AsType[*amqp.Error](err); ok && soft(refused) {
+		err = nil
+	}
+	return rule, err
 }
 
 // examine returns the server's objection to a durable queue of this name. The

@@ -48,6 +48,9 @@ type Config struct {
 	// SASL is the login mechanism. "PLAIN" sends user and password. "EXTERNAL" logs in
 	// with the client certificate of TLS, and ignores a user in the URL. Default PLAIN.
 	SASL string
+	// AcceptDrops also sends events to a queue that is not durable.
+	// Default false: they wait in the outbox.
+	AcceptDrops bool
 }
 
 // TLS names PEM files. They are read again for each new connection.
@@ -96,6 +99,7 @@ func (c Config) validate() error {
 // options are those of a configuration file and of a URL's query, by name.
 func (c *Config) options() options.Set {
 	return options.Set{
+		"accept_drops":     options.Bool(&c.AcceptDrops),
 		"password_file":    options.Text(&c.PasswordFile),
 		"sasl":             options.Text(&c.SASL),
 		"name":             options.Text(&c.Name),

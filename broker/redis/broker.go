@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
@@ -20,6 +21,7 @@ type Broker struct {
 	cfg    Config
 	links  links
 	router router
+	guard  *dropguard.Guard
 	// sentinels is empty without Config.SentinelMaster.
 	sentinels sentinels
 	// short has a key for each shard on which fewer replicas confirm than Config.WaitReplicas.
@@ -48,20 +50,25 @@ func New(cfg Config) (*Broker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Broker{cfg: cfg}, nil
+	b := &Broker{cfg: cfg}
+	b.guard = dropguard.New(cfg.AcceptDrops, b.checkName, b.checkEviction)
+	return b, nil
 }
 
 // Publish implements [relay.Broker].
 func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
-	errs := make([]error, len(events))
 	if len(events) == 0 {
-		return errs
+		return []error{}
 	}
 	home, err := b.findHome(ctx)
 	if err != nil {
-		return keychain.FailAll(errs, err)
+		return keychain.FailAll(make([]error, len(events)), err)
 	}
+	return b.guard.Publish(ctx, events, func(events []relay.Event) []error { return b.publish(ctx, home, events) })
+}
 
+func (b *Broker) publish(ctx context.Context, home string, events []relay.Event) []error {
+	errs := make([]error, len(events))
 	c := &call{events: events, errs: errs, reached: make([]int32, len(events)), home: home}
 	c.chains, c.turn = keychain.New(events)
 	for len(c.turn) > 0 && ctx.Err() == nil && !b.links.closed() {

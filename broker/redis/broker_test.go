@@ -49,6 +49,11 @@ func harness() brokertest.Harness {
 			return newTarget(t, testenv.Redis(t), redis.Config{URL: testenv.Redis(t).URL(), MaxEventBytes: maxBytes})
 		},
 		Faulty: newFaulty,
+		Dropping: func(t testing.TB, accept bool) (*brokertest.Target, func()) {
+			server := testenv.StartRedis(t, testenv.RedisConfig{Extra: "maxmemory 100mb\nmaxmemory-policy allkeys-lru"})
+			return newTarget(t, server, redis.Config{URL: server.URL(), AcceptDrops: accept}),
+				func() { server.Do(t, "CONFIG", "SET", "maxmemory-policy", "volatile-lru") }
+		},
 		Clustered: func(t testing.TB) (*brokertest.Target, func(...string)) {
 			server := testenv.Redis(t)
 			url, isolate := testenv.MockCluster(t, server.URL(), server.Addr())

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -127,12 +129,7 @@ func (b *Broker) info(ctx context.Context, l *link) (map[string]string, error) {
 	if err != nil {
 		return nil, b.connectError(ctx, l, err)
 	}
-	info := make(map[string]string)
-	for line := range strings.Lines(text) {
-		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
-			info[name] = value
-		}
-	}
+	info := parseInfo(text)
 	for _, name := range []string{"appendfsync", "proto-max-bulk-len"} {
 		config, err := l.client.ConfigGet(ctx, name).Result()
 		if err != nil && !isAnswer(err) {
@@ -141,6 +138,54 @@ func (b *Broker) info(ctx context.Context, l *link) (map[string]string, error) {
 		info[name] = config[name]
 	}
 	return info, nil
+}
+
+func parseInfo(text string) map[string]string {
+	info := make(map[string]string)
+	for line := range strings.Lines(text) {
+		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
+			info[name] = value
+		}
+	}
+	return info
+}
+
+// eviction reports whether a server removes streams to make room. The policies volatile-* spare them.
+func eviction(addr string, info map[string]string) (_ relay.Finding, evicts bool) {
+	policy := info["maxmemory_policy"]
+	return relay.Finding{
+		Problem: fmt.Sprintf("redis %s has maxmemory-policy %s: when it is full it removes whole streams, read or not", addr, policy),
+		Hint:    "set maxmemory-policy noeviction, so that a full server makes the relay wait",
+	}, info["maxmemory"] != "0" && strings.HasPrefix(policy, "allkeys-")
+}
+
+// checkName returns the server that gets an event, as far as that is known.
+func (b *Broker) checkName(e *relay.Event) string {
+	if b.router.clustered() {
+		return cmp.Or(b.router.owner(e.Destination), b.router.home())
+	}
+	return b.router.home()
+}
+
+func (b *Broker) checkEviction(ctx context.Context, e *relay.Event) (rule dropguard.Rule, err error) {
+	addr := b.checkName(e)
+	if addr == "" {
+		return nil, errors.New("no server is known")
+	}
+	l, err := b.take(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	defer b.links.give(l)
+	defer l.cutAfter(ctx)()
+	text, err := l.client.Info(ctx, "memory").Result()
+	if f, evicts := eviction(addr, parseInfo(text)); evicts {
+		rule = dropguard.All(f)
+	}
+	if goredis.HasErrorPrefix(err, "NOPERM") {
+		err = nil
+	}
+	return rule, err
 }
 
 // judge says where the accept of a server is weaker than it looks.
@@ -159,9 +204,8 @@ func (b *Broker) judge(addr string, info map[string]string) []relay.Finding {
 		add("set appendfsync always, or wait_replicas: 1 with a replica elsewhere",
 			"has appendfsync %s: a power failure loses the events that it accepted last", info["appendfsync"])
 	}
-	if policy := info["maxmemory_policy"]; info["maxmemory"] != "0" && strings.HasPrefix(policy, "allkeys-") {
-		add("set maxmemory-policy noeviction, so that a full server makes the relay wait",
-			"has maxmemory-policy %s: when it is full it removes whole streams, read or not", policy)
+	if f, evicts := eviction(addr, info); evicts && !b.cfg.AcceptDrops {
+		found = append(found, f)
 	}
 	if limit, err := strconv.Atoi(info["proto-max-bulk-len"]); err == nil && limit < b.cfg.MaxEventBytes {
 		add(fmt.Sprintf("set max_event_bytes: %d", limit),

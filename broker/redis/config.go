@@ -50,6 +50,9 @@ type Config struct {
 	// WaitTimeout is the time limit for the replicas. Keep it well below the relay's publish
 	// timeout. Default 1s.
 	WaitTimeout time.Duration
+	// AcceptDrops also sends events to a server that evicts streams when it is full.
+	// Default false: they wait in the outbox.
+	AcceptDrops bool
 }
 
 // TLS names PEM files. They are read again for each new connection.
@@ -90,6 +93,7 @@ func (c Config) validate() error {
 // options are those of a configuration file and of a URL's query, by name.
 func (c *Config) options() options.Set {
 	return options.Set{
+		"accept_drops":           options.Bool(&c.AcceptDrops),
 		"password_file":          options.Text(&c.PasswordFile),
 		"name":                   options.Text(&c.Name),
 		"sentinel_master":        options.Text(&c.SentinelMaster),

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/internal/conn/switchover"
@@ -18,6 +19,7 @@ import (
 type Broker struct {
 	target
 	turns  turns
+	guard  *dropguard.Guard
 	closed shutdown.Signal
 	whereabouts
 }
@@ -60,6 +62,10 @@ func New(cfg Config) (*Broker, error) {
 		return nil, err
 	}
 	b.turns = make(turns, b.db.Stats().MaxOpenConnections)
+	if p, ok := b.dialect.(*postgres); ok && !cfg.RecordOnly {
+		b.guard = dropguard.New(cfg.AcceptDrops, func(*relay.Event) string { return "" },
+			func(ctx context.Context, _ *relay.Event) (dropguard.Rule, error) { return p.checkStrict(ctx, b.db) })
+	}
 	return b, nil
 }
 
@@ -82,9 +88,12 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	if err := b.connect(ctx); err != nil {
 		return keychain.FailAll(errs, err)
 	}
-	chains, heads := keychain.New(events)
-	chains.Send(heads, b.Concurrency(), errs, func(i int32) error { return b.apply(ctx, &events[i]) })
-	return keychain.Postpone(errs)
+	return b.guard.Publish(ctx, events, func(events []relay.Event) []error {
+		errs := errs[:len(events)]
+		chains, heads := keychain.New(events)
+		chains.Send(heads, b.Concurrency(), errs, func(i int32) error { return b.apply(ctx, &events[i]) })
+		return keychain.Postpone(errs)
+	})
 }
 
 func (b *Broker) apply(ctx context.Context, e *relay.Event) error {

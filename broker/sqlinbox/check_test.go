@@ -53,6 +53,27 @@ func TestCheck_Postgres(t *testing.T) {
 	}
 }
 
+func TestPostgres_AStrictFunctionIsAnOutage(t *testing.T) {
+	t.Parallel()
+	pg := testenv.Postgres(t)
+	database := pg.Database(t)
+	s := newShard(t, pg, database)
+	pg.Exec(t, database, fmt.Sprintf("ALTER FUNCTION %s.apply_event STRICT", s.schema))
+	b, tombstone := newBroker(t, s.config(sqlinbox.Config{})), event("gone")
+	tombstone.Payload = nil
+	if err := publishOne(t, b, tombstone); !relay.IsUnavailable(err) || !strings.Contains(relay.HintOf(err), "accept_drops") {
+		t.Errorf("%v, want an outage whose hint names accept_drops", err)
+	}
+	if err := publishOne(t, newBroker(t, s.config(sqlinbox.Config{AcceptDrops: true})), event("other")); err != nil {
+		t.Errorf("with accept_drops: %v", err)
+	}
+	pg.Exec(t, database, fmt.Sprintf("ALTER FUNCTION %s.apply_event CALLED ON NULL INPUT", s.schema))
+	before := len(s.read(t))
+	if err := publishOne(t, b, tombstone); err != nil || len(s.read(t)) != before+1 {
+		t.Errorf("the tombstone was not applied after the fix: %v", err)
+	}
+}
+
 func TestCheck_SQLite(t *testing.T) {
 	t.Parallel()
 	s := newFile(t)

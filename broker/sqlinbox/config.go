@@ -51,6 +51,9 @@ type Config struct {
 	// MaxConns is how many events are applied at the same time, each on a
 	// connection of its own; SQLite has one writer. Default 8.
 	MaxConns int
+	// AcceptDrops also sends events to a STRICT function, which PostgreSQL does not call for a tombstone.
+	// Default false: they wait in the outbox.
+	AcceptDrops bool
 }
 
 // URLSource supplies connection URLs, in the form of [Config.URL].
@@ -180,12 +183,13 @@ func standardURL(text string) (string, error) {
 // options are those of a configuration file and of a URL's query, by name.
 func (c *Config) options() options.Set {
 	return options.Set{
-		"apply":       options.Text(&c.Apply),
-		"consumer":    options.Text(&c.Consumer),
-		"schema":      options.Text(&c.Schema),
-		"inbox":       options.Text(&c.Inbox),
-		"max_conns":   options.Number(&c.MaxConns),
-		"record_only": options.Bool(&c.RecordOnly),
+		"accept_drops": options.Bool(&c.AcceptDrops),
+		"apply":        options.Text(&c.Apply),
+		"consumer":     options.Text(&c.Consumer),
+		"schema":       options.Text(&c.Schema),
+		"inbox":        options.Text(&c.Inbox),
+		"max_conns":    options.Number(&c.MaxConns),
+		"record_only":  options.Bool(&c.RecordOnly),
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/sql/pgserver"
@@ -53,6 +54,7 @@ const connectTimeout = "3"
 type postgres struct {
 	consumer, query string
 	recordOnly      bool
+	acceptDrops     bool
 	// Names for check: the inbox, and the function with its parameters.
 	inbox, function string
 }
@@ -74,6 +76,7 @@ func (c Config) openPostgres(url string) (target, error) {
 		inbox:    expand("{{inbox}}"),
 		function: expand("{{schema}}." + sqldialect.Postgres.Quote(c.Apply) + "(text,text,text,bytea,jsonb,text)"),
 	}
+	p.acceptDrops = c.AcceptDrops
 	if c.RecordOnly {
 		p.recordOnly, p.query = true, expand(recordPostgres)
 	}
@@ -177,8 +180,27 @@ func (p *postgres) check(ctx context.Context, db *sql.DB) ([]relay.Finding, erro
 	found.add(!function.Valid, "create it, or name another with the option apply", "there is no function %s", p.function)
 	found.add(function.Valid && !function.Bool, "grant EXECUTE on it to the broker's role", "function %s cannot be called", p.function)
 	found.add(volatile.Valid && !volatile.Bool, "declare it VOLATILE, as is the default", "function %s is not volatile: it may be called for repeated events too, and cannot change anything", p.function)
-	found.add(strict.Bool, "declare it CALLED ON NULL INPUT, as is the default", "function %s is STRICT: tombstones, whose payload is NULL, are accepted and it is not called", p.function)
+	if strict.Bool && !p.acceptDrops {
+		found = append(found, p.strictFinding())
+	}
 	return found, nil
+}
+
+func (p *postgres) strictFinding() relay.Finding {
+	return relay.Finding{
+		Problem: fmt.Sprintf("function %s is STRICT: tombstones, whose payload is NULL, are accepted and it is not called", p.function),
+		Hint:    "declare it CALLED ON NULL INPUT, as is the default",
+	}
+}
+
+const isStrict = `SELECT EXISTS (SELECT FROM pg_catalog.pg_proc WHERE oid = to_regprocedure($1::text) AND proisstrict)`
+
+func (p *postgres) checkStrict(ctx context.Context, db *sql.DB) (rule dropguard.Rule, err error) {
+	var strict bool
+	if err = db.QueryRowContext(ctx, isStrict, p.function).Scan(&strict); strict {
+		rule = dropguard.All(p.strictFinding())
+	}
+	return rule, err
 }
 
 // classCode is the class of SQLSTATEs about names, types and syntax.

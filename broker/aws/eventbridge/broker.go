@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/broker/aws/internal/batch"
 	"github.com/postrider/postrider/broker/aws/internal/resource"
 	"github.com/postrider/postrider/broker/aws/internal/session"
+	"github.com/postrider/postrider/broker/internal/dropguard"
 )
 
 // Broker publishes to EventBridge. It implements [relay.Broker] and the optional
@@ -49,7 +50,8 @@ func New(cfg aws.Config) (*Broker, error) {
 	}
 	b := &Broker{cfg: cfg, buses: map[string]*bus{}}
 	b.session = session.New(session.EventBridge, cfg, newClient)
-	b.shared = session.NewBroker(b.session, batch.Config[types.PutEventsRequestEntry]{
+	guard := dropguard.New(cfg.AcceptDrops, dropguard.ByDestination, b.checkRules)
+	b.shared = session.NewBroker(b.session, guard, batch.Config[types.PutEventsRequestEntry]{
 		Entries: maxEntries, BatchBytes: cfg.MaxBytes, Encode: b.encode, Send: b.send,
 	})
 	return b, nil

@@ -33,6 +33,7 @@ func harness() brokertest.Harness {
 		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
 			return eventbridge.New(aws.Config{Endpoint: testenv.Moto(t).URL(), CAFile: ca})
 		},
+		Dropping: newDropping,
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, aws.Config{Endpoint: "http://" + testenv.UnusedAddr(t)})
 		},
@@ -56,6 +57,19 @@ func newTarget(t testing.TB, endpoint string) *brokertest.Target {
 		Broker:      newBroker(t, aws.Config{Endpoint: endpoint}),
 		Destination: queue.Name,
 		Read:        func(t testing.TB) []brokertest.Received { return readAll(t, queue) },
+	}
+}
+
+// newDropping has a bus whose only rule is disabled.
+func newDropping(t testing.TB, accept bool) (*brokertest.Target, func()) {
+	server := testenv.Moto(t).URL()
+	d, client := newTarget(t, server), api.NewFromConfig(awstest.Config(server))
+	d.Broker = newBroker(t, aws.Config{Endpoint: server, AcceptDrops: accept})
+	_, err := client.DisableRule(t.Context(), &api.DisableRuleInput{EventBusName: &d.Destination, Name: &d.Destination})
+	testutil.Must(t, err)
+	return d, func() {
+		_, err := client.EnableRule(t.Context(), &api.EnableRuleInput{EventBusName: &d.Destination, Name: &d.Destination})
+		testutil.Must(t, err)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/broker/aws/internal/resource"
 	"github.com/postrider/postrider/broker/aws/internal/session"
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -49,10 +50,33 @@ func (b *Broker) checkBus(ctx context.Context, l *link, address string) ([]relay
 		return finding("cannot be inspected", "allow the relay's role events:ListRules"), nil
 	case err != nil:
 		return nil, fmt.Errorf("list the rules of event bus %q: %w", name, b.session.Failed(ctx, l, 1, err))
-	case !enabled:
-		return finding("has no enabled rule: EventBridge accepts events and drops them", "create its rules before events are published"), nil
+	case !enabled && !b.cfg.AcceptDrops:
+		return []relay.Finding{noRule(address)}, nil
 	}
 	return nil, nil
+}
+
+func noRule(address string) relay.Finding {
+	return relay.Finding{
+		Problem: fmt.Sprintf("event bus %q has no enabled rule: EventBridge accepts events and drops them", resource.Name(address)),
+		Hint:    "create its rules before events are published",
+	}
+}
+
+func (b *Broker) checkRules(ctx context.Context, e *relay.Event) (rule dropguard.Rule, err error) {
+	l, address, err := b.session.Resolve(ctx, resource.Bus, e.Destination)
+	if err != nil {
+		return nil, err
+	}
+	enabled, err := hasEnabledRule(ctx, l, address)
+	// A bus that does not exist has no rule either, and its events get a better error.
+	if err == nil && !enabled && b.requireBus(ctx, l, address) == nil {
+		rule = dropguard.All(noRule(address))
+	}
+	if session.Denied(err) {
+		err = nil
+	}
+	return rule, err
 }
 
 func hasEnabledRule(ctx context.Context, l *link, address string) (bool, error) {

@@ -45,6 +45,9 @@ func (f *fake) answer(r awstest.Request) awstest.Response {
 	if code, message, _ := strings.Cut(f.refusals[r.Action], ":"); code != "" {
 		return r.Refuse(http.StatusBadRequest, code, message)
 	}
+	if r.Action == "ListRules" {
+		return awstest.JSON(http.StatusOK, `{"Rules":[{"State":"ENABLED","EventPattern":"{}"}]}`)
+	}
 	if r.Action == "DescribeEventBus" {
 		f.lookups++
 	}

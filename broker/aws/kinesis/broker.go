@@ -48,7 +48,7 @@ func New(cfg aws.Config) (*Broker, error) {
 	}
 	b := &Broker{cfg: cfg, expectedBytes: expected}
 	b.session = session.New(session.Kinesis, cfg, newClient)
-	b.shared = session.NewBroker(b.session, batch.Config[types.PutRecordsRequestEntry]{
+	b.shared = session.NewBroker(b.session, nil, batch.Config[types.PutRecordsRequestEntry]{
 		Entries: maxEntries, BatchBytes: min(cfg.MaxBytes, defaultRecordBytes), Encode: b.encode, Send: b.send,
 	})
 	return b, nil

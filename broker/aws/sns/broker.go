@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/broker/aws/internal/resource"
 	"github.com/postrider/postrider/broker/aws/internal/session"
 	"github.com/postrider/postrider/broker/aws/internal/spell"
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -51,7 +52,8 @@ func New(cfg aws.Config) (*Broker, error) {
 	}
 	b := &Broker{cfg: cfg, expectedBytes: expected}
 	b.session = session.New(session.SNS, cfg, newClient)
-	b.shared = session.NewBroker(b.session, batch.Config[spell.Message]{
+	guard := dropguard.New(cfg.AcceptDrops, dropguard.ByDestination, b.checkSubscribed)
+	b.shared = session.NewBroker(b.session, guard, batch.Config[spell.Message]{
 		Entries: spell.MaxEntries, BatchBytes: min(cfg.MaxBytes, defaultTopicBytes), Encode: spell.Encoder(cfg.Attributes), Send: b.send,
 	})
 	return b, nil

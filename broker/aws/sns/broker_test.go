@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	api "github.com/aws/aws-sdk-go-v2/service/sns"
+
 	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/internal/awstest"
 	"github.com/postrider/postrider/broker/aws/sns"
@@ -30,6 +32,7 @@ func harness() brokertest.Harness {
 		Unencrypted: func(t testing.TB, ca string) (relay.Broker, error) {
 			return sns.New(aws.Config{Endpoint: testenv.Moto(t).URL(), CAFile: ca})
 		},
+		Dropping: newDropping,
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, aws.Config{Endpoint: "http://" + testenv.UnusedAddr(t)})
 		},
@@ -56,6 +59,19 @@ func newTarget(t testing.TB, endpoint string) *brokertest.Target {
 		Destination: queue.Name,
 		Read:        func(t testing.TB) []brokertest.Received { return readAll(t, queue) },
 	}
+}
+
+// newDropping has a topic without a subscriber.
+func newDropping(t testing.TB, accept bool) (*brokertest.Target, func()) {
+	server := testenv.Moto(t).URL()
+	queue := awstest.NewQueue(t, server, ".fifo", nil)
+	_, err := api.NewFromConfig(awstest.Config(server)).CreateTopic(t.Context(), &api.CreateTopicInput{Name: &queue.Name, Attributes: map[string]string{"FifoTopic": "true"}})
+	testutil.Must(t, err)
+	return &brokertest.Target{
+		Broker:      newBroker(t, aws.Config{Endpoint: server, AcceptDrops: accept}),
+		Destination: queue.Name,
+		Read:        func(t testing.TB) []brokertest.Received { return readAll(t, queue) },
+	}, func() { awstest.NewTopic(t, server, queue, true) }
 }
 
 // newBroker gives the emulator the time that it takes on a busy machine.

@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
+	sdk "github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/sns"
 	"github.com/aws/aws-sdk-go-v2/service/sns/types"
 
 	"github.com/postrider/postrider/broker/aws/internal/session"
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -70,8 +73,58 @@ func (b *Broker) checkTopic(ctx context.Context, l *session.Link[*sns.Client], a
 	if size < b.expectedBytes {
 		add("raise MaximumMessageSize of the topic, or set max_bytes to it", "takes messages of up to %d bytes, and the relay expects %d", size, b.expectedBytes)
 	}
-	if out.Attributes["SubscriptionsConfirmed"] == "0" {
-		add("subscribe its consumers before events are published", "has no subscriber: SNS accepts events and drops them")
+	if b.cfg.AcceptDrops {
+		return found, nil
+	}
+	if drops, _ := dropsEvents(ctx, l.Client, arn, out.Attributes); drops {
+		found = append(found, noSubscriber(arn))
 	}
 	return found, nil
+}
+
+// dropsEvents reports whether a topic has neither a subscriber nor an archive. The count in the
+// attributes lags, and stays 0 in some emulators, so the list of subscriptions has the last word.
+func dropsEvents(ctx context.Context, c *sns.Client, arn string, attributes map[string]string) (bool, error) {
+	if attributes["SubscriptionsConfirmed"] != "0" || strings.Contains(attributes["ArchivePolicy"], "MessageRetentionPeriod") {
+		return false, nil
+	}
+	out, err := c.ListSubscriptionsByTopic(ctx, &sns.ListSubscriptionsByTopicInput{TopicArn: &arn})
+	if session.Denied(err) {
+		return true, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	confirmed := func(s types.Subscription) bool { return strings.HasPrefix(sdk.ToString(s.SubscriptionArn), "arn:") }
+	return !slices.ContainsFunc(out.Subscriptions, confirmed), nil
+}
+
+func noSubscriber(arn string) relay.Finding {
+	return relay.Finding{
+		Problem: fmt.Sprintf("topic %q has no subscriber: SNS accepts events and drops them", arn[strings.LastIndexByte(arn, ':')+1:]),
+		Hint:    "subscribe its consumers before events are published",
+	}
+}
+
+func (b *Broker) checkSubscribed(ctx context.Context, e *relay.Event) (rule dropguard.Rule, err error) {
+	l, err := b.session.Link(ctx)
+	if err != nil {
+		return nil, err
+	}
+	arn, err := b.topicARN(l, e.Destination)
+	if err != nil {
+		return nil, err
+	}
+	drops := false
+	out, err := l.Client.GetTopicAttributes(ctx, &sns.GetTopicAttributesInput{TopicArn: &arn})
+	if err == nil {
+		drops, err = dropsEvents(ctx, l.Client, arn, out.Attributes)
+	}
+	if drops {
+		rule = dropguard.All(noSubscriber(arn))
+	}
+	if session.Denied(err) {
+		err = nil
+	}
+	return rule, err
 }

@@ -105,7 +105,7 @@ func TestS88_Dedup(t *testing.T) {
 		forms <- form
 		return results(2, nil)
 	})
-	b := newBroker(t, aws.Config{Endpoint: endpoint, FIFO: true})
+	b := newBroker(t, aws.Config{Endpoint: endpoint, FIFO: true, AcceptDrops: true})
 	for i, err := range b.Publish(t.Context(), []relay.Event{event("one", "k", "orders", []byte("same")), event("two", strings.Repeat("é", 99), "orders", []byte("same"))}) {
 		if err != nil {
 			t.Errorf("event %d: %v", i, err)
@@ -156,8 +156,12 @@ func TestCheck(t *testing.T) {
 	testutil.Must(t, b.Publish(t.Context(), []relay.Event{event("e", "", arn, nil)})[0])
 	found, err := b.Check(t.Context())
 	testutil.Must(t, err)
-	if len(found) != 1 || !strings.Contains(found[0].Problem, "no subscriber") { // moto counts none
+	if len(found) != 0 {
 		t.Errorf("found %v", found)
+	}
+	d, _ := newDropping(t, false)
+	if found, err := b.CheckDestination(t.Context(), d.Destination); err != nil || len(found) != 1 || !strings.Contains(found[0].Problem, "no subscriber") {
+		t.Errorf("found %v, %v", found, err)
 	}
 	nowhere := newBroker(t, aws.Config{Endpoint: server})
 	err = nowhere.Publish(t.Context(), []relay.Event{event("e", "", "nowhere", nil)})[0]

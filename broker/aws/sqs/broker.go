@@ -45,7 +45,7 @@ func New(cfg aws.Config) (*Broker, error) {
 	}
 	b := &Broker{cfg: cfg, queues: map[string]string{}}
 	b.session = session.New(session.SQS, cfg, newClient)
-	b.shared = session.NewBroker(b.session, batch.Config[spell.Message]{
+	b.shared = session.NewBroker(b.session, nil, batch.Config[spell.Message]{
 		Entries: spell.MaxEntries, BatchBytes: cfg.MaxBytes, Encode: spell.Encoder(cfg.Attributes), Send: b.send,
 	})
 	return b, nil

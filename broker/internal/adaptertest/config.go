@@ -8,11 +8,14 @@ import (
 	"testing"
 )
 
+// shared has values for the options that several brokers have.
+var shared = map[string]string{"accept_drops": "true"}
+
 // AllOptions returns a value for each named option: the one in values, or else "x".
 func AllOptions(names []string, values map[string]string) map[string]string {
 	all := map[string]string{}
 	for _, name := range names {
-		all[name] = cmp.Or(values[name], "x")
+		all[name] = cmp.Or(values[name], shared[name], "x")
 	}
 	return all
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/internal/batch"
+	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -23,18 +24,20 @@ type Adapter interface {
 type Broker struct {
 	publish func(context.Context, []relay.Event) []error
 	close   func()
+	guard   *dropguard.Guard
 }
 
 // NewBroker returns a broker that sends batches within the limits of the session's settings.
-func NewBroker[C, M any](s *Session[C], cfg batch.Config[M]) Broker {
+// guard is nil for a service that keeps every event.
+func NewBroker[C, M any](s *Session[C], guard *dropguard.Guard, cfg batch.Config[M]) Broker {
 	cfg.Name, cfg.MaxBytes, cfg.Requests = s.service.Name, s.cfg.MaxBytes, s.cfg.Requests
 	sender := batch.NewSender(cfg)
-	return Broker{publish: sender.Publish, close: func() { sender.Close(); s.Close() }}
+	return Broker{guard: guard, publish: sender.Publish, close: func() { sender.Close(); s.Close() }}
 }
 
 // Publish implements [relay.Broker].
 func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
-	return b.publish(ctx, events)
+	return b.guard.Publish(ctx, events, func(events []relay.Event) []error { return b.publish(ctx, events) })
 }
 
 // Destination implements [relay.Destinationer]. It is the queue, topic, stream or event bus.

@@ -1,0 +1,93 @@
+package dropguard
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// server drops the events of some destinations.
+type server struct {
+	drops             map[string]bool
+	checkErr, sendErr error
+	checks            int
+	got               []string
+}
+
+func (s *server) guard() *Guard {
+	return New(false, ByDestination, func(_ context.Context, e *relay.Event) (rule Rule, _ error) {
+		if s.checks++; s.drops[e.Destination] {
+			rule = All(relay.Finding{Problem: "no subscriber", Hint: "subscribe"})
+		}
+		return rule, s.checkErr
+	})
+}
+
+func (s *server) publish(t *testing.T, g *Guard, events ...relay.Event) []error {
+	return g.Publish(t.Context(), events, func(events []relay.Event) []error {
+		for _, e := range events {
+			s.got = append(s.got, e.Key+e.Destination)
+		}
+		return slices.Repeat([]error{s.sendErr}, len(events))
+	})
+}
+
+func TestGuard_HoldsOnlyTheKeysOfDroppedEvents(t *testing.T) {
+	s := &server{drops: map[string]bool{"void": true}}
+	errs := s.publish(t, s.guard(),
+		relay.Event{Key: "1", Destination: "a"}, relay.Event{Key: "1", Destination: "void"}, relay.Event{Key: "1", Destination: "a"},
+		relay.Event{Key: "2", Destination: "a"}, relay.Event{Key: "3", Destination: "void"})
+	if errs[0] != nil || !relay.IsUnavailable(errs[1]) || !errors.Is(errs[2], relay.ErrHeld) || errs[3] != nil || !relay.IsUnavailable(errs[4]) {
+		t.Errorf("results %v", errs)
+	}
+	if !slices.Equal(s.got, []string{"1a", "2a"}) || s.checks != 2 {
+		t.Errorf("sent %v after %d checks", s.got, s.checks)
+	}
+}
+
+func TestGuard_ChecksOnceAMinuteAndAfterAFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, e := &server{drops: map[string]bool{}}, relay.Event{Destination: "a"}
+		g := s.guard()
+		for range 120 {
+			s.publish(t, g, e)
+			time.Sleep(time.Second)
+		}
+		if s.checks != 2 {
+			t.Errorf("%d checks in two minutes", s.checks)
+		}
+		s.sendErr = relay.Unavailable(errors.New("restarting"))
+		s.publish(t, g, e)
+		s.sendErr, s.drops["a"] = nil, true
+		if err := s.publish(t, g, e)[0]; err == nil {
+			t.Error("an event is sent to a destination that has come back changed")
+		}
+	})
+}
+
+func TestGuard_AFailedCheckChangesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, e := &server{drops: map[string]bool{"a": true}, checkErr: errors.New("no answer")}, relay.Event{Destination: "a"}
+		g := s.guard()
+		for range 600 {
+			if err := s.publish(t, g, e)[0]; err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+		}
+		if s.checks > 20 {
+			t.Errorf("%d failed checks in ten minutes", s.checks)
+		}
+		time.Sleep(time.Minute)
+		for _, s.checkErr = range []error{nil, errors.New("no answer")} {
+			if err := s.publish(t, g, e)[0]; err == nil {
+				t.Errorf("an event is sent after a check with the error %v", s.checkErr)
+			}
+		}
+	})
+}

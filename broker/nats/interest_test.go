@@ -1,0 +1,54 @@
+package nats_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/postrider/postrider/broker/brokertest"
+	"github.com/postrider/postrider/broker/internal/adaptertest"
+	"github.com/postrider/postrider/broker/nats"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/relay"
+)
+
+// newDropping has a stream with interest retention and no consumer.
+func newDropping(t testing.TB, accept bool) (*brokertest.Target, func()) {
+	url, name := testenv.NATS(t).URL(), fmt.Sprint("I", streamNumber.Add(1))
+	js := connect(t, url)
+	makeStream(t, js, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".>"}, Retention: jetstream.InterestPolicy})
+	d := &brokertest.Target{
+		Broker: newBroker(t, nats.Config{URL: url, AcceptDrops: accept}), Destination: name + ".events",
+		Read: func(t testing.TB) []brokertest.Received { return readAll(t, js, name) },
+	}
+	return d, func() {
+		_, err := js.CreateConsumer(t.Context(), name, jetstream.ConsumerConfig{Durable: "billing", FilterSubject: d.Destination})
+		testutil.Must(t, err)
+	}
+}
+
+func TestInterest_ASubjectThatNoConsumerTakesWaits(t *testing.T) {
+	t.Parallel()
+	d, addConsumer := newDropping(t, false)
+	addConsumer()
+	errs := d.Broker.Publish(t.Context(), []relay.Event{
+		adaptertest.Event("1", "a", d.Destination, nil), adaptertest.Event("2", "b", d.Destination+".other", nil), adaptertest.Event("3", "c", d.Destination, nil),
+	})
+	if errs[0] != nil || !relay.IsUnavailable(errs[1]) || errs[2] != nil {
+		t.Errorf("%v, want only the second event to wait", errs)
+	}
+}
+
+func TestCreateStream_HasThreeReplicasOnACluster(t *testing.T) {
+	t.Parallel()
+	url := testenv.StartNATSCluster(t).URL()
+	b := newBroker(t, nats.Config{URL: url, CreateStream: true})
+	adaptertest.WaitFor(t, "the first event", func() bool { return adaptertest.PublishOne(t, b, adaptertest.Event("1", "", "orders.new", nil)) == nil })
+	stream, err := connect(t, url).Stream(t.Context(), "orders")
+	testutil.Must(t, err)
+	if found, err := b.Check(t.Context()); stream.CachedInfo().Config.Replicas != 3 || len(found) > 0 || err != nil {
+		t.Errorf("%d replicas, findings %v, %v", stream.CachedInfo().Config.Replicas, found, err)
+	}
+}
