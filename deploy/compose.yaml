@@ -1,4 +1,4 @@
-# PostgreSQL, NATS and two relays, to try them out. No port is published.
+# PostgreSQL, three NATS servers and two relays, to try them out. No port is published.
 #
 #   export POSTGRES_PASSWORD=$(openssl rand -hex 16)
 #   docker compose -f deploy/compose.yaml up -d --build
@@ -10,10 +10,15 @@ x-postrider: &postrider
   build: {context: .., dockerfile: deploy/Dockerfile}
   environment:
     POSTRIDER_DATABASE: postgres://shop:${POSTGRES_PASSWORD:?}@postgres/shop
-    POSTRIDER_BROKER: nats://nats?create_stream=true
+    POSTRIDER_BROKER: nats://nats-1,nats-2,nats-3?create_stream=true
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
+
+x-nats: &nats
+  image: nats:2
+  command: [--config, /etc/nats.conf]
+  configs: [{source: nats, target: /etc/nats.conf}]
 
 services:
   migrate:
@@ -34,7 +39,9 @@ services:
       start_period: 30s
     depends_on:
       migrate: {condition: service_completed_successfully}
-      nats: {condition: service_started}
+      nats-1: {condition: service_started}
+      nats-2: {condition: service_started}
+      nats-3: {condition: service_started}
 
   postgres:
     image: postgres:17
@@ -48,11 +55,31 @@ services:
       interval: 2s
       retries: 60
 
+  nats-1:
+    <<: *nats
+    environment: {SERVER_NAME: nats-1}
+    volumes: ["nats-1:/data"]
+
+  nats-2:
+    <<: *nats
+    environment: {SERVER_NAME: nats-2}
+    volumes: ["nats-2:/data"]
+
+  nats-3:
+    <<: *nats
+    environment: {SERVER_NAME: nats-3}
+    volumes: ["nats-3:/data"]
+
+configs:
   nats:
-    image: nats:2
-    command: [--jetstream, --store_dir=/data]
-    volumes: ["nats:/data"]
+    # The servers share a machine, so only a sync keeps their events through a power failure.
+    content: |
+      server_name: $$SERVER_NAME
+      jetstream {store_dir: /data, sync_interval: always}
+      cluster {name: postrider, port: 6222, routes: ["nats://nats-1:6222", "nats://nats-2:6222", "nats://nats-3:6222"]}
 
 volumes:
   postgres:
-  nats:
+  nats-1:
+  nats-2:
+  nats-3:

@@ -85,10 +85,11 @@ type Topic struct {
 	// Partitions is the number of partitions of a created topic. Default -1: the cluster's
 	// default.
 	Partitions int
-	// ReplicationFactor is the number of replicas of a created topic. Default -1: the
-	// cluster's default.
+	// ReplicationFactor is the number of replicas of a created topic, or -1 for the cluster's
+	// default. Default: 3, or as many as the cluster allows, or its default if that is higher.
 	ReplicationFactor int
-	// Settings are topic settings: "min.insync.replicas": "2".
+	// Settings are topic settings, such as "retention.ms". Unless they say otherwise, unclean leader
+	// elections are off, and min.insync.replicas is at least 2 with three replicas or more.
 	Settings map[string]string
 }
 
@@ -117,7 +118,6 @@ func (c Config) withDefaults() Config {
 	options.Default(&c.ConnectTimeout, 2*time.Second)
 	options.Default(&c.RequestTimeout, 10*time.Second)
 	options.Default(&c.Topic.Partitions, -1)
-	options.Default(&c.Topic.ReplicationFactor, -1)
 	return c
 }
 
@@ -173,7 +173,8 @@ func (c *Config) options() options.Set {
 		"create_topic":       options.Bool(&c.CreateTopic),
 		"partitions":         options.Number(&c.Topic.Partitions),
 		"replication_factor": options.Number(&c.Topic.ReplicationFactor),
-		// The settings of a created topic, such as "min.insync.replicas=2 retention.ms=604800000".
+		// The settings of a created topic, such as "min.insync.replicas=2 retention.ms=604800000". By default,
+		// min.insync.replicas is at least 2 with three replicas or more, and unclean leader elections are off.
 		"topic_settings": func(v string) error {
 			c.Topic.Settings = map[string]string{}
 			for setting := range strings.FieldsSeq(v) { // values have commas: cleanup.policy=compact,delete

@@ -392,3 +392,13 @@ func TestCluster_OneNodeKilled(t *testing.T) {
 		t.Errorf("%d dead letters, %d held events", dead, held)
 	}
 }
+
+func TestCreateTopic_HasThreeReplicasOnACluster(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	b := newBroker(t, kafka.Config{URL: testenv.StartKafkaCluster(t, 3)[0].URL(), CreateTopic: true})
+	eventually(t, "the first event", func() error { return adaptertest.PublishOne(t, b, adaptertest.Event("1", "", "made", nil)) })
+	if found, err := b.Check(t.Context()); len(found) > 0 || err != nil {
+		t.Errorf("findings %v, %v", found, err)
+	}
+}

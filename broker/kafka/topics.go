@@ -128,36 +128,6 @@ func (b *Broker) look(ctx context.Context, client *kgo.Client, name string) (*to
 	return found, nil, nil
 }
 
-// requestTopic asks the cluster to create a topic, or only whether it would.
-func (b *Broker) requestTopic(ctx context.Context, client *kgo.Client, name string, validateOnly bool) error {
-	req := kmsg.NewPtrCreateTopicsRequest()
-	req.ValidateOnly = validateOnly
-	wanted := kmsg.NewCreateTopicsRequestTopic()
-	wanted.Topic, wanted.NumPartitions, wanted.ReplicationFactor = name, int32(b.cfg.Topic.Partitions), int16(b.cfg.Topic.ReplicationFactor)
-	for name, value := range b.cfg.Topic.Settings {
-		setting := kmsg.NewCreateTopicsRequestTopicConfig()
-		setting.Name, setting.Value = name, new(value)
-		wanted.Configs = append(wanted.Configs, setting)
-	}
-	req.Topics = append(req.Topics, wanted)
-	resp, err := req.RequestWith(ctx, client)
-	if err != nil {
-		return b.connectError(ctx, err)
-	}
-	for _, t := range resp.Topics {
-		switch code := kerr.TypedErrorForCode(t.ErrorCode); code {
-		case nil, kerr.TopicAlreadyExists:
-		case kerr.InvalidTopicException:
-			return relay.Permanent(relay.Hint(fmt.Errorf("make it: %w", code),
-				`Kafka refuses a name that differs from an existing topic only in "." and "_": give the route another destination`))
-		default:
-			return relay.Unavailable(relay.Hint(fmt.Errorf("make it: %w", code),
-				"allow the broker's user to create topics, check partitions, replication_factor and topic_settings, or create the topic yourself"))
-		}
-	}
-	return nil
-}
-
 // create makes a topic and waits until its partitions have leaders.
 func (b *Broker) create(ctx context.Context, client *kgo.Client, name string) (*topic, error) {
 	if err := b.requestTopic(ctx, client, name, false); err != nil {

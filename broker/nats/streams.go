@@ -180,15 +180,34 @@ func (s *streams) remake(ctx context.Context, b *Broker, l *link) {
 	}
 }
 
+// safeReplicas is the least number of replicas with which a stream outlives a server and goes on.
+const safeReplicas = 3
+
+// tooManyReplicas are the codes with which servers refuse a number of replicas: there are too few
+// servers, there is no cluster, or the account has no room for so many.
+var tooManyReplicas = []jetstream.ErrorCode{10005, 10074, errNoLimits, errInsufficientResources}
+
 // create makes a stream. One of that name, or one that takes the subjects, is
 // left as it is.
 func (b *Broker) create(ctx context.Context, js jetstream.JetStream, name string, subjects []string) error {
+	if b.cfg.Stream.Replicas > 0 {
+		return b.createWith(ctx, js, name, subjects, b.cfg.Stream.Replicas)
+	}
+	for replicas := safeReplicas; ; replicas-- {
+		err := b.createWith(ctx, js, name, subjects, replicas)
+		if api, ok := errors.AsType[*jetstream.APIError](err); !ok || replicas == 1 || !slices.Contains(tooManyReplicas, api.ErrorCode) {
+			return err
+		}
+	}
+}
+
+func (b *Broker) createWith(ctx context.Context, js jetstream.JetStream, name string, subjects []string, replicas int) error {
 	cfg := jetstream.StreamConfig{
 		Name:       name,
 		Subjects:   subjects,
 		Storage:    jetstream.FileStorage,
 		Discard:    jetstream.DiscardNew,
-		Replicas:   b.cfg.Stream.Replicas,
+		Replicas:   replicas,
 		Duplicates: b.cfg.Stream.DuplicateWindow,
 		MaxAge:     b.cfg.Stream.MaxAge,
 
