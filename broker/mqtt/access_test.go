@@ -30,6 +30,7 @@ func TestAccess_UserAndPassword(t *testing.T) {
 		"url_file":      {URLFile: filepath.Join(dir, "url")},
 		"password_file": {URL: "mqtt://u@" + s.Addr(), PasswordFile: filepath.Join(dir, "password")},
 	} {
+		cfg.AcceptDrops = true
 		if err := publishOne(t, newBroker(t, cfg), event("e", "access", nil)); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}

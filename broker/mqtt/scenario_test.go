@@ -49,7 +49,7 @@ func TestS71_OnlyAPUBACKDelivers(t *testing.T) {
 	server := testenv.StartMosquitto(t, testenv.MosquittoConfig{})
 	proxy := testenv.Proxy(t, server.Addr())
 	proxy.Refuse()
-	b := newBroker(t, mqtt.Config{URL: proxy.URL(t, server.URL())})
+	b := newBroker(t, mqtt.Config{AcceptDrops: true, URL: proxy.URL(t, server.URL())})
 	db := startRelay(t, b, relay.Route{})
 	insert(db, "s71", 100)
 	adaptertest.WaitFor(t, "the relay has tried", func() bool { return publishOne(t, b, event("probe", "probe", nil)) != nil })
@@ -77,7 +77,7 @@ func TestS75_WrongLoginCountsNothing(t *testing.T) {
 	server := testenv.StartMosquitto(t, testenv.MosquittoConfig{User: "u", Password: "new"})
 	file := filepath.Join(t.TempDir(), "password")
 	adaptertest.WriteFile(t, file, "old\n")
-	b := newBroker(t, mqtt.Config{URL: "mqtt://u@" + server.Addr(), PasswordFile: file})
+	b := newBroker(t, mqtt.Config{AcceptDrops: true, URL: "mqtt://u@" + server.Addr(), PasswordFile: file})
 	if err := publishOne(t, b, event("e", "s75", nil)); !relay.IsUnavailable(err) || relay.HintOf(err) == "" {
 		t.Errorf("wrong password: %v (hint %q), want unavailable with a hint", err, relay.HintOf(err))
 	}

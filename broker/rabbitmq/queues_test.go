@@ -71,12 +71,10 @@ func TestCheck_NotDurable(t *testing.T) {
 	t.Parallel()
 	url := testenv.RabbitMQ(t).URL()
 	far := &far{url: url}
-	ch := far.channel(t)
-	q, err := ch.QueueDeclare("test-"+rand.Text(), false, false, false, false, nil)
-	testutil.Must(t, err)
-	gone := far.queue(t, amqp.Table{})
+	transient, gone := far.queue(t, amqp.Table{}), far.queue(t, amqp.Table{})
 	b := newBroker(t, rabbitmq.Config{URL: url})
-	deliver(t, b, event("1", q.Name, nil))
+	deliver(t, b, event("1", transient, nil))
+	redeclare(t, url, transient, false)
 	deliver(t, b, event("2", gone, nil))
 	far.delete(t, gone)
 	found, err := b.Check(t.Context())
@@ -84,7 +82,7 @@ func TestCheck_NotDurable(t *testing.T) {
 		t.Fatalf("%v, %v, want two findings", found, err)
 	}
 	for _, f := range found {
-		if !strings.Contains(f.Problem, q.Name) && !strings.Contains(f.Problem, gone) || f.Hint == "" {
+		if !strings.Contains(f.Problem, transient) && !strings.Contains(f.Problem, gone) || f.Hint == "" {
 			t.Errorf("%+v", f)
 		}
 	}
