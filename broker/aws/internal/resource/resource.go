@@ -17,12 +17,17 @@ func ARN(service, region, account, resource string) string {
 	return arn.ARN{Partition: partition(region), Service: service, Region: region, AccountID: account, Resource: resource}.String()
 }
 
+// partitions maps the start of a region's name to its partition. The SDK does not export its list.
+var partitions = map[string]string{
+	"cn-": "aws-cn", "eusc-": "aws-eusc", "us-gov-": "aws-us-gov",
+	"us-iso-": "aws-iso", "us-isob-": "aws-iso-b", "eu-isoe-": "aws-iso-e", "us-isof-": "aws-iso-f",
+}
+
 func partition(region string) string {
-	switch {
-	case strings.HasPrefix(region, "cn-"):
-		return "aws-cn"
-	case strings.HasPrefix(region, "us-gov-"):
-		return "aws-us-gov"
+	for prefix, name := range partitions {
+		if strings.HasPrefix(region, prefix) {
+			return name
+		}
 	}
 	return "aws"
 }

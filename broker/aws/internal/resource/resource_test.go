@@ -16,6 +16,8 @@ func TestResolve(t *testing.T) {
 		{"orders", "eu-west-1", "123456789012", stream},
 		{stream, "eu-west-1", "999999999999", stream},
 		{"orders", "cn-north-1", "123456789012", "arn:aws-cn:kinesis:cn-north-1:123456789012:stream/orders"},
+		{"orders", "eusc-de-east-1", "123456789012", "arn:aws-eusc:kinesis:eusc-de-east-1:123456789012:stream/orders"},
+		{"orders", "us-isob-east-1", "123456789012", "arn:aws-iso-b:kinesis:us-isob-east-1:123456789012:stream/orders"},
 	} {
 		if got, err := Stream.Resolve(c.destination, c.region, c.account); err != nil || got != c.want {
 			t.Errorf("%+v: %q, %v", c, got, err)
