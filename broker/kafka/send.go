@@ -163,10 +163,18 @@ func (c *call) invalid(p *part, answer *kmsg.ProduceResponseTopicPartition, code
 	p.takeBack(c)
 }
 
-// refuse fails one event of the batch for good; the others are sent again, but for
-// those that waited behind it.
+// refuse fails one event of the batch; the others are sent again, but for those that waited behind it.
+//
+// Kafka itself calls a record invalid if a compacted topic misses its key, which no retry mends.
+// Confluent and Redpanda also do so until the record's schema is registered.
 func (c *call) refuse(p *part, which int, code *kerr.Error) {
-	p.fail(c, p.batch.events[which], relay.Permanent(answerError(p.name, code)))
+	i, err := p.batch.events[which], answerError(p.name, code)
+	if code == kerr.InvalidRecord && c.events[i].Key != "" {
+		err = relay.Rejected(relay.Hint(err, "if the topic validates schemas, register the event's schema, and send it in that format"))
+	} else {
+		err = relay.Permanent(err)
+	}
+	p.fail(c, i, err)
 	p.batch.events = slices.Delete(p.batch.events, which, which+1)
 	p.takeBack(c)
 }

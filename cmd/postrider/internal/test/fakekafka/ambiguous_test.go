@@ -231,8 +231,11 @@ func TestInvalid_EarlierEventsPass(t *testing.T) {
 		events = append(events, event(id, "k", "orders", nil))
 	}
 	errs := b.Publish(t.Context(), events)
-	if errs[0] != nil || !relay.IsPermanent(errs[1]) || !errors.Is(errs[2], relay.ErrHeld) {
-		t.Errorf("%v, want accepted, permanent, held", errs)
+	if errs[0] != nil || !relay.IsRejected(errs[1]) || !errors.Is(errs[2], relay.ErrHeld) {
+		t.Errorf("%v, want accepted, rejected, held", errs)
+	}
+	if hint := relay.HintOf(errs[1]); !strings.Contains(hint, "schema") {
+		t.Errorf("an event with a key has the hint %q", hint)
 	}
 	if n := stored(cluster); n != 1 {
 		t.Errorf("%d records, want 1", n)
