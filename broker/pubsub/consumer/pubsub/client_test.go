@@ -116,11 +116,12 @@ func refused(t *testing.T, c *pubsub.Client, want string) {
 
 func TestReceive_RefusesUnsafeSubscriptions(t *testing.T) {
 	for want, s := range map[string]*pubsubpb.Subscription{
-		"--enable-message-ordering":  {},
-		"--clear-dead-letter-policy": {EnableMessageOrdering: true, DeadLetterPolicy: &pubsubpb.DeadLetterPolicy{DeadLetterTopic: topic, MaxDeliveryAttempts: 5}},
-		"detached":                   {EnableMessageOrdering: true, Detached: true},
-		"pushes":                     {EnableMessageOrdering: true, PushConfig: &pubsubpb.PushConfig{PushEndpoint: "https://localhost"}},
-		"exports":                    {EnableMessageOrdering: true, BigqueryConfig: &pubsubpb.BigQueryConfig{Table: "orders"}},
+		"--enable-message-ordering":         {},
+		"--clear-dead-letter-policy":        {EnableMessageOrdering: true, DeadLetterPolicy: &pubsubpb.DeadLetterPolicy{DeadLetterTopic: topic, MaxDeliveryAttempts: 5}},
+		"--no-enable-exactly-once-delivery": {EnableMessageOrdering: true, EnableExactlyOnceDelivery: true},
+		"detached":                          {EnableMessageOrdering: true, Detached: true},
+		"pushes":                            {EnableMessageOrdering: true, PushConfig: &pubsubpb.PushConfig{PushEndpoint: "https://localhost"}},
+		"exports":                           {EnableMessageOrdering: true, BigqueryConfig: &pubsubpb.BigQueryConfig{Table: "orders"}},
 	} {
 		t.Run(want, func(t *testing.T) {
 			server := newServer(t)

@@ -22,6 +22,8 @@ func checkSettings(s *pubsubpb.Subscription) error {
 		return errors.New("message ordering is off, so the events of a key would arrive in any order (hint: the setting cannot be changed; create a subscription with --enable-message-ordering)")
 	case s.GetDeadLetterPolicy().GetDeadLetterTopic() != "":
 		return errors.New("its dead-letter topic would take healthy events after a few restarts (hint: update it with --clear-dead-letter-policy; the consumer keeps its own dead letters)")
+	case s.GetEnableExactlyOnceDelivery():
+		return errors.New("exactly-once delivery refuses acknowledgements that overtake each other, which would stall each key (hint: update it with --no-enable-exactly-once-delivery; the inbox already applies each event once)")
 	}
 	return nil
 }
