@@ -1,5 +1,6 @@
-// Package mask removes what a text quotes of an event: its header values, its key, and pieces
-// of its payload, in each encoding in which a server may repeat them.
+// Package mask removes what a text quotes of an event: its header values, its key, and the
+// values and longer pieces of its payload, in each encoding in which a server may repeat them.
+// Every error that a log, a table or a page shows passes through [Private.Redact].
 //
 // A value that is an ordinary word, such as "a", "400" or "true", is in many messages by
 // chance. Masking it there would garble the message and let a reader guess the value. It is
@@ -25,7 +26,7 @@ const Placeholder = "***"
 
 const (
 	// commonBytes is the shortest piece of a payload that is looked for in a
-	// text. Shorter ones are in any text by chance.
+	// text, wherever it begins. Shorter ones are in any text by chance.
 	commonBytes = 12
 	// wordBytes is the length below which a value is masked only where it stands
 	// as a word of its own: a key "1" must not garble every number.
@@ -42,13 +43,36 @@ type Private struct {
 	Topic string
 	// Escaper is the broker's encoding of values in an address. It may be nil.
 	Escaper wire.Escaper
+	// Foreign says that a receiver wrote the whole text. It may then quote parts of headers and of the
+	// key, or data that it has encoded, so their words and all that looks like a token are masked too.
+	Foreign bool
+
+	// advice says that the text is a hint. Its words are the author's own, and may form a command.
+	advice bool
 }
 
-// Redact returns the text without the event's private parts. It finds all of them in the
-// original text before it replaces any, so a replacement is never searched.
+// Redact returns the text without the event's private parts. If escapes hide one of them, it
+// returns the text decoded.
 func (p Private) Redact(text string) (redacted string, changed bool) {
+	redacted, cuts := p.redact(text)
+	if plain := unescape(text); plain != text {
+		// The result can differ only in its escapes, unless they have hidden something.
+		if decoded, more := p.redact(plain); more > 0 && wordBytesIn(decoded) < wordBytesIn(unescape(redacted)) {
+			return strings.ToValidUTF8(decoded, "?"), true
+		}
+	}
+	return redacted, cuts > 0
+}
+
+func wordBytesIn(text string) int {
+	return len(strings.Join(strings.FieldsFunc(text, isSeparator), ""))
+}
+
+// redact finds all private parts in the original text before it replaces any, so a replacement is
+// never searched.
+func (p Private) redact(text string) (redacted string, cuts int) {
 	if text == "" {
-		return "", false
+		return "", 0
 	}
 	r := redaction{text: text, covered: make([]bool, len(text))}
 	var values []needle
@@ -57,6 +81,11 @@ func (p Private) Redact(text string) (redacted string, changed bool) {
 	} else {
 		r.findPieces(p.Payload)
 	}
+	s := newSearch(&r, p.Foreign)
+	if !p.advice {
+		s.findPayload(p.Payload)
+	}
+	s.spareNames()
 	for _, headers := range p.Headers {
 		for name, value := range headers {
 			values = spell(values, needle{text: value, with: Placeholder, label: name}, p.Escaper)
@@ -70,8 +99,21 @@ func (p Private) Redact(text string) (redacted string, changed bool) {
 	for _, v := range values {
 		r.find(v)
 	}
+	if p.Foreign {
+		p.findParts(s)
+	}
 	r.spare(p.Topic)
-	return r.String(), len(r.cuts) > 0
+	return r.String(), len(r.cuts)
+}
+
+func (p Private) findParts(s *search) {
+	s.findWords(p.Key)
+	for _, headers := range p.Headers {
+		for _, value := range headers {
+			s.findWords(value + " " + unescape(value))
+		}
+	}
+	s.findOpaque()
 }
 
 // spare takes back the masks that lie within a quotation of the topic. Only that form counts,
@@ -92,6 +134,8 @@ func (r *redaction) spare(topic string) {
 type needle struct {
 	text, with string
 	label      string // the name of the header, if the value is a header's
+	// unspaced says that its script does not separate words.
+	unspaced bool
 }
 
 // spell appends the spellings in which a value may come back.
@@ -110,7 +154,7 @@ func spell(all []needle, v needle, esc wire.Escaper) []needle {
 	}
 	for i, spelling := range spellings {
 		if spelling != "" && !slices.Contains(spellings[:i], spelling) {
-			all = append(all, needle{spelling, v.with, v.label})
+			all = append(all, needle{spelling, v.with, v.label, v.unspaced})
 		}
 	}
 	return all
@@ -139,16 +183,25 @@ func (r *redaction) find(v needle) {
 			return
 		}
 		from, to := next+at, next+at+len(v.text)
-		partOfWord := r.wordAt(from-1) || r.wordAt(to)
+		partOfWord := !v.unspaced && (r.wordAt(from-1) || r.wordAt(to))
 		byChance := partOfWord && (ordinary || len(v.text) < wordBytes)
 		if byChance || ordinary && !cites(r.text[:from], v, r.text[to:]) {
 			next = from + 1
 			continue
 		}
-		r.cuts = append(r.cuts, excision{from, to, v.with})
-		for next = from; next < to; next++ {
-			r.covered[next] = true
-		}
+		r.cut(from, to, v.with)
+		next = to
+	}
+}
+
+func (r *redaction) cut(from, to int, with string) {
+	r.cuts = append(r.cuts, excision{from, to, with})
+	r.cover(from, to)
+}
+
+func (r *redaction) cover(from, to int) {
+	for i := from; i < to; i++ {
+		r.covered[i] = true
 	}
 }
 
@@ -158,9 +211,9 @@ func (r *redaction) wordAt(i int) bool {
 	return remains && inWord(r.text[i])
 }
 
-// String applies the cuts. Cuts that overlap become one mask.
+// String applies the cuts. Cuts that overlap become one mask. Of two equal ones, the key's alias wins.
 func (r *redaction) String() string {
-	slices.SortStableFunc(r.cuts, func(a, b excision) int { return cmp.Or(a.from-b.from, b.to-a.to) })
+	slices.SortStableFunc(r.cuts, func(a, b excision) int { return cmp.Or(a.from-b.from, b.to-a.to, len(b.with)-len(a.with)) })
 	var out strings.Builder
 	done := 0
 	for i := 0; i < len(r.cuts); {

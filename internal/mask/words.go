@@ -9,11 +9,12 @@ var (
 	// commonWords are frequent in error messages. Words of one or two letters need no entry.
 	commonWords = strings.Fields(`access all allowed and any are bad batch been body broker but bytes call can cannot
 		client closed code connection content could create data default denied destination does empty error event
-		exist failed false for format found from has have header http internal invalid json key large later limit make
+		exist failed false field for format found from has have header http internal invalid json key large later limit make
 		many max message missing must name new nil none not null off one only open partition payload producer publish
 		queue raise read record refused rejected request required response retry send server service set size status
 		stream subject such takes text than that the this time timeout too topic true try type unavailable unknown
 		use user valid value version was when will with without write yes`)
+	shortWords = strings.Fields("a an as at be by do id if in is it no of on or s so t to up")
 	// citingLabels announce that a value follows.
 	citingLabels = strings.Fields("key header value payload body subject destination topic queue stream")
 	// connectives continue a sentence after a label, as in "the key is too long".
@@ -29,6 +30,12 @@ func isOrdinary(value string) bool {
 	return len(value) <= 2 && strings.Trim(value, "abcdefghijklmnopqrstuvwxyz") == "" ||
 		len(value) <= 3 && strings.Trim(value, "0123456789") == "" ||
 		slices.Contains(commonWords, value)
+}
+
+// isProse reports whether a word of a text may be the text's own. In capitals, it is more likely a code.
+func isProse(word string) bool {
+	lower := strings.ToLower(word)
+	return (slices.Contains(commonWords, lower) || slices.Contains(shortWords, lower)) && (len(word) > 3 || word != strings.ToUpper(word))
 }
 
 // cites reports whether a value between two texts is quoted, labelled or part of an address.
