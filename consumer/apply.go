@@ -79,6 +79,9 @@ func (c *Consumer) finish(ctx, stop context.Context, j *job) bool {
 
 // try runs one transaction: the handler's, or the burial of an event that is dead.
 func (c *Consumer) try(ctx context.Context, j *job, dead *refusal) error {
+	if err := c.inheritClaim(ctx, j); err != nil {
+		return fmt.Errorf("look for the event under its former id: %w", err)
+	}
 	if dead != nil {
 		return c.buried(ctx, j, dead)
 	}

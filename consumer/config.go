@@ -29,9 +29,9 @@ type Config struct {
 	// Inbox names the tables, and says whether versions of subjects are looked at:
 	// inbox.VersionsSkipStale where the client does not keep the order of keys.
 	Inbox inbox.Config
-	// IDsPerSource makes Event.ID "<source> <id>", for CloudEvents of other producers, whose
-	// ids are unique within their source only. Postrider's are unique in the world. After a
-	// change of this or of a source, repeats of earlier events are applied again. Default false.
+	// IDsPerSource makes every Event.ID "<source> <id>". Without it, only those ids of other
+	// producers that are no UUIDs have their source. After a change of this or of a source,
+	// repeats of earlier events are applied again. Default false.
 	IDsPerSource bool
 	// Decode reads a message of another format. It must give every copy of a message the same
 	// ID. After an error, the message is a dead letter. Default: CloudEvents, in binary or

@@ -153,7 +153,7 @@ func (c *Consumer) admit(h *hand, j *job, begin func(*job)) {
 // newJob needs the lock admitting.
 func (c *Consumer) newJob(d Delivery) *job {
 	j := &job{Delivery: d}
-	j.event, j.foreign = c.decode(&d)
+	j.event, j.formerID, j.foreign = c.decode(&d)
 	if !c.ownDecode && !strings.HasPrefix(j.event.Source, "postrider/") { // a relay orders by the subject
 		j.producerKey = cmp.Or(d.Key, j.event.Headers["ce-partitionkey"])
 	}

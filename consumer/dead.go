@@ -35,11 +35,6 @@ func (c *Consumer) buried(ctx context.Context, j *job, r *refusal) error {
 			ID:      e.ID, Key: e.Key, Type: e.Type, Attempts: attempts, Class: string(r.class), Cause: cause,
 		})
 	}
-	if j.foreign != nil {
-		if err := c.inheritClaim(ctx, j); err != nil {
-			return fmt.Errorf("write a dead letter: %w", err)
-		}
-	}
 	buried, err := c.transact(ctx, e, witness{}, bury)
 	if err == nil && !buried && j.torn {
 		buried, err = true, c.inTransaction(ctx, bury)
@@ -60,18 +55,21 @@ func (c *Consumer) buried(ctx context.Context, j *job, r *refusal) error {
 	return nil
 }
 
-// inheritClaim records a message that is no event as handled, if an older version has made a dead
-// letter of the same content. That dead letter stands for one message: the first that meets it.
+// inheritedMark is appended to a former id once a message has inherited its entry.
+const inheritedMark = " inherited"
+
+// inheritClaim records a message as handled, if the inbox has it under its former id. Several
+// messages can have the same former id. The entry stands for one of them: the first that meets it.
 func (c *Consumer) inheritClaim(ctx context.Context, j *job) error {
-	former := contentFingerprint(&j.Delivery)
-	if former == j.event.ID {
+	former := j.formerID
+	if former == "" || former == j.event.ID {
 		return nil
 	}
 	err := c.inTransaction(ctx, func(ctx context.Context, tx transaction) error {
 		for _, step := range []struct {
 			id    string
 			isNew bool
-		}{{former, false}, {former + " inherited", true}, {j.event.ID, true}} {
+		}{{former, false}, {former + inheritedMark, true}, {j.event.ID, true}} {
 			isNew := false
 			_, err := tx.Process(ctx, inbox.Message{ID: step.id, Topic: j.event.Topic}, func(context.Context) error {
 				isNew = true
@@ -83,7 +81,8 @@ func (c *Consumer) inheritClaim(ctx context.Context, j *job) error {
 		}
 		return nil
 	})
-	if errors.Is(err, errNothingToInherit) {
+	if err == nil || errors.Is(err, errNothingToInherit) {
+		j.formerID = ""
 		return nil
 	}
 	if own, ok := errors.AsType[*refusal](err); ok {
@@ -93,7 +92,7 @@ func (c *Consumer) inheritClaim(ctx context.Context, j *job) error {
 }
 
 // errNothingToInherit rolls the transaction of [Consumer.inheritClaim] back.
-var errNothingToInherit = errors.New("no older dead letter")
+var errNothingToInherit = errors.New("no entry under the former id")
 
 // ErrNotDead is returned by Revive for an event that is no dead letter of the consumer:
 // it never was, or has been revived.
@@ -138,7 +137,7 @@ func (c *Consumer) readDead(ctx context.Context, tx transaction, id string) (Eve
 	var d Delivery
 	d.Topic, d.ContentType, d.Payload = m.Topic, m.ContentType, m.Payload
 	d.Headers, d.Properties = property.Unpack(m.Headers)
-	e, err := c.decode(&d)
+	e, _, err := c.decode(&d)
 	if errors.Is(err, wire.ErrForeign) {
 		return e, fmt.Errorf("it cannot be applied: %w", err)
 	}

@@ -38,7 +38,8 @@ func (d direct) Slots() chan struct{} { return d.slots }
 
 func (d direct) Decode(delivery Delivery) (Event, error) {
 	d.c.counts.received.Add(1)
-	return d.c.decode(&delivery)
+	e, _, err := d.c.decode(&delivery)
+	return e, err
 }
 
 // Try repeats a transaction that another was in the way of, because the relay would take that
@@ -141,8 +142,7 @@ func timedOut(err error) bool {
 	return sqlcode.Of(err) == sqlcode.Timeout || sqlcode.Postgres(err).In(sqlcode.IdleTimeout, sqlcode.TransactionTimeout)
 }
 
-// causeOf returns the error that the outbox stores. A handler's text often quotes a single field of
-// the payload, which the relay's own mask does not find.
+// causeOf returns the error that the outbox stores.
 func causeOf(err error, e *Event) error {
 	event := &driver.Event{Key: e.Key, Payload: e.Payload, Headers: e.Headers}
 	return errors.New(excerpt.Of([]byte(conceal(err, e)), event, nil))

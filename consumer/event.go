@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/internal/property"
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -16,7 +18,7 @@ import (
 type Event struct {
 	// ID is the event's identity. It stays the same however often the event comes:
 	// give it to what lies outside of the database, as the idempotency key of a
-	// payment, for example.
+	// payment, for example. If another producer's id is no UUID, it is "<source> <id>".
 	ID string
 	// Source says which outbox it comes from: "postrider/<database>", or what its
 	// route says.
@@ -52,27 +54,44 @@ type Event struct {
 	LastAttempt bool
 }
 
+// maxID is the length of the longest id that an inbox holds.
+const maxID = 1024
+
 // decode makes an event of a delivery. A message that is no event gets its fingerprint as
-// its ID, by which the inbox and the dead letters recognize a redelivery.
-func (c *Consumer) decode(d *Delivery) (Event, error) {
-	e, err := c.cfg.Decode(*d)
+// its ID, by which the inbox and the dead letters recognize a redelivery. formerID is the ID
+// that an older version has given the message, if that is another.
+func (c *Consumer) decode(d *Delivery) (e Event, formerID string, err error) {
+	e, err = c.cfg.Decode(*d)
 	if err == nil && e.ID == "" {
 		err = fmt.Errorf("empty id: %w", wire.ErrForeign)
 	}
-	if c.cfg.IDsPerSource || e.Headers["webhook-id"] == e.Source+" "+e.ID {
-		e.ID = e.Source + " " + e.ID // a source is a URI, and has no space
+	qualified := e.Source + " " + e.ID // a source is a URI, and has no space
+	switch {
+	case c.cfg.IDsPerSource || e.Headers["webhook-id"] == qualified:
+		e.ID = qualified
+	case !c.ownDecode && needsSource(&e) && fitsInbox(qualified+inheritedMark):
+		e.ID, formerID = qualified, e.ID
 	}
-	if err == nil && (len(e.ID) > 1024 || e.ID != storable(e.ID)) {
+	if err == nil && !fitsInbox(e.ID) {
 		err = fmt.Errorf("id of %d bytes that an inbox cannot hold: %w", len(e.ID), wire.ErrForeign)
 	}
 	if err != nil {
-		return Event{ID: fingerprint(d), Topic: d.Topic, ContentType: d.ContentType, Payload: d.Payload, Headers: d.Headers}, err
+		return Event{ID: fingerprint(d), Topic: d.Topic, ContentType: d.ContentType, Payload: d.Payload, Headers: d.Headers}, contentFingerprint(d), err
 	}
 	if e.Properties == nil {
 		e.Properties = d.Properties
 	}
-	return e, nil
+	return e, formerID, nil
 }
+
+// needsSource reports whether another source may use the same id, as CloudEvents allows. A UUID is
+// unique in the world, and so is an id of Postrider's.
+func needsSource(e *Event) bool {
+	_, notUUID := outbox.ParseID(e.ID)
+	return notUUID != nil && e.Source != "" && !strings.HasPrefix(e.Source, "postrider/")
+}
+
+func fitsInbox(id string) bool { return len(id) <= maxID && id == storable(id) }
 
 func decodeCloudEvent(d Delivery) (Event, error) {
 	r, err := wire.Decode(d.Message)

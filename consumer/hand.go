@@ -12,6 +12,8 @@ type job struct {
 	Delivery
 	hand  *hand
 	event Event
+	// formerID is what an older version has called the event, until the inbox was searched for it.
+	formerID string
 	// witness is what its next try must find in the database.
 	witness witness
 	// producerKey is a key besides that of the event by which its producer has ordered it.

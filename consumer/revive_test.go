@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -179,5 +180,33 @@ func TestIDsPerSource_TheSameIDOfTwoSourcesIsNoRepeat(t *testing.T) {
 	}
 	if got := w.text(t, `SELECT string_agg(id, ', ' ORDER BY id) FROM applied`); got != "postrider/east 17, postrider/west 17" {
 		t.Errorf("applied %s", got)
+	}
+}
+
+func TestRun_KeepsTheEqualIDsOfTwoSourcesApart(t *testing.T) {
+	t.Parallel()
+	for name, w := range worlds(t) {
+		send := func(source, id string) {
+			w.queue.Send("orders", wire.Message{Headers: map[string]string{
+				"ce-specversion": "1.0", "ce-source": source, "ce-id": id, "ce-type": "placed", "ce-subject": "k",
+			}})
+		}
+		const uuid = "01920000-0000-7000-8000-000000000001"
+		send("postrider/shop", "old") // this leaves the entry that an earlier release left for any source
+		for _, id := range []string{"old", "17", uuid} {
+			for _, source := range []string{"/shop", "/warehouse", "/shop", "/warehouse"} {
+				send(source, id)
+			}
+		}
+		var applied []string
+		_, stop := w.start(t, func(_ context.Context, _ *sql.Tx, e consumer.Event) error {
+			applied = append(applied, e.ID)
+			return nil
+		})
+		testutil.Eventually(t, "all are acknowledged", func() bool { return w.queue.Len() == 0 })
+		stop()
+		if want := []string{"old", "/warehouse old", "/shop 17", "/warehouse 17", uuid}; !slices.Equal(applied, want) {
+			t.Errorf("%s: applied %q, want %q", name, applied, want)
+		}
 	}
 }
