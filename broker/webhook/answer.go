@@ -80,6 +80,9 @@ func (c *call) weigh(t *target, e *relay.Event, r *http.Request, answer *http.Re
 	if answer.StatusCode == http.StatusGone && c.Broker.cfg.DeadLetterGone {
 		err = errclass.Declined(errGone)
 	}
+	if answer.StatusCode == http.StatusRequestEntityTooLarge && c.Broker.cfg.BlockTooLarge && relay.IsPermanent(err) && !errclass.IsDeclined(err) {
+		err = errclass.Blocking(err)
+	}
 	if !errors.Is(err, errInternal) && !relay.IsRejected(err) { // only these answers are about the event
 		_, _ = io.CopyN(io.Discard, answer.Body, answerBytes)
 		return err

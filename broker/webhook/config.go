@@ -100,6 +100,10 @@ type Config struct {
 	// DeadLetterGone makes an event that is answered with 410 a dead letter, instead of pausing its URL.
 	// Default false.
 	DeadLetterGone bool
+	// BlockTooLarge makes an event that is answered with 413 block its key, even if the route makes dead
+	// letters. The header "postrider-retry: never" overrides that. Default false, but true for a
+	// consumer without on_failure.
+	BlockTooLarge bool
 	// QuoteResponses lets an event's cause quote the masked response of a URL that a route or an event
 	// has chosen. Whoever can write events and read causes can then read from each host that the relay
 	// may connect to. Default false.
@@ -216,6 +220,7 @@ func (c *Config) options() options.Set {
 		"reject_statuses":    c.statuses,
 		"suspect_unanswered": options.Bool(&c.SuspectUnanswered),
 		"dead_letter_gone":   options.Bool(&c.DeadLetterGone),
+		"block_too_large":    options.Bool(&c.BlockTooLarge),
 		"quote_responses":    options.Bool(&c.QuoteResponses),
 		options.Other: func(string) error { // the name may be a secret of the receiver's own query
 			return fmt.Errorf("an option, or a name in the query of the url, that is not one of %s (the option query holds what the receiver wants there)",

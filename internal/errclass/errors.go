@@ -55,6 +55,16 @@ func IsDeclined(err error) bool {
 	return ok && m.declined
 }
 
+// Blocking is [Permanent] for an event that an operator can still get through, such as by raising a
+// limit. If the event has a key, it blocks that key even if the route makes dead letters.
+func Blocking(err error) error { return &marked{err: err, class: ClassPermanent, blocking: true} }
+
+// IsBlocking reports whether err was marked by [Blocking].
+func IsBlocking(err error) bool {
+	m, ok := errors.AsType[*marked](err)
+	return ok && m.blocking
+}
+
 // Rejected implements relay.Rejected.
 func Rejected(err error) error { return mark(err, classRejected, 0) }
 
@@ -229,6 +239,8 @@ type marked struct {
 	paused bool
 	// declined: by the event's handler.
 	declined bool
+	// blocking: its key, whatever the route says.
+	blocking bool
 }
 
 func (m *marked) Error() string { return m.err.Error() }

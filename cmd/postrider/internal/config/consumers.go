@@ -51,7 +51,7 @@ type Handler struct {
 	To          Endpoint `yaml:"to" doc:"The HTTP handler, SQL function or broker that gets the events."`
 	Destination string   `yaml:"destination" doc:"If \"to\" is a broker: the subject, topic or queue there. Default: the one that the event came from."`
 	MaxAttempts int      `yaml:"max_attempts" doc:"The number of rejections before on_failure applies. 0 means no limit. Default: 110, which lasts about a day with the default waits."`
-	OnFailure   string   `yaml:"on_failure" default:"dead_letter" enum:"block,dead_letter" doc:"Whether a failed event stops its key until an operator acts, or becomes a dead letter."`
+	OnFailure   string   `yaml:"on_failure" enum:"block,dead_letter" doc:"Whether a failed event stops its key until an operator acts, or becomes a dead letter. Default: a dead letter, but an event that exceeds the handler's size limit stops its key."`
 	Retry       Retry    `yaml:"retry" doc:"The exponential backoff for a rejected event."`
 
 	attemptsSet bool // MaxAttempts has a value, which may be 0

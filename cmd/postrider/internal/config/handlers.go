@@ -97,12 +97,12 @@ func (h *Handler) check(known Known, path string, problems *Problems) {
 // own name.
 func (c Consumer) relayed(secret string) (brokers []Broker, route Route, err error) {
 	route = defaults[Route]()
-	route.OnFailure, route.Retry, route.Disposal = c.OnFailure, c.Retry, c.Disposal
+	route.OnFailure, route.Retry, route.Disposal = c.Policy().OnFailure, c.Retry, c.Disposal
 	for _, h := range c.Handlers() {
 		s := defaults[Sending]()
-		s.Destination, s.OnFailure, s.MaxAttempts, s.Retry = h.Destination, h.OnFailure, h.MaxAttempts, h.Retry
+		s.Destination, s.OnFailure, s.MaxAttempts, s.Retry = h.Destination, h.Policy().OnFailure, h.MaxAttempts, h.Retry
 		if !h.Drop {
-			to, toErr := h.To.forHandler(c.Name, secret)
+			to, toErr := h.broker(c.Name, secret)
 			if toErr != nil && h.Name != "" {
 				toErr = fmt.Errorf("branch %q: %w", h.Name, toErr)
 			}
@@ -122,9 +122,9 @@ func (c Consumer) relayed(secret string) (brokers []Broker, route Route, err err
 	return brokers, route, err
 }
 
-// forHandler returns the broker that gets a consumer's events, with the defaults that suit a handler.
-func (e Endpoint) forHandler(consumer, secret string) (Broker, error) {
-	b := e.Broker()
+// broker returns the broker that gets a consumer's events, with the defaults that suit a handler.
+func (h Handler) broker(consumer, secret string) (Broker, error) {
+	b := h.To.Broker()
 	given, err := b.AllOptions()
 	if err != nil {
 		return b, fmt.Errorf("to: %w", err)
@@ -136,6 +136,9 @@ func (e Endpoint) forHandler(consumer, secret string) (Broker, error) {
 	switch scheme := b.scheme(); {
 	case isWebhook(scheme):
 		options["allow_private"], options["suspect_unanswered"] = "127.0.0.0/8,::1", "true"
+		if h.OnFailure == "" { // a size limit is no verdict on the event, so no later one may pass it
+			options["block_too_large"] = "true"
+		}
 		if secret != "" && given["secret"]+given["secret_file"]+given["secret_dir"] == "" {
 			options["secret"] = secret
 		}

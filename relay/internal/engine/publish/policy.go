@@ -233,7 +233,8 @@ func (p *Policy) count(it *buffer.Item, err error) buffer.Verdict {
 	}
 	attrs := []any{naming.TopicAttr(row.Topic), "key", p.Redact.Key(row.Key.Key), "event", row.EventID, "attempts", m.Attempts, "error", m.Error}
 	receiversChoice := errclass.IsDeclined(err) || destination.IsCustomerError(err)
-	if rt.Policy.DeadLetters(row.Key.Key, receiversChoice) {
+	mustBlock := errclass.IsBlocking(err) && row.Key.Key != ""
+	if rt.Policy.DeadLetters(row.Key.Key, receiversChoice) && !mustBlock {
 		if it.Dest.IsCustomer() && !receiversChoice {
 			p.Metrics.Unsendable.Add(1)
 		}

@@ -85,6 +85,10 @@ func newRecordingHandler(t *testing.T, status func(body string) int) *recordingH
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		code := status(string(body))
+		if code == neverRetry {
+			code = http.StatusRequestEntityTooLarge
+			w.Header().Set("Postrider-Retry", "never")
+		}
 		if w.WriteHeader(code); code == http.StatusOK {
 			h.accepted = append(h.accepted, handledRequest{r.Header, string(body)})
 		}
@@ -93,6 +97,9 @@ func newRecordingHandler(t *testing.T, status func(body string) int) *recordingH
 	h.url = server.URL + "/events"
 	return h
 }
+
+// neverRetry stands for the answer with which a handler refuses an event for good.
+const neverRetry = -1
 
 func acceptAll(string) int { return http.StatusOK }
 

@@ -102,6 +102,31 @@ func TestConsume_OperatorCommandsWorkOnDeadLetters(t *testing.T) {
 	})
 }
 
+func TestConsume_ASizeLimitLetsNoLaterEventPass(t *testing.T) {
+	t.Parallel()
+	var raised atomic.Bool
+	d, in, h := clitest.NewFileDB(t), newInflow(t), newRecordingHandler(t, func(body string) int {
+		switch {
+		case body == "refused":
+			return neverRetry
+		case body == "large" && !raised.Load():
+			return http.StatusRequestEntityTooLarge
+		}
+		return http.StatusOK
+	})
+	for i, body := range []string{"refused", "first", "large", "later"} {
+		in.send(t, fmt.Sprint("order-", i), "k", body)
+	}
+	r := startConsumer(t, d.Env(), "billing", in.url, h.url)
+	clitest.Eventually(t, func() bool { return strings.Contains(r.Errors.String(), "key blocked") }, r.Errors.String)
+	raised.Store(true)
+	clitest.Must(t, d.Env(), "retry", "--all", "--yes", "--consumer", "billing")
+	for i, request := range h.await(t, r, 3) {
+		request.expect(t, []string{"first", "large", "later"}[i])
+	}
+	clitest.AwaitRows(t, d, r, "consume_billing_dead", 1)
+}
+
 func TestConsume_AnOutageFillsTheBacklogAndUsesNoAttempts(t *testing.T) {
 	t.Parallel()
 	const events, limit = 60, 10

@@ -67,7 +67,7 @@ func (s *lossyStream) handle(payload string) error {
 func (s *lossyStream) startCommand(t *testing.T, d clitest.Database) {
 	h := newRecordingHandler(t, func(body string) int {
 		if s.handle(body) != nil {
-			return http.StatusRequestEntityTooLarge
+			return neverRetry
 		}
 		return http.StatusOK
 	})
