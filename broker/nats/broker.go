@@ -27,6 +27,8 @@ type Broker struct {
 	link    atomic.Pointer[link]
 	outage  failover.Outage
 	closed  shutdown.Signal
+	epoch   atomic.Uint64
+	sight   sight
 
 	// slots bounds the events that wait for their ack, over all calls: newer
 	// servers drop what goes beyond a stream's max_buffered_msgs (10,000).
@@ -79,7 +81,10 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 
 func (b *Broker) publish(ctx context.Context, l *link, events []relay.Event) []error {
 	errs := make([]error, len(events))
-	began, socket := time.Now(), l.wire.Load()
+	began, socket, server := time.Now(), l.wire.Load(), serverOf(l.nc)
+	if want := relay.SiteOf(ctx); want != "" && want != b.Epoch() {
+		return keychain.FailAll(errs, errOtherServer)
+	}
 	c := newCall(events, errs)
 	if b.cfg.CreateStream {
 		b.streams.ensure(ctx, b, l, c)
@@ -92,6 +97,7 @@ func (b *Broker) publish(ctx context.Context, l *link, events []relay.Event) []e
 	case <-b.closed.Done():
 	}
 	l.acks.end(c, b, context.Cause(ctx))
+	b.giveReceipts(ctx, l, c, server)
 	if b.outage.Record(ctx, b.Destination(events[0]), began, errs...) {
 		go l.leave(socket)
 	}

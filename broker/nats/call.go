@@ -30,6 +30,8 @@ type call struct {
 	heads []int32
 	// batches are the atomic batches in flight, by their first event.
 	batches map[int32]batch
+	// lastAcks has one entry for each stream.
+	lastAcks []lastAck
 
 	left  int // not decided
 	over  bool
@@ -263,6 +265,9 @@ func (a *acks) follow(c *call, b *Broker, l *link, i int32, answer []byte, err e
 		next := c.decide(i, err)
 		if next == -2 {
 			return
+		}
+		if err == nil {
+			c.keepAck(i, answer)
 		}
 		if next == -1 {
 			<-b.slots

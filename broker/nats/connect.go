@@ -137,7 +137,7 @@ func (b *Broker) dial(ctx context.Context) (*link, error) {
 		natsgo.Name(b.cfg.Name),
 		natsgo.Timeout(b.cfg.ConnectTimeout),
 		natsgo.CustomInboxPrefix(b.cfg.InboxPrefix),
-		natsgo.SetCustomDialer(l.dialer(life, b.cfg.ConnectTimeout)),
+		natsgo.SetCustomDialer(b.countingEpochs(l.dialer(life, b.cfg.ConnectTimeout))),
 		natsgo.SkipHostLookup(), // the dialer looks up, within its context
 		natsgo.PingInterval(b.cfg.PingInterval),
 		natsgo.MaxPingsOutstanding(2),

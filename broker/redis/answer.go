@@ -104,6 +104,10 @@ func reason(answer goredis.Error) string {
 func (b *Broker) noAnswer(ctx context.Context, l *link, e *relay.Event, err error) error {
 	l.dead.Store(true)
 	b.lost(ctx, l.addr)
+	if isOtherServer(err) {
+		_ = b.meet(ctx, l)
+		return errOtherServer
+	}
 	if why := l.dialError(); why != nil { // the connection had ended before; nothing was sent
 		return b.connectError(ctx, l, err)
 	}

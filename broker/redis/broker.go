@@ -18,10 +18,11 @@ import (
 // It is no Mixer: a call takes its turns together, so that a node of a cluster
 // which does not answer would hold up the events of the others.
 type Broker struct {
-	cfg    Config
-	links  links
-	router router
-	guard  *dropguard.Guard
+	cfg     Config
+	links   links
+	router  router
+	servers servers
+	guard   *dropguard.Guard
 	// sentinels is empty without Config.SentinelMaster.
 	sentinels sentinels
 	// short has a key for each shard on which fewer replicas confirm than Config.WaitReplicas.

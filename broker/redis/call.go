@@ -107,7 +107,9 @@ func (b *Broker) exchange(ctx context.Context, c *call, to *batch) {
 	if err == nil {
 		defer b.links.give(l)
 		defer l.cutAfter(ctx)()
-		err = b.enoughReplicas(ctx, l)
+		if err = b.meet(ctx, l); err == nil {
+			err = b.enoughReplicas(ctx, l)
+		}
 	}
 	if err != nil {
 		for n := range to.errs {
@@ -135,7 +137,7 @@ func (b *Broker) exchange(ctx context.Context, c *call, to *batch) {
 
 // leaveIfFailing forgets a node after a few seconds of outage, and also the node that has named it.
 func (b *Broker) leaveIfFailing(ctx context.Context, c *call, to *batch, began time.Time) {
-	if _, redirected := errors.AsType[redirect](to.errs[0]); redirected && c.sentOn[to.events[0]].hops < maxHops {
+	if _, redirected := errors.AsType[redirect](to.errs[0]); redirected && c.sentOn[to.events[0]].hops < maxHops || isOtherServer(to.errs[0]) {
 		return
 	}
 	outage, _ := b.outages.LoadOrStore(to.addr, new(failover.Outage))
@@ -159,7 +161,7 @@ func (b *Broker) pipeline(ctx context.Context, l *link, c *call, w *writer, even
 			_ = pipe.Process(ctx, goredis.NewStatusCmd(ctx, "ASKING")) // queues; cannot fail
 		}
 		if run := b.run(c, w, i, args); run != nil {
-			sent[n] = goredis.NewIntCmd(ctx, run...)
+			sent[n] = goredis.NewSliceCmd(ctx, run...)
 		} else {
 			sent[n] = goredis.NewStringCmd(ctx, args...)
 		}
@@ -175,13 +177,14 @@ func (b *Broker) pipeline(ctx context.Context, l *link, c *call, w *writer, even
 	}
 	_, _ = pipe.Exec(ctx) // its error is the first of the commands'
 	stillMaster := sync.OnceValue(func() error { return b.stillMaster(ctx, l) })
+	last := -1 // of the events that were accepted
 	for n, cmd := range sent {
 		if cmd == nil {
 			continue
 		}
 		e := &c.events[events[n]]
 		c.reached[events[n]] = events[n]
-		if run, ok := cmd.(*goredis.IntCmd); ok {
+		if run, ok := cmd.(*goredis.SliceCmd); ok {
 			errs[n] = b.runOutcome(ctx, l, c, events[n], run)
 		} else {
 			errs[n] = b.outcome(ctx, l, e, cmd.Err())
@@ -192,6 +195,12 @@ func (b *Broker) pipeline(ctx context.Context, l *link, c *call, w *writer, even
 		if errs[n] == nil {
 			errs[n] = stillMaster()
 		}
+		if errs[n] == nil {
+			last = n
+		}
+	}
+	if last >= 0 {
+		giveReceipt(ctx, l, c.events[events[last]].Destination, lastID(sent[last]))
 	}
 }
 

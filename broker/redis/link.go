@@ -22,6 +22,8 @@ type link struct {
 	stop context.CancelFunc
 	// socket is the last one that was dialed.
 	socket atomic.Pointer[net.Conn]
+	// server is the run id of the server that the connection has reached.
+	server atomic.Pointer[string]
 	// up is set when a connection has passed its greeting.
 	up atomic.Bool
 	// dead is set when the link must not be used again.
@@ -42,8 +44,13 @@ func (b *Broker) newLink(addr string, db int, who login) *link {
 		Addr:                       addr,
 		Dialer:                     func(context.Context, string, string) (net.Conn, error) { return l.dial(b), nil },
 		CredentialsProviderContext: who, AuthEmptyPassword: true,
-		DB:        db,
-		OnConnect: func(ctx context.Context, conn *goredis.Conn) error { return l.greet(ctx, conn, b.cfg.Name) },
+		DB: db,
+		OnConnect: func(ctx context.Context, conn *goredis.Conn) error {
+			if err := l.identify(ctx, conn); err != nil {
+				return err
+			}
+			return l.greet(ctx, conn, b.cfg.Name)
+		},
 		// What is tried again is the relay's decision.
 		MaxRetries: -1, DialerRetries: 1,
 		// The call's context ends what hangs.

@@ -11,17 +11,17 @@ import (
 // A run is a sequence of events of one key and one stream that a script stores in one atomic
 // step. A transaction would not do, because it continues after a command that fails.
 //
-// The script stops at the first failure, and returns how many events it has stored. It explains
-// nothing: an event that it could not store is sent again as a plain XADD, whose answer is
+// The script stops at the first failure, and returns how many events it has stored, and the last id.
+// It explains nothing: an event that it could not store is sent again as a plain XADD, whose answer is
 // classified as any other. ARGV has each event's arguments after their number.
-const runScript = `local stored, at = 0, 1
-local function add(last) redis.call('XADD', KEYS[1], unpack(ARGV, at + 1, last)) end
+const runScript = `local stored, at, id = 0, 1, ''
+local function add(last) id = redis.call('XADD', KEYS[1], unpack(ARGV, at + 1, last)) end
 while at <= #ARGV do
 	local last = at + ARGV[at]
 	if not pcall(add, last) then break end
 	stored, at = stored + 1, last + 1
 end
-return stored`
+return {stored, id}`
 
 const (
 	// With more than runKeys keys in a turn, a pipeline costs the server less than scripts do.
@@ -69,8 +69,15 @@ func (b *Broker) run(c *call, w *writer, i int32, xadd []any) []any {
 }
 
 // runOutcome returns the outcome of the first event of a run, and notes how far the run came.
-func (b *Broker) runOutcome(ctx context.Context, l *link, c *call, first int32, run *goredis.IntCmd) error {
-	stored, err := run.Result()
+func (b *Broker) runOutcome(ctx context.Context, l *link, c *call, first int32, run *goredis.SliceCmd) error {
+	var stored int64
+	answer, err := run.Result()
+	if len(answer) > 0 {
+		stored, _ = answer[0].(int64)
+	}
+	if isOtherServer(err) {
+		return b.outcome(ctx, l, &c.events[first], err)
+	}
 	_, moved := goredis.IsMovedError(err)
 	if err == nil {
 		b.scriptsRan.Store(true)
@@ -87,4 +94,15 @@ func (b *Broker) runOutcome(ctx context.Context, l *link, c *call, first int32, 
 		c.reached[first] = c.chains.Next(c.reached[first])
 	}
 	return nil
+}
+
+// lastID returns the id of the last entry that a run or an XADD has made.
+func lastID(cmd goredis.Cmder) (id string) {
+	switch cmd := cmd.(type) {
+	case *goredis.StringCmd:
+		id = cmd.Val()
+	case *goredis.SliceCmd:
+		id, _ = cmd.Val()[len(cmd.Val())-1].(string)
+	}
+	return id
 }

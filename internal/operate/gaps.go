@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/stored/checkpoint"
 )
 
@@ -26,15 +27,41 @@ const CheckpointPrefix = "checkpoint of broker "
 // CheckpointHint says how to let a relay keep checkpoints.
 const CheckpointHint = `run "postrider migrate up", then what "postrider grants" prints`
 
-// Gap is a period whose events a SQL inbox may lack after a switchover.
+// Gap is a period whose events a SQL inbox may lack after a switchover, or that a broker has lost.
 type Gap struct {
 	Broker string `json:"broker"`
 	checkpoint.Gap
 }
 
 func (g Gap) String() string {
-	return fmt.Sprintf("broker %q may lack the events that %s accepted from %s to %s", g.Broker, g.Server,
-		g.From.UTC().Format(time.RFC3339), g.Until.Add(time.Second-1).UTC().Format(time.RFC3339))
+	from, until := g.bounds()
+	if !g.Replay {
+		return fmt.Sprintf("broker %q may lack the events that %s accepted from %s to %s", g.Broker, g.Server, from, until)
+	}
+	events := "the events"
+	if topic, _ := naming.CutBranch(g.Topic); topic != "" {
+		events += fmt.Sprintf(" of topic %q", topic)
+	}
+	return fmt.Sprintf("broker %q may lack %s that it acknowledged from %s to %s", g.Broker, events, from, until)
+}
+
+// bounds returns whole seconds that enclose the gap.
+func (g Gap) bounds() (from, until string) {
+	return g.From.UTC().Format(time.RFC3339), g.Until.Add(time.Second - 1).UTC().Format(time.RFC3339)
+}
+
+// replay returns the command that fills the gap.
+func (g Gap) replay() string {
+	command := "postrider replay"
+	topic, branch := naming.CutBranch(g.Topic)
+	if topic != "" {
+		command += " --topic " + escape.Shell(topic)
+	}
+	if branch != "" {
+		command += " --branch " + escape.Shell(branch)
+	}
+	from, until := g.bounds()
+	return command + " --since " + from + " --until " + until
 }
 
 // Hint says what to do about the gap.
@@ -42,6 +69,9 @@ func (g Gap) Hint() string {
 	acknowledge := `"postrider acknowledge ` + escape.Shell(g.Broker) + `"`
 	if g.Retried {
 		return "Fix the cause. The relay keeps trying, and later events wait. To give up those that it has not sent again, run " + acknowledge + "."
+	}
+	if g.Replay {
+		return `Unless the consumers have these events, run "` + g.replay() + `". Then run ` + acknowledge + "."
 	}
 	return "Compare the inboxes of both servers for that period, and restore what is missing. Then run " + acknowledge + "."
 }

@@ -77,7 +77,11 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 		all = append(all, Concern{Kind: "unknown", Text: "The captured tables cannot be checked", Cause: s.Capture.Unchecked, Hint: hint})
 	}
 	for _, g := range s.Gaps {
-		all = append(all, Concern{Kind: "loss", Text: "After a switchover, " + g.String(), Cause: g.Cause, Hint: g.Hint()})
+		text := "After a switchover, " + g.String()
+		if g.Replay {
+			text = "The " + g.String()
+		}
+		all = append(all, Concern{Kind: "loss", Text: text, Cause: g.Cause, Hint: g.Hint()})
 	}
 	for _, op := range s.StalledOperations {
 		all = append(all, Concern{

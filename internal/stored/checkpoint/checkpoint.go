@@ -7,6 +7,8 @@
 // leads to a server that has its events. A relay that reaches any other server sends them again.
 // What it cannot repeat becomes a [Gap], which stays until an operator acknowledges it.
 //
+// Redis and JetStream have a record too, which holds a list of [Period] in place of the spans.
+//
 // The package does no I/O. All times are those of the outbox's database.
 package checkpoint
 
@@ -92,14 +94,29 @@ type Gap struct {
 	Cause string `json:"cause"`
 	// Retried says that relays keep trying, because the server refuses an event or the repetition fails.
 	Retried bool `json:"-"`
+	// Replay says that the gap is in a broker, where a replay fills it. Topic is then that of its [Period].
+	Replay bool   `json:"replay,omitempty"`
+	Topic  string `json:"topic,omitempty"`
+}
+
+func (g *Gap) widen(o Gap) {
+	g.From, g.Until = instant.Earlier(g.From, o.From), instant.Later(g.Until, o.Until)
+	if g.Topic != o.Topic {
+		g.Topic = ""
+	}
 }
 
 // Record is what is not confirmed for one broker. The zero value says that all is.
 type Record struct {
 	Spans []Span `json:"spans,omitempty"`
 	Lost  []Gap  `json:"lost,omitempty"`
-	// Refusal is the error of the spans that are Refused.
+	// Refusal is the error of the spans or periods that are Refused.
 	Refusal string `json:"refusal,omitempty"`
+
+	// Periods are sorted by their ends. Database is the identity of the server that they were last read from.
+	Periods  []Period `json:"periods,omitempty"`
+	Senders  []Sender `json:"senders,omitempty"`
+	Database string   `json:"database,omitempty"`
 }
 
 // Decode reads what [Record.Encode] has written, or the empty text. A damaged record is a gap.
@@ -112,7 +129,7 @@ func Decode(text string) (r Record) {
 
 // Encode returns the record as ASCII text, which every database encoding can hold.
 func (r *Record) Encode() string {
-	if len(r.Spans)+len(r.Lost) == 0 {
+	if len(r.Spans)+len(r.Lost)+len(r.Periods)+len(r.Senders) == 0 {
 		return ""
 	}
 	text, _ := json.Marshal(r) // it has only texts, numbers and the database's times
@@ -200,7 +217,7 @@ func (r *Record) Repeated(p Repetition, now time.Time) (lost bool) {
 		}
 		restarted := s.Server.ID != "" && s.Server.Name == p.To.Name && p.To.Data != "" && s.Server.Data == p.To.Data
 		if cause != "" && !restarted && !s.Reported {
-			r.addGap(Gap{Server: s.Server.Name, From: s.From, Until: s.Until, Cause: cause})
+			r.AddGap(Gap{Server: s.Server.Name, From: s.From, Until: s.Until, Cause: cause})
 			s.Reported, lost = true, true
 		}
 		if s.Refused = p.Refusal != ""; !s.Refused && !s.Until.After(p.Closed) && !s.isOn(p.To.ID) {
@@ -210,10 +227,11 @@ func (r *Record) Repeated(p Repetition, now time.Time) (lost bool) {
 	return lost
 }
 
-func (r *Record) addGap(g Gap) {
+// AddGap adds a gap, or widens the last one if that is near.
+func (r *Record) AddGap(g Gap) {
 	if n := len(r.Lost); n > 0 {
-		if last := &r.Lost[n-1]; n == maxGaps || last.Server == g.Server && g.From.Sub(last.Until) <= Margin {
-			last.From, last.Until = instant.Earlier(last.From, g.From), instant.Later(last.Until, g.Until)
+		if last := &r.Lost[n-1]; n == maxGaps || last.Server == g.Server && last.Topic == g.Topic && (g.Replay && last.Cause == g.Cause || g.From.Sub(last.Until) <= Margin) {
+			last.widen(g)
 			return
 		}
 	}
@@ -228,6 +246,9 @@ func (r *Record) Gaps() []Gap {
 		cause := cmp.Or(r.Refusal, "the server refuses one of them")
 		gaps = append(gaps, Gap{Server: all.Server.Name, From: all.From, Until: all.Until, Cause: cause, Retried: true})
 	}
+	if gap, found := r.refusedGap(); found {
+		gaps = append(gaps, gap)
+	}
 	return gaps
 }
 
@@ -235,6 +256,7 @@ func (r *Record) Gaps() []Gap {
 func (r *Record) Acknowledge() {
 	r.Lost, r.Refusal = nil, ""
 	r.Spans = slices.DeleteFunc(r.Spans, func(s Span) bool { return s.Refused })
+	r.Periods = slices.DeleteFunc(r.Periods, func(p Period) bool { return p.Refused })
 }
 
 // ascii escapes the other characters of a JSON text.

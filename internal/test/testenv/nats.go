@@ -150,7 +150,7 @@ func (n *NATSServer) writeConfig() error {
 		fmt.Fprintf(&b, "max_payload: %d\n", n.cfg.MaxPayload)
 	}
 	if !n.cfg.NoJetStream {
-		fmt.Fprintf(&b, "jetstream { store_dir: %q }\n", filepath.Join(n.proc.dir, "jetstream"))
+		fmt.Fprintf(&b, "jetstream { store_dir: %q }\n", n.StoreDir())
 	}
 	switch {
 	case n.cfg.User != "":
@@ -183,3 +183,6 @@ func findBinary(name string) (string, error) {
 	}
 	return exec.LookPath(filepath.Join("/usr/sbin", name))
 }
+
+// StoreDir is the folder in which the server keeps its streams.
+func (n *NATSServer) StoreDir() string { return filepath.Join(n.proc.dir, "jetstream") }

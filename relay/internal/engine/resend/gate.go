@@ -42,10 +42,11 @@ type permit struct {
 
 // demand is what has happened at a gate since the last round.
 type demand struct {
-	used   bool  // a batch has come
-	lowest int64 // the lowest position of its events
-	missed bool  // a batch has reached another server
-	gained bool  // the relay has got keys whose last events another relay has sent
+	used    bool  // a batch has come
+	lowest  int64 // the lowest position of its events
+	missed  bool  // a batch has reached another server
+	gained  bool  // the relay has got keys whose last events another relay has sent
+	crashed bool  // and that relay has crashed
 }
 
 func newGate() *gate {
@@ -58,6 +59,10 @@ func (g *gate) publish(ctx context.Context, b driver.Broker, events []driver.Eve
 	if err != nil {
 		return errclass.SameResult(err, len(events))
 	}
+	return g.send(ctx, p, b, events)
+}
+
+func (g *gate) send(ctx context.Context, p permit, b driver.Broker, events []driver.Event) []error {
 	errs := adapter.Publish(ability.WithSite(ctx, p.site), b, events)
 	for i, err := range errs {
 		if errors.Is(err, driver.ErrOtherSite) {
@@ -144,10 +149,11 @@ func (g *gate) miss(p permit) {
 }
 
 // gain closes the gate until the checkpoint has been read again.
-func (g *gate) gain() {
+func (g *gate) gain(afterCrash bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.permit, g.demand.gained = permit{}, true
+	g.demand.crashed = g.demand.crashed || afterCrash
 	g.nudge()
 }
 

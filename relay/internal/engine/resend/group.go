@@ -7,8 +7,10 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
@@ -18,7 +20,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
 
-// Group runs a resender for each [driver.Locator] that a database's routes use. It is safe for concurrent use.
+// Group runs a resender for each [driver.Locator] and [ability.Auditable] that a database's routes use. It is safe for concurrent use.
 type Group struct {
 	*env.Env
 	cfg      Settings
@@ -27,11 +29,18 @@ type Group struct {
 	balancer *membership.Balancer
 	events   Events
 	pauses   Pauses
+	database atomic.Pointer[string] // the identity of its server
 
 	mu      sync.Mutex
 	ctx     context.Context //nolint:containedctx // the parent of what a reload adds
-	all     map[string]*resender
+	all     map[brokerKind]*resender
 	running sync.WaitGroup
+}
+
+// brokerKind names a resender. A reload can give a name to another kind of broker.
+type brokerKind struct {
+	name    string
+	audited bool
 }
 
 // Settings are those of the relay, and the outbox whose history is read.
@@ -57,13 +66,20 @@ func New(cfg Settings, archiver storeapi.Archiver, plans *routing.Plans, balance
 // Pauses returns the group's copy of the pauses.
 func (g *Group) Pauses() *Pauses { return &g.pauses }
 
+// SetDatabase is told which server the store has reached, before Start and after each fetch.
+func (g *Group) SetDatabase(identity string) {
+	if known := g.database.Load(); known == nil || *known != identity {
+		g.database.Store(new(identity))
+	}
+}
+
 // Start keeps the resenders running until stop is called, because batches need them while the
 // relay drains. stop makes their last rounds, and returns the errors that fail a Drain.
 func (g *Group) Start(ctx context.Context) (stop func() error) {
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	g.ctx, g.all = background, map[string]*resender{}
+	g.ctx, g.all = background, map[brokerKind]*resender{}
 	g.Metrics.InboxGaps.Store(0)
-	g.Gain()
+	g.Gain(false)
 	return func() error {
 		g.mu.Lock()
 		cancel()
@@ -92,13 +108,14 @@ func lastRounds(ctx context.Context, all []*resender) error {
 
 // of returns the resender of a route's broker, or nil if it needs none.
 func (g *Group) of(rt *routing.Route) *resender {
-	if l, ok := rt.Adapter.(driver.Locator); !ok || !l.Moves() {
+	_, audited := rt.Adapter.(ability.Auditable)
+	if l, ok := rt.Adapter.(driver.Locator); !audited && (!ok || !l.Moves()) {
 		return nil
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	name := rt.Broker
-	if r := g.all[name]; r != nil {
+	name, kind := rt.Broker, brokerKind{rt.Broker, audited}
+	if r := g.all[kind]; r != nil {
 		return r
 	}
 	var archive storeapi.Archive = noArchive{}
@@ -106,7 +123,10 @@ func (g *Group) of(rt *routing.Route) *resender {
 		archive = g.archiver.Archive()
 	}
 	r := &resender{Group: g, name: name, logger: g.Log.With("broker", name), archive: archive, gate: newGate(), unkept: g.Metrics.HistoryLost()}
-	g.all[name] = r
+	if audited {
+		r.auditor = newAuditor(r)
+	}
+	g.all[kind] = r
 	if g.ctx.Err() == nil {
 		g.running.Go(func() { r.run(g.ctx) })
 	}
@@ -114,10 +134,10 @@ func (g *Group) of(rt *routing.Route) *resender {
 }
 
 // Gain is told that the relay has got lanes, whose last events may be on another server.
-func (g *Group) Gain() {
+func (g *Group) Gain(afterCrash bool) {
 	for _, rt := range g.plans.Latest().Routes {
 		if r := g.of(rt); r != nil {
-			r.gate.gain()
+			r.gate.gain(afterCrash)
 		}
 	}
 }
@@ -128,9 +148,16 @@ func (g *Group) Publish(ctx context.Context, rt *routing.Route, b driver.Broker,
 	if r == nil {
 		return adapter.Publish(ctx, b, events)
 	}
-	keys, lowest := make([]storeapi.Key, len(rows)), int64(math.MaxInt64)
+	lowest := int64(math.MaxInt64)
+	for _, row := range rows {
+		lowest = min(lowest, r.archive.Position(row.Ref))
+	}
+	if r.auditor != nil { // its batches have one topic
+		return r.auditor.publish(ctx, rt, b, g.cfg.Outbox.Topic(rows[0].Topic, nil), events, lowest)
+	}
+	keys := make([]storeapi.Key, len(rows))
 	for i, row := range rows {
-		keys[i], lowest = row.Key, min(lowest, r.archive.Position(row.Ref))
+		keys[i] = row.Key
 	}
 	return r.gate.publish(ctx, b, events, keys, lowest)
 }

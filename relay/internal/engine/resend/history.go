@@ -20,12 +20,16 @@ import (
 )
 
 // resendRun sends delivered events once more, from the history straight to one server of a
-// [driver.Locator]. It changes no row. A replay would not do, because it queues events behind newer ones.
+// broker. It changes no row. A replay would not do, because it queues events behind newer ones.
 type resendRun struct {
 	group  *Group
 	broker string
 	routes []*routing.Route
 	site   string
+	// batches takes the events for an [ability.Auditable]. Without it, they are sent one by one.
+	batches *batches
+
+	ways sync.Map // by the stored topic
 
 	mu      sync.Mutex
 	sent    int
@@ -33,6 +37,8 @@ type resendRun struct {
 	refusal error                  // the first
 	refused map[storeapi.Key]error // the later events of these keys were not sent
 }
+
+const missingResolved = "the history does not have the payloads that a route's query has made"
 
 // repeatTries is how often an event is sent before an error of unknown cause ends the repetition.
 const repeatTries = 3
@@ -48,13 +54,13 @@ func (p *resendRun) run(ctx context.Context, archive storeapi.Archive, q storeap
 		queues[i] = make(chan storeapi.Row)
 		workers.Go(func() {
 			for row := range queues[i] {
-				if err := p.sendAll(ctx, row); err != nil {
+				if err := p.sendRow(ctx, row); err != nil {
 					cancel(err)
 				}
 			}
 		})
 	}
-	q.Topic = func(name string) bool { return len(p.topics(name)) > 0 }
+	q.Topic = func(name string) bool { return p.way(name) != nil }
 	var told time.Time
 	missing, err := archive.Recall(ctx, q, func(row storeapi.Row) error {
 		if p.group.Loop.IsDrain() && time.Since(told) >= time.Second {
@@ -76,36 +82,45 @@ func (p *resendRun) run(ctx context.Context, archive storeapi.Archive, q storeap
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-// topics returns how the delivered events of a topic reach the broker, if they do. Those that were
-// sent before their route got branches go by each branch that leads there.
-func (p *resendRun) topics(name string) (all []*routing.Topic) {
-	t := p.group.cfg.Outbox.Topic(name, p.routes)
-	if t.Route == nil {
+// way returns how the delivered events of a stored topic reach the broker, or nil if they do not.
+//
+// An event from before its route got branches was sent to one place, so it goes by one branch, the
+// first that leads to the broker. The others never had it.
+func (p *resendRun) way(name string) *routing.Topic {
+	if way, known := p.ways.Load(name); known {
+		return way.(*routing.Topic)
+	}
+	way := p.findWay(p.group.cfg.Outbox.Topic(name, p.routes))
+	p.ways.Store(name, way)
+	return way
+}
+
+func (p *resendRun) findWay(t *routing.Topic) *routing.Topic {
+	if t.Route == nil || p.batches != nil && !p.batches.wants(t) {
 		return nil
 	}
 	for _, way := range append([]*routing.Route{t.Route}, t.Route.BranchRoutes...) {
 		if way.Broker == p.broker {
-			all = append(all, t.Via(way))
-		}
-	}
-	return all
-}
-
-// sendAll returns an error that is not about the event.
-func (p *resendRun) sendAll(ctx context.Context, row storeapi.Row) error {
-	_, branch := naming.CutBranch(row.Topic)
-	for _, t := range p.topics(row.Topic) {
-		if row.LastError == storeapi.DroppedNote || t.Branch != branch && !t.Route.Rule.Takes(&row) {
-			continue
-		}
-		if t.Branch != branch { // a refusal holds back the later copies of the key
-			row.Topic = naming.CopyTopic(t.Base, t.Branch)
-		}
-		if err := p.send(ctx, t, row); err != nil {
-			return err
+			return t.Via(way)
 		}
 	}
 	return nil
+}
+
+// sendRow returns an error that is not about the event.
+func (p *resendRun) sendRow(ctx context.Context, row storeapi.Row) error {
+	_, branch := naming.CutBranch(row.Topic)
+	t := p.way(row.Topic)
+	if t == nil || row.LastError == storeapi.DroppedNote || t.Branch != branch && !t.Route.Rule.Takes(&row) {
+		return nil
+	}
+	if t.Branch != branch { // a refusal holds back the later copies of the key
+		row.Topic = naming.CopyTopic(t.Base, t.Branch)
+	}
+	if p.batches != nil {
+		return p.batches.add(ctx, periodTopic(&routing.Topic{Written: t.Written, Branch: branch}), t, row)
+	}
+	return p.send(ctx, t, row)
 }
 
 func (p *resendRun) send(ctx context.Context, t *routing.Topic, row storeapi.Row) error {
@@ -160,7 +175,7 @@ func (p *resendRun) skips(t *routing.Topic, key storeapi.Key) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if t.Route.Resolve != "" {
-		p.missing = "the history does not have the payloads that a route's query has made"
+		p.missing = missingResolved
 		return true
 	}
 	return p.refused[key] != nil

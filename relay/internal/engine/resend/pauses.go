@@ -55,24 +55,24 @@ func (s *Pauses) known() bool {
 	return s.read
 }
 
-// begin counts an event as in flight until end is called, or says why it may not be sent.
-func (s *Pauses) begin(p *path) error {
+// begin counts events as in flight until end is called, or says why they may not be sent.
+func (s *Pauses) begin(paths ...*path) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case !s.read:
 		return errPausesUnread
-	case p.pausedBy(s.active):
+	case slices.ContainsFunc(paths, func(p *path) bool { return p.pausedBy(s.active) }):
 		return errRepeatPaused
 	}
-	s.sending = append(s.sending, p)
+	s.sending = append(s.sending, paths...)
 	return nil
 }
 
-func (s *Pauses) end(p *path) {
+func (s *Pauses) end(paths ...*path) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.sending = slices.DeleteFunc(s.sending, func(other *path) bool { return other == p })
+	s.sending = slices.DeleteFunc(s.sending, func(other *path) bool { return slices.Contains(paths, other) })
 }
 
 // SendsPaused reports whether an event is in flight that one of some pauses holds.

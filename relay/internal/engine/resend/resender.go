@@ -1,6 +1,7 @@
 // Package resend sends events again when a destination has moved to a server that lacks them, as a SQL
-// inbox does in a switchover. It owns the checkpoint of each such broker ([driver.Locator]). No batch
-// reaches a server before that is on record, or before the server has the earlier events of its keys.
+// inbox does in a switchover ([driver.Locator]), or when a broker has forgotten them in a restart or a
+// failover ([ability.Auditable]). It owns the checkpoint of each such broker. No batch reaches a server
+// before that has the earlier events of its keys.
 // Batches for other brokers pass straight through. Its work runs outside the event loop.
 package resend
 
@@ -42,6 +43,7 @@ type resender struct {
 	logger  *slog.Logger
 	archive storeapi.Archive
 	gate    *gate
+	auditor *auditor // makes the rounds if the broker is an [ability.Auditable]
 
 	gaps int // its share of the count in the status
 
@@ -61,6 +63,7 @@ type resender struct {
 	failing  time.Time // since when repetitions have failed at a server that answers checks
 	unkept   int64     // the events that had missed the history at the last update
 	volatile bool      // the database does not hold the checkpoint
+	tried    time.Time // when it was last asked to
 }
 
 // idleRead is the time between two reads of an empty checkpoint. It finds the spans of a relay that
@@ -76,8 +79,12 @@ func (r *resender) grace() time.Duration { return max(r.cfg.Lease, 3*r.cfg.Publi
 func (r *resender) run(ctx context.Context) {
 	tick := time.NewTicker(r.cfg.Lease / 2)
 	defer tick.Stop()
+	round := r.round
+	if r.auditor != nil {
+		round = r.auditor.round
+	}
 	for failures, periodic := 0, true; ; {
-		err := r.round(ctx, r.gate.takeDemand(), periodic)
+		err := round(ctx, r.gate.takeDemand(), periodic)
 		if ctx.Err() != nil {
 			return
 		}
@@ -103,6 +110,9 @@ func (r *resender) run(ctx context.Context) {
 // last makes the round that follows the relay's last batch. It returns an error if the server is
 // known to lack events.
 func (r *resender) last(ctx context.Context) error {
+	if r.auditor != nil {
+		return r.auditor.last(ctx)
+	}
 	err := r.round(ctx, demand{gained: r.read.IsZero()}, true)
 	if err != nil {
 		r.logger.Warn("last switchover check failed", "error", errclass.SafeError(err), errclass.HintAttr("the next relay of this outbox repeats it"))
@@ -224,11 +234,16 @@ func (r *resender) update(ctx context.Context, change func(*checkpoint.Record, t
 		change(&record, now)
 		return record.Encode()
 	}
-	err := r.archive.Update(ctx, r.name, apply)
+	err := errors.ErrUnsupported
+	if !r.volatile || r.auditor == nil || time.Since(r.tried) >= idleRead {
+		r.tried, err = began, r.archive.Update(ctx, r.name, apply)
+	}
 	volatile := errors.Is(err, errors.ErrUnsupported)
 	switch {
 	case volatile:
-		if !r.volatile {
+		if !r.volatile && r.auditor != nil { // a table of the user's own needs none of Postrider's
+			r.logger.Info("no checkpoint: only while this relay runs does it notice that the broker forgets events", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
+		} else if !r.volatile {
 			r.logger.Warn("no checkpoint: a switchover of the destination can lose events if this relay stops", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
 		}
 		apply(r.record.Encode(), cmp.Or(now, time.Now()))

@@ -1,0 +1,145 @@
+package adaptertest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+// Forgetful is a server of a test's own that can forget acknowledged events of the topic "orders".
+type Forgetful struct {
+	// Open returns a new broker for the server, and Elsewhere one for another server that is empty.
+	Open, Elsewhere func() relay.Broker
+	// Payloads returns those that the server has, in order.
+	Payloads func() []string
+	// Save makes all events so far outlive Crash, which restarts the server without the others.
+	Save, Crash func()
+	// Purge removes all events from the stream, and Delete removes the stream.
+	Purge, Delete func()
+	// AddForeign appends a message of another producer.
+	AddForeign func(payload string)
+}
+
+// forgetting is an outbox for which each delivery is a run of a new relay.
+type forgetting struct {
+	Forgetful
+	t       *testing.T
+	db      *memory.Store
+	written int
+}
+
+// deliver writes n events of one key, and drains the outbox.
+func (f *forgetting) deliver(b relay.Broker, n int) error {
+	for range n {
+		f.written++
+		f.db.Insert(storeapi.Row{Key: storeapi.Key{Topic: "orders", Key: "k"}, Payload: fmt.Append(nil, f.written)})
+	}
+	cfg := PatientConfig(relay.Route{})
+	cfg.Databases, cfg.Brokers = []relay.Database{{Name: "db", Store: f.db.Connect()}}, map[string]relay.Broker{"default": b}
+	r, err := relay.New(cfg)
+	testutil.Must(f.t, err)
+	_, err = r.Drain(f.t.Context())
+	return err
+}
+
+func (f *forgetting) mustDeliver(n int) {
+	f.t.Helper()
+	testutil.Must(f.t, f.deliver(f.Open(), n))
+}
+
+func (f *forgetting) want(payloads string) {
+	f.t.Helper()
+	if got := strings.Join(f.Payloads(), " "); got != payloads {
+		f.t.Errorf("the server has %q, want %q", got, payloads)
+	}
+}
+
+var forgetCases = map[string]func(f *forgetting){
+	"forgotten events are sent again before newer ones": func(f *forgetting) {
+		f.Save()
+		f.mustDeliver(3)
+		f.Crash()
+		f.mustDeliver(1)
+		f.want("1 2 3 4")
+		f.Crash()
+		f.mustDeliver(0)
+		f.want("1 2 3 4")
+	},
+	"another producer hides no loss": func(f *forgetting) {
+		f.mustDeliver(1)
+		f.Save()
+		f.mustDeliver(2)
+		f.Crash()
+		for range 3 {
+			f.AddForeign("x")
+		}
+		f.mustDeliver(1)
+		// The history is searched by whole seconds, so the event before the loss may come again.
+		if got := strings.Join(FirstArrivals(f.Payloads()), " "); got != "1 x 2 3 4" {
+			f.t.Errorf("the server has first got %q", got)
+		}
+	},
+	"a restart that loses nothing repeats nothing": func(f *forgetting) {
+		f.mustDeliver(2)
+		f.Save()
+		f.Crash()
+		f.AddForeign("x")
+		f.mustDeliver(1)
+		f.want("1 2 x 3")
+	},
+	"purging repeats nothing, also after a restart": func(f *forgetting) {
+		f.mustDeliver(2)
+		f.Purge()
+		f.mustDeliver(1)
+		f.want("3")
+		f.Purge()
+		f.Save()
+		f.Crash()
+		f.mustDeliver(1)
+		f.want("4")
+	},
+	"a deleted stream is a gap, and is not filled again": func(f *forgetting) {
+		f.mustDeliver(2)
+		f.Delete()
+		if err := f.deliver(f.Open(), 1); err == nil {
+			f.t.Error("the drain succeeds despite the gap")
+		}
+		f.want("3")
+		gaps, err := operate.Gaps(f.t.Context(), f.db.OperatorBackend())
+		if err != nil || len(gaps) != 1 || !strings.Contains(gaps[0].Hint(), "postrider replay --topic orders --since ") {
+			f.t.Errorf("gaps %+v, %v", gaps, err)
+		}
+	},
+	"a move to another server repeats nothing": func(f *forgetting) {
+		testutil.Must(f.t, f.deliver(f.Elsewhere(), 2))
+		f.mustDeliver(1)
+		f.want("3")
+	},
+}
+
+// Forgets checks that relays send again what a server has forgotten, and nothing else.
+func Forgets(t *testing.T, start func(t *testing.T) Forgetful) {
+	for name, run := range forgetCases {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			run(&forgetting{Forgetful: start(t), t: t, db: memory.New(memory.Config{})})
+		})
+	}
+}
+
+// FirstArrivals returns payloads without their repetitions.
+func FirstArrivals(payloads []string) []string {
+	seen := map[string]bool{}
+	return slices.DeleteFunc(slices.Clone(payloads), func(p string) bool {
+		repeated := seen[p]
+		seen[p] = true
+		return repeated
+	})
+}

@@ -1,0 +1,284 @@
+package resend
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/stored/checkpoint"
+	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+)
+
+// auditor makes the rounds of a resender whose broker is an [ability.Auditable]. Such a destination
+// does not drop repeated events, so only what it has forgotten is sent again, and by one relay.
+//
+//	record receipts ──► audit ──► hold the forgotten topics, open the gate ──► repeat (refill.go)
+//
+// The gate is open for one epoch of the broker. So after a restart or a failover, an audit precedes
+// the first event. Unlike for a SQL inbox, batches wait for no span, and a checkpoint or a server that
+// cannot be asked stops nothing.
+type auditor struct {
+	*resender
+	watch watch
+
+	sender checkpoint.Sender // this relay, as it is on record
+	hosts  string
+	epoch  string // in which the gate is open
+	// holding says that this relay sends no event of a forgotten topic, and has recorded those that it has sent.
+	holding bool
+	// inherits says that the record has not been read yet, and may be that of another database.
+	inherits bool
+	// repeated has the events that need not be sent again after a partial repetition in this epoch.
+	repeated map[uint64]struct{}
+}
+
+const (
+	// auditTime bounds an audit, and patience the wait of batches for the database.
+	auditTime = 2 * time.Second
+	patience  = 3 * time.Second
+	// sampled is how many periods of a log show that all are present. Several relays add to them in a round.
+	sampled = 3
+	// waitStep is the time between two rounds while another relay has to act.
+	waitStep = 250 * time.Millisecond
+)
+
+func newAuditor(r *resender) *auditor {
+	return &auditor{resender: r, watch: watch{failed: map[string]bool{}}, sender: checkpoint.Sender{ID: rand.Text()[:8]}, inherits: true}
+}
+
+// auditableOf returns the broker with a name if a route uses it and it can be audited, or nil.
+func auditableOf(routes []*routing.Route, name string) ability.Auditable {
+	for _, rt := range routes {
+		if b, ok := rt.Adapter.(ability.Auditable); ok && rt.Broker == name {
+			return b
+		}
+	}
+	return nil
+}
+
+// hashHosts hides the hosts, which every reader of the database could see otherwise.
+func hashHosts(hosts []string) string {
+	hashes := make([]string, len(hosts))
+	for i, host := range hosts {
+		hashes[i] = fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(host)))
+	}
+	return strings.Join(hashes, " ")
+}
+
+func (a *auditor) round(ctx context.Context, d demand, periodic bool) error {
+	a.behind = a.behind || d.gained || d.missed
+	routes := a.plans.Latest().Routes
+	broker := auditableOf(routes, a.name)
+	if broker == nil { // a reload has removed it
+		a.countGaps(0)
+		return nil
+	}
+	a.hosts = hashHosts(broker.Hosts())
+	// A standby's routes could omit events of a period, which would then count as repeated.
+	serves := d.used || a.balancer.InForce()
+	audited := a.epoch
+	early := time.AfterFunc(patience, func() { a.openGate(audited) })
+	a.save(ctx, serves && (a.behind || broker.Epoch() != a.epoch), periodic)
+	early.Stop()
+	if !serves {
+		return nil
+	}
+	if a.behind || periodic {
+		a.audit(ctx, broker, d)
+	}
+	a.behind = false
+	if a.watch.follow(&a.record, a.hosts, !a.sender.Until.IsZero()) {
+		a.holding = false
+	}
+	if len(a.record.Forgotten(a.hosts)) == 0 {
+		a.holding, a.repeated = false, nil
+		a.openGate(a.epoch)
+		return nil
+	}
+	a.refill(ctx, routes)
+	return nil
+}
+
+func (a *auditor) openGate(epoch string) {
+	a.gate.open(permit{site: epoch, until: time.Now().Add(math.MaxInt64), lowest: math.MinInt64})
+}
+
+// save records this relay's receipts. It leaves the database alone if nothing can have changed.
+func (a *auditor) save(ctx context.Context, reread, periodic bool) {
+	periods := a.watch.receipts.take()
+	announced, open := !a.sender.Until.IsZero(), a.gaps > 0 || len(a.record.Forgotten(a.hosts)) > 0
+	if len(periods) == 0 && !reread && !open && !(announced && periodic) {
+		return
+	}
+	// A relay stays a sender until its last outcomes are surely in the history.
+	sends := len(periods) > 0 || announced && (!periodic || open && !a.holding)
+	sender := a.sender
+	if len(periods) > 0 {
+		sender.Lowest = slices.MinFunc(periods, func(a, b checkpoint.Period) int { return cmp.Compare(a.Lowest, b.Lowest) }).Lowest
+	}
+	err := a.change(ctx, func(record *checkpoint.Record, now time.Time) {
+		record.AddPeriods(a.onRecord(periods, now), now)
+		sender.Since, sender.Until, sender.Holding = now, time.Time{}, a.holding
+		if sends {
+			sender.Until = now.Add(a.spanLength())
+		}
+		record.SetSender(sender)
+	})
+	a.sender = sender
+	if err != nil {
+		a.watch.receipts.add(periods...)
+	}
+}
+
+// onRecord returns periods with times by the database's clock.
+func (a *auditor) onRecord(periods []checkpoint.Period, now time.Time) []checkpoint.Period {
+	periods = slices.Clone(periods)
+	for i := range periods {
+		p := &periods[i]
+		p.From, p.Until = now.Add(-time.Since(p.From)).Truncate(time.Millisecond), now.Add(-time.Since(p.Until)).Truncate(time.Millisecond)
+		p.Hosts = a.hosts
+	}
+	return periods
+}
+
+// change updates the record, and logs the gaps that this makes. After an error, only the copy in memory has changed.
+func (a *auditor) change(ctx context.Context, change func(*checkpoint.Record, time.Time)) error {
+	var before []checkpoint.Gap
+	database := *a.database.Load()
+	apply := func(record *checkpoint.Record, now time.Time) {
+		for i := range record.Periods {
+			if p := &record.Periods[i]; a.inherits && record.Database != database {
+				p.Inherited, p.Forgotten, p.Refused, record.Senders = true, false, false, nil
+			}
+		}
+		record.Database, before = database, slices.Clone(record.Lost)
+		change(record, now)
+	}
+	err := a.update(ctx, apply)
+	if err != nil {
+		now := time.Now()
+		if !a.read.IsZero() {
+			now = a.now.Add(time.Since(a.read))
+		}
+		apply(&a.record, now)
+		return err
+	}
+	a.inherits = false
+	for _, gap := range a.record.Lost {
+		if !slices.ContainsFunc(before, func(g checkpoint.Gap) bool { return g.From.Equal(gap.From) }) {
+			a.logger.Error("the broker may lack events that it has acknowledged", "since", gap.From, "until", gap.Until, "cause", gap.Cause, errclass.HintAttr(gapHint))
+		}
+	}
+	return nil
+}
+
+// audit asks for the newest periods, and for all if those show any change.
+func (a *auditor) audit(ctx context.Context, broker ability.Auditable, d demand) {
+	periods := newest(a.record.Periods, a.hosts, sampled)
+	if len(periods) == 0 && !a.behind {
+		return
+	}
+	changed := func(v ability.Verdict) bool { return v.Fate != ability.Present && v.Fate != ability.Unanswered }
+	verdicts := a.ask(ctx, broker, periods)
+	news := slices.ContainsFunc(verdicts, changed) || slices.ContainsFunc(periods, func(p checkpoint.Period) bool { return p.Inherited })
+	if news {
+		periods = newest(a.record.Periods, a.hosts, math.MaxInt)
+		verdicts = a.ask(ctx, broker, periods)
+		spareEarlier(periods, verdicts)
+	}
+	if slices.ContainsFunc(verdicts, func(v ability.Verdict) bool { return v.Fate == ability.Unverifiable }) {
+		a.logger.Warn("cannot check whether the broker has kept its events through a restart or a failover",
+			errclass.HintAttr("give the relay's user the permissions that the broker's page in the manual lists"))
+	}
+	now := a.now.Add(time.Since(a.read))
+	dead := func(s checkpoint.Sender) bool {
+		return s.ID != a.sender.ID && (s.Until.Before(now) || d.crashed && s.Doubtful && !s.Repeating)
+	}
+	if !news && !slices.ContainsFunc(a.record.Senders, dead) {
+		return
+	}
+	_ = a.change(ctx, func(record *checkpoint.Record, now time.Time) { // the next audit finds the same
+		for i, p := range periods {
+			record.Judge(p, verdicts[i])
+		}
+		record.SetSender(a.sender)
+		if !slices.ContainsFunc(verdicts, func(v ability.Verdict) bool { return v.Fate == ability.Unanswered }) {
+			record.RemoveSenders(a.hosts, dead)
+		}
+		record.Expire(a.hosts, now)
+	})
+}
+
+// ask audits periods in one epoch, which becomes that of the gate.
+func (a *auditor) ask(ctx context.Context, broker ability.Auditable, periods []checkpoint.Period) (verdicts []ability.Verdict) {
+	ctx, cancel := context.WithTimeout(ctx, auditTime)
+	defer cancel()
+	for range 2 { // the first audit may connect
+		if epoch := broker.Epoch(); epoch != a.epoch {
+			a.gate.shut()
+			a.epoch, a.repeated, a.restsTo = epoch, nil, time.Time{}
+		}
+		verdicts = broker.Audit(ctx, receiptsOf(periods))
+		if broker.Epoch() == a.epoch || ctx.Err() != nil {
+			break
+		}
+	}
+	return verdicts
+}
+
+// spareEarlier corrects the verdicts on entries that precede one which has survived. No crash has
+// taken those, so somebody has trimmed or deleted their streams. The periods are sorted from new to old.
+func spareEarlier(periods []checkpoint.Period, verdicts []ability.Verdict) {
+	survivors := map[logOfTopic]uint64{}
+	for i, p := range periods {
+		switch log := (logOfTopic{server: p.Server, log: p.Log}); {
+		case verdicts[i].Fate == ability.Survived:
+			survivors[log] = max(survivors[log], p.Seq)
+		case p.Seq >= survivors[log]:
+		case verdicts[i].Fate == ability.Vanished:
+			verdicts[i].Fate = ability.Survived
+		case verdicts[i].Fate == ability.Forgotten && p.Transient:
+			verdicts[i].Fate = ability.Discarded
+		case verdicts[i].Fate == ability.Forgotten:
+			verdicts[i].Fate = ability.Vanished
+		}
+	}
+}
+
+// last records the receipts of the relay's last batches. A Drain also sends again what the broker has
+// forgotten, and returns an error if the broker is known to lack events.
+func (a *auditor) last(ctx context.Context) error {
+	for d := (demand{gained: a.inherits}); a.Loop.IsDrain(); d = (demand{}) {
+		_ = a.round(ctx, d, true)
+		forgotten := a.record.Forgotten(a.hosts)
+		waits := a.pauses.known() && slices.ContainsFunc(forgotten, func(p checkpoint.Period) bool { return !p.Refused })
+		if !waits || a.record.MayRepeat(a.sender.ID, a.now) || !backoff.Sleep(ctx, waitStep) {
+			break
+		}
+	}
+	if periods := a.watch.receipts.take(); len(periods) > 0 || !a.sender.Until.IsZero() {
+		_ = a.change(ctx, func(record *checkpoint.Record, now time.Time) { // the entry of a sender expires
+			record.AddPeriods(a.onRecord(periods, now), now)
+			record.SetSender(checkpoint.Sender{ID: a.sender.ID})
+		})
+	}
+	if gaps := a.record.Gaps(); len(gaps) > 0 {
+		return errclass.Hint(fmt.Errorf("broker %q may lack events that it has acknowledged: %s", a.name, gaps[0].Cause), gapHint)
+	}
+	if len(a.record.Forgotten(a.hosts)) > 0 {
+		return fmt.Errorf("broker %q: %w", a.name, errNotRefilled)
+	}
+	return nil
+}
+
+var errNotRefilled = errclass.Hint(errors.New("it has forgotten events, which are not sent again yet"), "run the relay again")

@@ -1,0 +1,211 @@
+package resend
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/stored/checkpoint"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+)
+
+// receipts collects the periods that are not on record yet, with times by this process's clock. It is
+// safe for concurrent use.
+type receipts struct {
+	mu      sync.Mutex
+	periods map[logOfTopic]checkpoint.Period
+}
+
+type logOfTopic struct{ server, log, topic string }
+
+func logOf(p checkpoint.Period) logOfTopic { return logOfTopic{p.Server, p.Log, p.Topic} }
+
+// manyTopics is the number of periods from which further topics share one.
+const manyTopics = 64
+
+func (c *receipts) add(periods ...checkpoint.Period) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.periods == nil {
+		c.periods = map[logOfTopic]checkpoint.Period{}
+	}
+	for _, p := range periods {
+		if _, known := c.periods[logOf(p)]; !known && len(c.periods) >= manyTopics {
+			p.Topic = ""
+		}
+		if old, known := c.periods[logOf(p)]; known {
+			p = p.Merge(old)
+		}
+		c.periods[logOf(p)] = p
+	}
+}
+
+// take returns the periods, and forgets them.
+func (c *receipts) take() []checkpoint.Period {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	defer clear(c.periods)
+	return slices.Collect(maps.Values(c.periods))
+}
+
+func (c *receipts) of(topic string) (found []checkpoint.Period) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.periods {
+		if p.Topic == topic {
+			found = append(found, p)
+		}
+	}
+	return found
+}
+
+// collect returns the context for a batch that begins now.
+func (c *receipts) collect(ctx context.Context, rt *routing.Route, topic string, lowest int64) context.Context {
+	began := time.Now()
+	return ability.WithReceipts(ctx, func(r ability.Receipt) {
+		r.Transient = !rt.Address.Static()
+		c.add(checkpoint.Period{Receipt: r, Topic: topic, From: began, Until: time.Now(), Lowest: lowest})
+	})
+}
+
+// periodTopic returns the name under which periods have a topic.
+func periodTopic(t *routing.Topic) string {
+	if t.Branch == "" {
+		return t.Written
+	}
+	return naming.CopyTopic(t.Written, t.Branch)
+}
+
+// watch is what the batches for an [ability.Auditable] share with its auditor. It is safe for concurrent use.
+type watch struct {
+	receipts receipts
+
+	mu        sync.Mutex
+	announced bool                // the record has this relay as a sender
+	newest    []checkpoint.Period // of each log on record
+	held      map[string]error    // by the topic as it was written, or "" for all
+	failed    map[string]bool     // the topics whose last batch has failed
+}
+
+// recheckTime bounds the audit that precedes a batch after a failure.
+const recheckTime = time.Second
+
+// publish sends a batch through the gate, and keeps its receipts.
+func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broker, t *routing.Topic, events []driver.Event, lowest int64) []error {
+	permit, err := a.gate.await(ctx, nil, lowest)
+	if err != nil {
+		return errclass.SameResult(err, len(events))
+	}
+	topic := periodTopic(t)
+	doubted, err := a.watch.admit(t.Written, topic)
+	if broker, ok := rt.Adapter.(ability.Auditable); ok && err == nil && anyForgotten(ctx, broker, doubted) {
+		a.gate.miss(permit)
+		err = errclass.ErrNotSent
+	}
+	if errors.Is(err, errclass.ErrNotSent) {
+		backoff.Sleep(ctx, drainPause)
+	}
+	if err != nil {
+		return errclass.SameResult(err, len(events))
+	}
+	errs := a.gate.send(a.watch.receipts.collect(ctx, rt, topic, lowest), permit, b, events)
+	if announced := a.watch.note(topic, errs); !announced && slices.Contains(errs, nil) {
+		a.gate.nudge()
+	}
+	return errs
+}
+
+// anyForgotten finds a loss that has not changed the epoch, as when another node of a cluster restarts.
+func anyForgotten(ctx context.Context, broker ability.Auditable, periods []checkpoint.Period) bool {
+	if len(periods) == 0 {
+		return false
+	}
+	deadline, _ := ctx.Deadline() // a batch always has one
+	ctx, cancel := context.WithTimeout(ctx, min(recheckTime, time.Until(deadline)/4))
+	defer cancel()
+	return slices.ContainsFunc(broker.Audit(ctx, receiptsOf(periods)), func(v ability.Verdict) bool { return v.Fate == ability.Forgotten })
+}
+
+func receiptsOf(periods []checkpoint.Period) []ability.Receipt {
+	all := make([]ability.Receipt, len(periods))
+	for i, p := range periods {
+		all[i] = p.Receipt
+	}
+	return all
+}
+
+// admit says why a topic must wait. If its last batch has failed, it returns the periods to audit first.
+func (w *watch) admit(written, topic string) (doubted []checkpoint.Period, _ error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, name := range []string{written, ""} {
+		if err := w.held[name]; err != nil {
+			return nil, err
+		}
+	}
+	if !w.failed[topic] {
+		return nil, nil
+	}
+	doubted = w.receipts.of(topic)
+	for _, p := range w.newest {
+		if p.Topic == topic {
+			doubted = append(doubted, p)
+		}
+	}
+	return doubted, nil
+}
+
+// note takes the results of a batch, and reports whether the record has this relay as a sender.
+func (w *watch) note(topic string, errs []error) (announced bool) {
+	outage := slices.ContainsFunc(errs, func(err error) bool {
+		return err != nil && !errclass.Refused(err) && !errors.Is(err, errclass.ErrHeld)
+	})
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if outage {
+		w.failed[topic] = true
+	} else {
+		delete(w.failed, topic)
+	}
+	return w.announced
+}
+
+// follow takes over what a record says. It reports whether a topic is held that was not.
+func (w *watch) follow(record *checkpoint.Record, hosts string, announced bool) (holdsMore bool) {
+	held := map[string]error{}
+	for _, p := range record.Forgotten(hosts) {
+		written, _ := naming.CutBranch(p.Topic)
+		if p.Refused {
+			held[written] = errclass.Unavailable(errclass.Hint(errors.New("earlier events must be sent again first: "+record.Refusal), gapHint))
+		} else if held[written] == nil {
+			held[written] = errclass.ErrNotSent
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for topic := range held {
+		holdsMore = holdsMore || w.held[topic] == nil
+	}
+	w.announced, w.newest, w.held = announced, newest(record.Periods, hosts, 1), held
+	return holdsMore
+}
+
+// newest returns the last n periods of each topic in each log, unless they are known to be forgotten.
+func newest(periods []checkpoint.Period, hosts string, n int) (found []checkpoint.Period) {
+	counts := map[logOfTopic]int{}
+	for _, p := range slices.Backward(periods) {
+		if !p.Forgotten && p.At(hosts) && counts[logOf(p)] < n {
+			counts[logOf(p)]++
+			found = append(found, p)
+		}
+	}
+	return found
+}

@@ -1,0 +1,308 @@
+package scenariotest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+// logServer appends each event that it gets, and can forget the last ones in a restart.
+type logServer struct {
+	mu      sync.Mutex
+	run     int
+	entries []logEntry
+	seq     uint64
+	down    string // a topic
+}
+
+type logEntry struct {
+	seq                 uint64
+	topic, key, payload string
+}
+
+func (s *logServer) with(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	f()
+}
+
+func (s *logServer) restart(keep int) {
+	s.with(func() { s.run, s.entries = s.run+1, s.entries[:keep] })
+}
+
+func (s *logServer) count() (n int) {
+	s.with(func() { n = len(s.entries) })
+	return n
+}
+
+// logClient is one relay's broker.
+type logClient struct {
+	*logServer
+	dead atomic.Bool
+}
+
+func (*logClient) Hosts() []string                  { return []string{"log"} }
+func (*logClient) Close(context.Context) error      { return nil }
+func (*logClient) Destination(e relay.Event) string { return e.Topic }
+
+func (c *logClient) Epoch() (epoch string) {
+	c.with(func() { epoch = strconv.Itoa(c.run) })
+	return epoch
+}
+
+func (c *logClient) Publish(ctx context.Context, events []relay.Event) []error {
+	time.Sleep(time.Millisecond)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	run := strconv.Itoa(c.run)
+	switch site := relay.SiteOf(ctx); {
+	case c.dead.Load() || c.down == events[0].Topic:
+		return slices.Repeat([]error{relay.Unavailable(errors.New("no stream"))}, len(events))
+	case site != "" && site != run:
+		return slices.Repeat([]error{relay.Unavailable(relay.ErrOtherSite)}, len(events))
+	}
+	for _, e := range events {
+		c.seq++
+		c.entries = append(c.entries, logEntry{c.seq, e.Topic, e.Key, string(e.Payload)})
+	}
+	ability.ReceiptTaker(ctx)(ability.Receipt{Server: run, Seq: c.seq})
+	return make([]error, len(events))
+}
+
+func (c *logClient) Audit(_ context.Context, receipts []ability.Receipt) []ability.Verdict {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	verdicts, run := make([]ability.Verdict, len(receipts)), strconv.Itoa(c.run)
+	for i, r := range receipts {
+		kept, gone := ability.Present, ability.Vanished
+		if r.Server != run {
+			kept, gone = ability.Survived, ability.Forgotten
+		}
+		verdicts[i] = ability.Verdict{Fate: gone, Server: run}
+		if slices.ContainsFunc(c.entries, func(e logEntry) bool { return e.seq == r.Seq }) {
+			verdicts[i].Fate = kept
+		}
+	}
+	return verdicts
+}
+
+type logWorld struct {
+	*world
+	server  logServer
+	written map[string]int // by topic
+}
+
+func newLogWorld(t *testing.T, cfg memory.Config) *logWorld {
+	w := newWorld(t, memory.ServerConfig{})
+	w.db = memory.New(cfg)
+	return &logWorld{world: w, written: map[string]int{}}
+}
+
+func (w *logWorld) run() (crash func()) {
+	client, store := &logClient{logServer: &w.server}, w.db.Connect()
+	stop := w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store, c.Brokers["default"] = store, client }))
+	return func() {
+		client.dead.Store(true)
+		_ = store.Close()
+		stop()
+	}
+}
+
+// write adds ten events of different keys, n times, with a pause after each time.
+func (w *logWorld) write(topic string, n int, pause time.Duration) {
+	for range n {
+		for _, k := range keys(10) {
+			w.db.Insert(storeapi.Row{Key: storeapi.Key{Topic: topic, Key: k}, Payload: fmt.Append(nil, w.written[topic])})
+		}
+		w.written[topic]++
+		time.Sleep(pause)
+	}
+}
+
+// want checks that the server has a topic's events from a number on, in order. It returns how many it has twice.
+func (w *logWorld) want(topic string, first int) (repeated int) {
+	w.t.Helper()
+	w.server.mu.Lock()
+	defer w.server.mu.Unlock()
+	next := map[string]int{}
+	for _, e := range w.server.entries {
+		n, _ := strconv.Atoi(e.payload)
+		switch want := first + next[e.key]; {
+		case e.topic != topic || n < first:
+		case n < want:
+			repeated++
+		case n == want:
+			next[e.key]++
+		default:
+			w.t.Fatalf("key %s has number %d before %d", e.key, n, want)
+		}
+	}
+	for _, k := range keys(10) {
+		if got := first + next[k]; got != w.written[topic] {
+			w.t.Fatalf("key %s of %s has %d events, want %d", k, topic, got, w.written[topic])
+		}
+	}
+	return repeated
+}
+
+func (w *logWorld) gaps() []operate.Gap {
+	gaps, err := operate.Gaps(w.t.Context(), w.db.OperatorBackend())
+	testutil.Must(w.t, err)
+	return gaps
+}
+
+func TestAuditor_OneOfThreeRelaysRepeatsWhatWasForgotten(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{})
+		for range 3 {
+			w.run()
+		}
+		for _, keep := range []func() int{w.server.count, func() int { return 0 }, w.server.count, func() int { return 0 }} {
+			w.write("orders", 60, 300*time.Millisecond)
+			w.server.restart(keep())
+		}
+		w.write("orders", 60, 300*time.Millisecond)
+		if repeated := w.want("orders", 0); repeated > 0 || len(w.gaps()) > 0 {
+			t.Errorf("%d events twice, gaps %+v", repeated, w.gaps())
+		}
+	})
+}
+
+func TestAuditor_RepeatsLittleOfWhatHasSurvived(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{})
+		w.run()
+		w.write("orders", 400, 3*time.Second)
+		w.server.restart(w.server.count() - 10*40)
+		time.Sleep(time.Minute)
+		if repeated := w.want("orders", 0); repeated > 10*20 {
+			t.Errorf("%d events twice, for 400 that were forgotten", repeated)
+		}
+	})
+}
+
+func TestAuditor_WhatIsOlderThanAnHourIsAGap(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, began := newLogWorld(t, memory.Config{}), time.Now()
+		w.run()
+		w.write("orders", 2, 45*time.Minute)
+		w.server.restart(0)
+		w.write("orders", 1, time.Minute)
+		if w.want("orders", 1); w.server.count() != 20 {
+			t.Errorf("%d entries, want only those of the last hour", w.server.count())
+		}
+		if g := w.gaps(); len(g) != 1 || g[0].From.After(began.Add(time.Second)) || g[0].Until.Sub(began) > time.Minute || !strings.Contains(g[0].Hint(), "postrider replay --topic orders") {
+			t.Errorf("gaps %+v", g)
+		}
+	})
+}
+
+func TestAuditor_WhatTheHistoryLacksIsAGap(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{Retention: time.Minute})
+		w.run()
+		w.write("orders", 1, 10*time.Minute)
+		w.server.restart(0)
+		w.write("orders", 1, time.Minute)
+		if w.want("orders", 1); len(w.gaps()) != 1 || !strings.Contains(w.gaps()[0].Cause, "retention") {
+			t.Errorf("gaps %+v", w.gaps())
+		}
+	})
+}
+
+// The relay dies with receipts that are not on record, and the server forgets only their events.
+func TestAuditor_CoversARelayThatCrashesWithTheServer(t *testing.T) {
+	t.Parallel()
+	for _, pause := range []time.Duration{0, time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newLogWorld(t, memory.Config{})
+			crash := w.run()
+			w.write("orders", 3, time.Second)
+			crash()
+			w.server.restart(10)
+			time.Sleep(pause)
+			w.run()
+			w.write("orders", 1, time.Minute)
+			w.want("orders", 0)
+		})
+	}
+}
+
+func TestAuditor_ATopicThatCannotBeRepeatedHoldsNoOther(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{})
+		w.run()
+		w.run()
+		for _, restart := range []bool{true, false} {
+			w.write("orders", 2, time.Second)
+			w.write("mails", 2, time.Second)
+			if restart {
+				w.server.with(func() { w.server.down = "mails" })
+				w.server.restart(0)
+			}
+		}
+		time.Sleep(time.Minute)
+		if w.want("orders", 0) > 0 || len(w.gaps()) != 1 || !w.gaps()[0].Retried || w.gaps()[0].Topic != "mails" {
+			t.Fatalf("%d entries, gaps %+v", w.server.count(), w.gaps())
+		}
+		w.server.with(func() { w.server.down = "" })
+		w.drained(5 * time.Minute)
+		if w.want("mails", 0) > 0 || len(w.gaps()) > 0 {
+			t.Errorf("%d entries, gaps %+v", w.server.count(), w.gaps())
+		}
+	})
+}
+
+func TestAuditor_ACopyOfTheDatabaseRepeatsNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{})
+		crash := w.run()
+		w.write("orders", 2, time.Second)
+		crash()
+		testutil.Must(t, w.db.Archive().Update(t.Context(), "default", func(text string, _ time.Time) string {
+			return strings.Replace(text, `"database":"`, `"database":"the original of `, 1)
+		}))
+		w.server.restart(0)
+		w.run()
+		w.write("orders", 1, time.Minute)
+		if w.want("orders", 2); w.server.count() != 10 || len(w.gaps()) != 1 {
+			t.Errorf("%d entries, gaps %+v", w.server.count(), w.gaps())
+		}
+	})
+}
+
+func TestAuditor_ACheckpointThatCannotBeWrittenStopsNothing(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{Hook: func(ctx context.Context, method string, _ bool) error {
+			if method == "Update" {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}})
+		w.run()
+		w.write("orders", 1, 5*time.Second)
+		w.want("orders", 0)
+	})
+}
