@@ -113,7 +113,7 @@ var metrics = []metric{
 		func(d relay.DatabaseStatus) float64 { return float64(len(d.SchemaTroubles)) }),
 	number("outbox_old_server_events", "Undelivered events on the server that was left in a switchover, when they were last counted.",
 		func(d relay.DatabaseStatus) float64 { return float64(d.OldServerEvents) }),
-	number("outbox_inbox_gaps", "Periods whose events a SQL inbox may lack after a switchover, until they are sent again or acknowledged.",
+	number("outbox_inbox_gaps", "Periods whose events a SQL inbox or a broker may lack after a switchover or a crash, until they are sent again or acknowledged.",
 		func(d relay.DatabaseStatus) float64 { return float64(d.InboxGaps) }),
 	{
 		name: "outbox_capture_problems", kind: gauge, labels: []string{"problem"},

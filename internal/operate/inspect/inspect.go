@@ -78,7 +78,7 @@ type Status struct {
 	SchemaTroubles []driver.SchemaTrouble `json:"schema_troubles,omitempty"`
 	// StalledOperations wait for somebody to continue or abort them.
 	StalledOperations []StalledOperation `json:"stalled_operations,omitempty"`
-	// Gaps are the periods whose events a SQL inbox may lack after a switchover.
+	// Gaps are the periods whose events a SQL inbox or a broker may lack although it has accepted them.
 	Gaps []operate.Gap `json:"gaps,omitempty"`
 	// Rewinding lists the partitions of a consumer's source whose rewind is unfinished. RewindUnchecked
 	// is why that could not be read.

@@ -112,7 +112,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "After a switchover, a SQL inbox may lack events of {{ $labels.database }}."
+          summary: "A SQL inbox or a broker may lack delivered events of {{ $labels.database }}."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxinboxgap
 
       # Rows that no trigger copies are not in the outbox, so no other gauge counts them.
