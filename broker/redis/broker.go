@@ -52,7 +52,7 @@ func New(cfg Config) (*Broker, error) {
 		return nil, err
 	}
 	b := &Broker{cfg: cfg}
-	b.guard = dropguard.New(cfg.AcceptDrops, b.checkName, b.checkEviction)
+	b.guard = dropguard.New(cfg.AcceptDrops, b.router.checkName, b.checkEviction)
 	return b, nil
 }
 

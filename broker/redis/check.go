@@ -160,15 +160,15 @@ func eviction(addr string, info map[string]string) (_ relay.Finding, evicts bool
 }
 
 // checkName returns the server that gets an event, as far as that is known.
-func (b *Broker) checkName(e *relay.Event) string {
-	if b.router.clustered() {
-		return cmp.Or(b.router.owner(e.Destination), b.router.home())
+func (r *router) checkName(e *relay.Event) string {
+	if r.clustered() {
+		return cmp.Or(r.owner(e.Destination), r.home())
 	}
-	return b.router.home()
+	return r.home()
 }
 
 func (b *Broker) checkEviction(ctx context.Context, e *relay.Event) (rule dropguard.Rule, err error) {
-	addr := b.checkName(e)
+	addr := b.router.checkName(e)
 	if addr == "" {
 		return nil, errors.New("no server is known")
 	}

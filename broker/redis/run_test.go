@@ -121,7 +121,7 @@ func TestRun_KeepsToTheArgumentsThatHostedServersTake(t *testing.T) {
 				return
 			case command == "EVAL":
 				scripts.Add(1)
-				fmt.Fprint(conn, ":1\r\n")
+				fmt.Fprint(conn, "*2\r\n:1\r\n$3\r\n1-0\r\n")
 			case command == "HELLO":
 				fmt.Fprint(conn, "-ERR unknown command\r\n")
 			default:

@@ -11,7 +11,7 @@ import (
 )
 
 // InboxParameters lists the parameters of a SQL inbox's URL that the broker itself reads.
-const InboxParameters = "apply connect_timeout consumer inbox max_conns record_only schema"
+const InboxParameters = "accept_drops apply connect_timeout consumer inbox max_conns record_only schema"
 
 // serverSchemes are the brokers whose URLs name servers.
 const serverSchemes = "nats tls kafka amqp amqps amqp10 amqp10s redis rediss mqtt mqtts"

@@ -19,6 +19,7 @@ func (r *RedisServer) Replica(t testing.TB) *RedisServer {
 	t.Helper()
 	host, port, _ := net.SplitHostPort(r.addr)
 	cfg := r.cfg
+	cfg.ca = r.ca
 	cfg.Extra += fmt.Sprintf("\nreplicaof %s %s", host, port)
 	if cfg.Password != "" {
 		cfg.Extra += "\nmasterauth " + cfg.Password
