@@ -167,6 +167,8 @@ func (b *Broker) Audit(ctx context.Context, receipts []ability.Receipt) []abilit
 				verdicts[i].Fate = ability.Vanished
 			case denied(lookup) && restarted:
 				verdicts[i].Fate = ability.Unverifiable
+			case lookup != nil && server == "" && !apiIsClosed(lookup):
+				verdicts[i].Fate = ability.Offline
 			}
 		}
 	})
@@ -182,7 +184,7 @@ func fateOf(ctx context.Context, stream jetstream.Stream, r ability.Receipt, ser
 	info := stream.CachedInfo()
 	clustered := server == "" || info.Cluster != nil && info.Cluster.Name != ""
 	if clustered && info.Cluster != nil && info.Cluster.Leader == "" {
-		return ability.Unanswered
+		return ability.Offline
 	}
 	recreated := info.Created.After(r.Acked)
 	if !info.TimeStamp.IsZero() { // ages can be compared where clocks differ

@@ -3,15 +3,19 @@ package nats_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/nats"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
 )
 
 // A crash puts an earlier copy of the server's files back, as a power failure does.
@@ -49,4 +53,30 @@ func TestAudit(t *testing.T) {
 			},
 		}
 	})
+}
+
+// The relay's own connection stays up, so only the stream's state shows the loss.
+func TestAudit_AnotherNodeOfAClusterRestarts(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	cluster, db := testenv.StartNATSCluster(t), memory.New(memory.Config{})
+	js := connect(t, cluster.URL())
+	makeStream(t, js, jetstream.StreamConfig{Name: "orders", Subjects: []string{"orders"}, Storage: jetstream.MemoryStorage})
+	holder := cluster.StreamLeader(t, "orders")
+	other := cluster.Nodes[(slices.Index(cluster.Nodes, holder)+1)%len(cluster.Nodes)]
+	running := adaptertest.RunRelay(t, db, newBroker(t, nats.Config{URL: other.URL()}), relay.Config{Routes: []relay.Route{{}}})
+	write := func(payload string) {
+		db.Insert(storeapi.Row{Key: storeapi.Key{Topic: "orders", Key: "k"}, Payload: []byte(payload)})
+	}
+	delivered := func() bool { return len(db.Pending()) == 0 }
+	write("1")
+	adaptertest.WaitFor(t, "the first event", delivered)
+	holder.Kill()
+	write("2")
+	adaptertest.WaitFor(t, "a failure", func() bool { return len(running.Status(t.Context()).Databases[0].Destinations) > 0 })
+	holder.Start()
+	adaptertest.WaitFor(t, "the second event", delivered)
+	if got := read(t, connect(t, other.URL()), "orders"); len(got) != 2 || string(got[0].Data()) != "1" {
+		t.Errorf("%d messages, want both events in order", len(got))
+	}
 }

@@ -48,6 +48,8 @@ type Fate int
 const (
 	// Unanswered says that the server cannot be asked now.
 	Unanswered Fate = iota
+	// Offline says that the server answers, but the entry's log does not. It can come back in the same epoch.
+	Offline
 	// Present says that nothing suggests a loss.
 	Present
 	// Survived says that the entry is present after a restart or a failover.
@@ -61,6 +63,9 @@ const (
 	// Discarded says that the entry is gone, and that the user expects so.
 	Discarded
 )
+
+// Known reports whether the audit has found out anything.
+func (v Verdict) Known() bool { return v.Fate != Unanswered && v.Fate != Offline }
 
 type receiptsKey struct{}
 

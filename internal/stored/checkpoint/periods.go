@@ -121,7 +121,7 @@ func (r *Record) Judge(period Period, v ability.Verdict) {
 		}
 	}
 	switch v.Fate {
-	case ability.Unanswered:
+	case ability.Unanswered, ability.Offline:
 		return
 	case ability.Present:
 		p.Inherited = false

@@ -53,7 +53,7 @@ const (
 )
 
 func newAuditor(r *resender) *auditor {
-	return &auditor{resender: r, watch: watch{failed: map[string]bool{}}, sender: checkpoint.Sender{ID: rand.Text()[:8]}, inherits: true}
+	return &auditor{resender: r, watch: watch{failed: map[string]time.Time{}}, sender: checkpoint.Sender{ID: rand.Text()[:8]}, inherits: true}
 }
 
 // auditableOf returns the broker with a name if a route uses it and it can be audited, or nil.
@@ -188,7 +188,7 @@ func (a *auditor) audit(ctx context.Context, broker ability.Auditable, d demand)
 	if len(periods) == 0 && !a.behind {
 		return
 	}
-	changed := func(v ability.Verdict) bool { return v.Fate != ability.Present && v.Fate != ability.Unanswered }
+	changed := func(v ability.Verdict) bool { return v.Known() && v.Fate != ability.Present }
 	verdicts := a.ask(ctx, broker, periods)
 	news := slices.ContainsFunc(verdicts, changed) || slices.ContainsFunc(periods, func(p checkpoint.Period) bool { return p.Inherited })
 	if news {
@@ -212,7 +212,7 @@ func (a *auditor) audit(ctx context.Context, broker ability.Auditable, d demand)
 			record.Judge(p, verdicts[i])
 		}
 		record.SetSender(a.sender)
-		if !slices.ContainsFunc(verdicts, func(v ability.Verdict) bool { return v.Fate == ability.Unanswered }) {
+		if !slices.ContainsFunc(verdicts, func(v ability.Verdict) bool { return !v.Known() }) {
 			record.RemoveSenders(a.hosts, dead)
 		}
 		record.Expire(a.hosts, now)

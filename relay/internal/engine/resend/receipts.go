@@ -89,14 +89,20 @@ type watch struct {
 	receipts receipts
 
 	mu        sync.Mutex
-	announced bool                // the record has this relay as a sender
-	newest    []checkpoint.Period // of each log on record
-	held      map[string]error    // by the topic as it was written, or "" for all
-	failed    map[string]bool     // the topics whose last batch has failed
+	announced bool                 // the record has this relay as a sender
+	newest    []checkpoint.Period  // of each log on record
+	held      map[string]error     // by the topic as it was written, or "" for all
+	failed    map[string]time.Time // when a topic's last batch has failed, if it has
 }
 
-// recheckTime bounds the audit that precedes a batch after a failure.
-const recheckTime = time.Second
+const (
+	// recheckTime bounds the audit that precedes a batch after a failure.
+	recheckTime = time.Second
+	// A topic whose log is offline gets one batch in each offlineWait, because only the audits may be failing.
+	offlineWait = 15 * time.Second
+)
+
+var errOffline = errclass.Unavailable(errclass.Hint(errors.New("the topic's stream does not answer"), "start the servers that hold it"))
 
 // publish sends a batch through the gate, and keeps its receipts.
 func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broker, t *routing.Topic, events []driver.Event, lowest int64) []error {
@@ -105,10 +111,15 @@ func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broke
 		return errclass.SameResult(err, len(events))
 	}
 	topic := periodTopic(t)
-	doubted, err := a.watch.admit(t.Written, topic)
-	if broker, ok := rt.Adapter.(ability.Auditable); ok && err == nil && anyForgotten(ctx, broker, doubted) {
-		a.gate.miss(permit)
-		err = errclass.ErrNotSent
+	doubted, failed, err := a.watch.admit(t.Written, topic)
+	if broker, ok := rt.Adapter.(ability.Auditable); ok && len(doubted) > 0 {
+		switch fates := recheck(ctx, broker, doubted); {
+		case fates[ability.Forgotten]:
+			a.gate.miss(permit)
+			err = errclass.ErrNotSent
+		case fates[ability.Offline] && time.Since(failed) < offlineWait:
+			err = errOffline
+		}
 	}
 	if errors.Is(err, errclass.ErrNotSent) {
 		backoff.Sleep(ctx, drainPause)
@@ -123,15 +134,16 @@ func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broke
 	return errs
 }
 
-// anyForgotten finds a loss that has not changed the epoch, as when another node of a cluster restarts.
-func anyForgotten(ctx context.Context, broker ability.Auditable, periods []checkpoint.Period) bool {
-	if len(periods) == 0 {
-		return false
-	}
+// recheck finds a loss that has not changed the epoch, as when another node of a cluster restarts.
+func recheck(ctx context.Context, broker ability.Auditable, periods []checkpoint.Period) map[ability.Fate]bool {
 	deadline, _ := ctx.Deadline() // a batch always has one
 	ctx, cancel := context.WithTimeout(ctx, min(recheckTime, time.Until(deadline)/4))
 	defer cancel()
-	return slices.ContainsFunc(broker.Audit(ctx, receiptsOf(periods)), func(v ability.Verdict) bool { return v.Fate == ability.Forgotten })
+	fates := map[ability.Fate]bool{}
+	for _, v := range broker.Audit(ctx, receiptsOf(periods)) {
+		fates[v.Fate] = true
+	}
+	return fates
 }
 
 func receiptsOf(periods []checkpoint.Period) []ability.Receipt {
@@ -143,16 +155,17 @@ func receiptsOf(periods []checkpoint.Period) []ability.Receipt {
 }
 
 // admit says why a topic must wait. If its last batch has failed, it returns the periods to audit first.
-func (w *watch) admit(written, topic string) (doubted []checkpoint.Period, _ error) {
+func (w *watch) admit(written, topic string) (doubted []checkpoint.Period, failed time.Time, _ error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, name := range []string{written, ""} {
 		if err := w.held[name]; err != nil {
-			return nil, err
+			return nil, failed, err
 		}
 	}
-	if !w.failed[topic] {
-		return nil, nil
+	failed = w.failed[topic]
+	if failed.IsZero() {
+		return nil, failed, nil
 	}
 	doubted = w.receipts.of(topic)
 	for _, p := range w.newest {
@@ -160,7 +173,7 @@ func (w *watch) admit(written, topic string) (doubted []checkpoint.Period, _ err
 			doubted = append(doubted, p)
 		}
 	}
-	return doubted, nil
+	return doubted, failed, nil
 }
 
 // note takes the results of a batch, and reports whether the record has this relay as a sender.
@@ -171,7 +184,7 @@ func (w *watch) note(topic string, errs []error) (announced bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if outage {
-		w.failed[topic] = true
+		w.failed[topic] = time.Now()
 	} else {
 		delete(w.failed, topic)
 	}
