@@ -47,7 +47,7 @@ type Private struct {
 	// key, or data that it has encoded, so their words and all that looks like a token are masked too.
 	Foreign bool
 
-	// advice says that the text is a hint. Its words are the author's own, and may form a command.
+	// advice says that the text is a broker's hint. Its words are fixed, and may form a command.
 	advice bool
 }
 

@@ -70,7 +70,6 @@ func keptPart(text string) string { return text[:min(len(text), 4*errclass.MaxEr
 func Conceal(err error, e *driver.Event) string {
 	p := Private{Payload: e.Payload, Headers: []map[string]string{e.Headers}, Key: e.Key, KeyAlias: naming.HashKey(e.Key), Topic: e.Headers[HeaderTopic]}
 	text, _ := p.Redact(errclass.CleanText(err.Error(), 4*errclass.MaxErrorBytes))
-	p.advice = true
 	hint, _ := p.Redact(errclass.CleanText(errclass.HintOf(err), 4*errclass.MaxErrorBytes))
 	return errclass.CauseOf(errclass.Hint(errors.New(text), hint))
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestRedactor_RedactsTheHint(t *testing.T) {
@@ -16,5 +17,13 @@ func TestRedactor_RedactsTheHint(t *testing.T) {
 	err := Redactor{}.Failure(errclass.Rejected(errclass.Hint(cause, "allow anna to use s3cret")), row, nil, nil)
 	if want := "refused (hint: allow " + naming.HashKey("anna") + " to use ***)"; errclass.CauseOf(err) != want || !errclass.IsRejected(err) || !errors.Is(err, cause) {
 		t.Errorf("got %s of class %s, want %s", errclass.CauseOf(err), errclass.ClassOf(err), want)
+	}
+}
+
+func TestConceal_MasksAValueInAHandlersHint(t *testing.T) {
+	t.Parallel()
+	err := errclass.Hint(errors.New("declined"), "call Li")
+	if got, want := Conceal(err, &driver.Event{Payload: []byte(`{"who":"Li"}`)}), "declined (hint: call ***)"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
