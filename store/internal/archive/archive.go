@@ -124,6 +124,8 @@ type entry struct {
 
 const (
 	pageRows = 2000
+	// listRows bounds the entries in memory. Half of it is far more than a settlement has.
+	listRows = 100_000
 	// loadRows and loadBytes bound the contents that are in memory at once.
 	loadRows, loadBytes = 50, 4 << 20
 	// queryTimeout ends a query on a connection that has gone silent. A page of an application's
@@ -131,11 +133,62 @@ const (
 	queryTimeout = 5 * time.Minute
 )
 
+// run reads the events that were not dropped. An hour can have millions, so it lists them in parts.
 func (r *recall) run(ctx context.Context, f operate.Filter, each func(storeapi.Row) error) error {
-	entries, err := r.list(ctx, f)
-	if err != nil {
+	var entries, ready []entry
+	for cursor, more := "", true; more; more = cursor != "" {
+		page, cancel := context.WithTimeout(ctx, queryTimeout)
+		events, next, err := r.outbox.Events(page, operate.Delivered, f, cursor, pageRows)
+		if cancel(); err != nil {
+			return err
+		}
+		for _, e := range events {
+			if key := (storeapi.Key{Topic: r.prefix + e.StoredTopic(), Key: e.Key}); e.State != operate.Dropped && r.query.Topic(key.Topic) {
+				entries = append(entries, entry{e.Ref, key, e.Identity, e.Type, e.Place, e.Created})
+			}
+		}
+		if len(entries) >= listRows {
+			ready, entries = olderHalf(entries)
+			if err := r.pass(ctx, ready, each); err != nil {
+				return err
+			}
+		}
+		cursor = next
+	}
+	if err := r.pass(ctx, entries, each); err != nil {
 		return err
 	}
+	return r.checkRemovals(ctx)
+}
+
+// compare gives the order in which a replay would queue events. That of the history is not the order of
+// a key, because the rows of one settlement get their times in any order.
+func compare(a, b entry) int {
+	return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.ref.ID.Hi, b.ref.ID.Hi), cmp.Compare(a.ref.ID.Lo, b.ref.ID.Lo))
+}
+
+// olderHalf splits off the first half of a list, with the later entries that precede one of them in their key.
+func olderHalf(entries []entry) (older, rest []entry) {
+	older = slices.Clone(entries[:len(entries)/2])
+	last := map[storeapi.Key]entry{}
+	for _, e := range older {
+		if known, ok := last[e.key]; !ok || compare(e, known) > 0 {
+			last[e.key] = e
+		}
+	}
+	for _, e := range entries[len(entries)/2:] {
+		if known, ok := last[e.key]; ok && compare(e, known) < 0 {
+			older = append(older, e)
+		} else {
+			rest = append(rest, e)
+		}
+	}
+	return older, rest
+}
+
+// pass loads the contents of entries, and passes them on in the order of each key.
+func (r *recall) pass(ctx context.Context, entries []entry, each func(storeapi.Row) error) error {
+	slices.SortStableFunc(entries, compare)
 	for len(entries) > 0 {
 		refs := nextRefs(entries)
 		contents, err := r.load(ctx, refs)
@@ -151,30 +204,7 @@ func (r *recall) run(ctx context.Context, f operate.Filter, each func(storeapi.R
 		}
 		entries = entries[len(refs):]
 	}
-	return r.checkRemovals(ctx)
-}
-
-// list returns the events that were not dropped, in the order in which a replay would queue them.
-// That of the history is not the order of a key, because the rows of one settlement get their times
-// in any order.
-func (r *recall) list(ctx context.Context, f operate.Filter) (entries []entry, _ error) {
-	for cursor, more := "", true; more; more = cursor != "" {
-		page, cancel := context.WithTimeout(ctx, queryTimeout)
-		events, next, err := r.outbox.Events(page, operate.Delivered, f, cursor, pageRows)
-		if cancel(); err != nil {
-			return nil, err
-		}
-		for _, e := range events {
-			if key := (storeapi.Key{Topic: r.prefix + e.StoredTopic(), Key: e.Key}); e.State != operate.Dropped && r.query.Topic(key.Topic) {
-				entries = append(entries, entry{e.Ref, key, e.Identity, e.Type, e.Place, e.Created})
-			}
-		}
-		cursor = next
-	}
-	slices.SortStableFunc(entries, func(a, b entry) int {
-		return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.ref.ID.Hi, b.ref.ID.Hi), cmp.Compare(a.ref.ID.Lo, b.ref.ID.Lo))
-	})
-	return entries, nil
+	return nil
 }
 
 // nextRefs returns the references of the first entries that may be loaded together.

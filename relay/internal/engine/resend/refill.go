@@ -151,6 +151,9 @@ type batch struct {
 // A repetition keeps at most so many events, and bytes of payloads, in memory.
 const batchRows, batchBytes = 1000, 4 << 20
 
+// mostRemembered bounds the events that a second try leaves out because the first has sent them.
+const mostRemembered = 1 << 20
+
 // repeat keeps the claim while it reads the history.
 func (b *batches) repeat(ctx context.Context, routes []*routing.Route) error {
 	a := b.auditor
@@ -292,7 +295,9 @@ func (b *batches) send(ctx context.Context, next *batch, lastTry bool) error {
 		switch row := &next.rows[i]; {
 		case err == nil:
 			b.sent++
-			a.repeated[hashOf(row)] = struct{}{}
+			if len(a.repeated) < mostRemembered {
+				a.repeated[hashOf(row)] = struct{}{}
+			}
 		case errors.Is(err, driver.ErrOtherSite):
 			return err
 		case errors.Is(err, errclass.ErrHeld) || !errclass.Refused(err) && !lastTry:

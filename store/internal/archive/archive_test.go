@@ -1,0 +1,22 @@
+package archive
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/postrider/postrider/internal/storeapi"
+)
+
+func TestOlderHalf_LeavesNoEarlierEventOfAKeyBehind(t *testing.T) {
+	of := func(key string, place int64) entry { return entry{key: storeapi.Key{Key: key}, place: place} }
+	older, rest := olderHalf([]entry{of("a", 1), of("a", 4), of("b", 2), of("a", 3), of("b", 5), of("c", 0)})
+	places := func(entries []entry) (all []int64) {
+		for _, e := range entries {
+			all = append(all, e.place)
+		}
+		return all
+	}
+	if got := fmt.Sprint(places(older), places(rest)); got != "[1 4 2 3] [5 0]" {
+		t.Errorf("split into %s", got)
+	}
+}
