@@ -15,6 +15,14 @@ func (e Event) flags() string {
 	return option("id", e.ID) + option("schema", e.Schema) + option("branch", e.Branch)
 }
 
+// Why returns the command that explains an event.
+func Why(e Event) string {
+	if strings.HasPrefix(e.ID, "-") { // it would be read as a flag
+		return "postrider why" + option("branch", e.Branch) + " -- " + escape.Shell(e.ID)
+	}
+	return "postrider why " + escape.Shell(e.ID) + option("branch", e.Branch)
+}
+
 // option returns a flag with a leading space, or nothing for an empty value.
 func option(name, value string) string {
 	if value == "" {

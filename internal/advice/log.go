@@ -6,6 +6,7 @@ import (
 )
 
 // Logger returns a logger that passes its hints and errors through complete, such as [Scope.Steps].
+// It withholds a command that a log cannot show as it is.
 func Logger(log *slog.Logger, complete func(string) string) *slog.Logger {
 	return slog.New(completing{log.Handler(), complete})
 }
@@ -19,7 +20,7 @@ func (h completing) Handle(ctx context.Context, r slog.Record) error {
 	completed := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
 	for a := range r.Attrs {
 		if a.Key == "hint" || a.Key == "error" || a.Key == "cause" {
-			if text := h.complete(a.Value.String()); text != a.Value.String() {
+			if text := forLog(h.complete(a.Value.String())); text != a.Value.String() {
 				a = slog.String(a.Key, text)
 			}
 		}

@@ -18,11 +18,10 @@ type Scope struct {
 }
 
 var (
-	quotedCommand = regexp.MustCompile(`"postrider (?:'[^']*'|\\'|[^"'])*"`)
+	quotedCommand = regexp.MustCompile(`"postrider (?:'[^'\n]*'|\\'|[^"'\n])*"`)
 	shellWord     = regexp.MustCompile(`(?:'[^']*'|\\'|\S)+`)
-	schemaFlag    = regexp.MustCompile(` --schema (` + shellWord.String() + `)`)
 	// onEvents matches the commands of this package, and those that come before them.
-	onEvents = regexp.MustCompile(`^"postrider (retry|skip|cancel|retire|dead discard|capture install) --`)
+	onEvents = regexp.MustCompile(`^"postrider (retry|skip|cancel|replay|retire|dead retry|dead discard|capture install) --`)
 	// withoutSecret matches a file, and a URL that has neither a password nor an option that could be one.
 	withoutSecret = regexp.MustCompile(`^(@[\w./-]+|sqlite:[\w./-]+|[a-z+]+://([\w.-]+@)?[\w.-]+(:\d+)?/[\w.-]*(\?sslmode=[a-z-]+)?)$`)
 )
@@ -38,8 +37,10 @@ func DatabaseArgument(given string) string {
 	return URLPlaceholder
 }
 
-// Command appends the flags that a command does not have yet.
-func (s Scope) Command(command string) string {
+// Command adds the flags that a command does not have yet. Its purpose may stand before it.
+func (s Scope) Command(line string) string {
+	start := max(strings.Index(line, "postrider "), 0)
+	purpose, command := line[:start], line[start:]
 	if command == "postrider relay" && s.Consumer != "" {
 		command = "postrider consume --name " + escape.Shell(s.Consumer)
 	}
@@ -49,14 +50,14 @@ func (s Scope) Command(command string) string {
 	if command == "postrider relay" { // a relay serves the whole configuration
 		s.Only = ""
 	}
-	if found := schemaFlag.FindStringSubmatch(command); found != nil && s.Only != "" { // --schema is for a single database
-		database, _, _ := strings.Cut(s.Only, "/")
-		command = strings.Replace(command, found[0], option("only", database+"/")+found[1], 1)
+	words := shellWord.FindAllString(command, -1)
+	database, schema, _ := strings.Cut(s.Only, "/")
+	if i := slices.Index(words, "--schema"); i >= 0 && i+1 < len(words) && s.Only != "" { // --schema is for a single database
+		words[i], words[i+1] = "--only", escape.Shell(database+"/")+words[i+1]
 	}
-	if database, schema, _ := strings.Cut(s.Only, "/"); schema != "" && namesSchema(command, schema) {
+	if schema != "" && namesSchema(words, schema) {
 		s.Only = database // the commands refuse a schema that is named twice
 	}
-	words, parts := shellWord.FindAllString(command, -1), []string{command}
 	for _, flag := range []struct{ name, value string }{
 		{"--config", s.Config},
 		{"--database", s.Database},
@@ -66,17 +67,22 @@ func (s Scope) Command(command string) string {
 		{"--only", s.Only},
 		{"--consumer", s.Consumer},
 	} {
-		if flag.value != "" && !slices.Contains(words, flag.name) {
-			parts = append(parts, flag.name, escape.Shell(flag.value))
+		if flag.value == "" || slices.Contains(words, flag.name) {
+			continue
 		}
+		end := slices.Index(words, "--")
+		if end < 0 {
+			end = len(words)
+		}
+		words = slices.Insert(words, end, flag.name, escape.Shell(flag.value))
 	}
-	return strings.Join(parts, " ")
+	return purpose + strings.Join(words, " ")
 }
 
 // namesSchema reports whether a command has its topic as a relay of a pattern names it, SCHEMA/TOPIC.
-func namesSchema(command, schema string) bool {
-	_, topic, _ := strings.Cut(command, " --topic ")
-	return strings.HasPrefix(strings.TrimPrefix(topic, "'"), url.PathEscape(schema)+"/")
+func namesSchema(words []string, schema string) bool {
+	i := slices.Index(words, "--topic")
+	return i >= 0 && i+1 < len(words) && strings.HasPrefix(strings.TrimLeft(words[i+1], "$'"), url.PathEscape(schema)+"/")
 }
 
 // Hint applies [Scope.Command] to each command that a hint has in double quotes.

@@ -54,12 +54,26 @@ func JSON(text string) string {
 	return out.String()
 }
 
-var plainWord = regexp.MustCompile(`^[\w./:-]+$`)
+var plainWord = regexp.MustCompile(`^[\w./:][\w./:-]*$`)
 
-// Shell quotes a name for a POSIX shell, for commands that are printed to be pasted.
+// Shell quotes a name for a POSIX shell, for commands that are printed to be pasted. The result has
+// only printable characters, so that nothing has a reason to change it on its way to the screen.
 func Shell(name string) string {
-	if plainWord.MatchString(name) {
+	switch {
+	case plainWord.MatchString(name):
 		return name
+	case strings.ContainsRune(name, 0): // a shell would cut the name there, whereas commands refuse an empty one
+		return "''"
+	case utf8.ValidString(name) && !strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }):
+		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
 	}
-	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+	var out strings.Builder
+	for _, b := range []byte(name) {
+		if b < ' ' || b > '~' || b == '\'' || b == '\\' {
+			fmt.Fprintf(&out, `\%03o`, b)
+		} else {
+			out.WriteByte(b)
+		}
+	}
+	return "$'" + out.String() + "'"
 }

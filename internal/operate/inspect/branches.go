@@ -203,7 +203,7 @@ func BranchFlag(branch string) string {
 	return " --branch " + escape.Shell(branch)
 }
 
-// selector names an event or one of its copies, as the value of --id or as an argument.
+// selector names an event or one of its copies, as the value of --id.
 func selector(e Event) string { return escape.Shell(e.EventID) + BranchFlag(e.Branch) }
 
 func storedTopic(e Event) string { return operate.StoredTopic(e.Topic, e.Branch) }

@@ -46,13 +46,13 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 	case "dropped":
 		return []Reason{{
 			Code: "dropped", Text: "dropped by its route " + ago(e.EndedSeconds) + ", and not sent",
-			Hint: fmt.Sprintf(`to send it after all, change the route, then "postrider replay %s"`, selector(e)),
+			Hint: fmt.Sprintf(`to send it after all, change the route, then "postrider replay --id %s"`, selector(e)),
 		}}, nil
 	case "dead":
 		return []Reason{{
 			Code: "dead", Text: fmt.Sprintf("a dead letter since %s after %s: %s: %s",
 				duration.Text(e.EndedSeconds), english.Plural(e.Attempts, "attempt", ""), e.CauseClass, e.Cause),
-			Hint: fmt.Sprintf(`fix the cause, then "postrider dead retry %s"`, selector(e)),
+			Hint: fmt.Sprintf(`fix the cause, then "postrider dead retry --id %s"`, selector(e)),
 		}}, nil
 	case "scheduled":
 		return []Reason{{Code: "scheduled", Text: "scheduled by its writer: due in " + duration.Text(e.DueInSeconds), Hint: cancelHint(e)}}, nil

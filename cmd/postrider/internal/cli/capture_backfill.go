@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/capture"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
@@ -159,7 +160,11 @@ func backfillCaveats(f capture.Filled) (lines []string) {
 
 // dismissal names the tables, because the command would otherwise dismiss the gaps of all others too.
 func dismissal(tables ...string) string {
-	return `"postrider capture backfill --dismiss ` + strings.Join(tables, " ") + `"`
+	words := []string{"postrider capture backfill --dismiss"}
+	for _, table := range tables {
+		words = append(words, escape.Shell(table))
+	}
+	return `"` + strings.Join(words, " ") + `"`
 }
 
 func (c *captureBackfillCommand) dismissGaps(ctx context.Context, b *capture.Backfill) error {

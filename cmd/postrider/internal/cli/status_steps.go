@@ -81,7 +81,10 @@ func (a adviser) printConcern(ctx context.Context, indent string, c inspect.Conc
 		}
 		cause = cmp.Or(cause, example.Cause)
 		for _, step := range a.nextSteps(c, example) {
-			steps = append(steps, t.scope.Command(step))
+			step = t.scope.Command(step)
+			if _, command, _ := strings.Cut(step, "postrider "); advice.Shows(command, a.term.secrets.Keeps) {
+				steps = append(steps, step)
+			}
 		}
 	}
 	if more := len(targets) - screenSchemas; more > 0 {
@@ -99,10 +102,12 @@ func (a adviser) printConcern(ctx context.Context, indent string, c inspect.Conc
 		hints = append(hints, t.scope.Hint(c.Hint))
 	}
 	if c.Hint != "" {
-		steps = append(slices.Compact(hints), steps...)
+		for _, hint := range slices.Compact(hints) {
+			say("  ", hint)
+		}
 	}
 	for _, step := range steps {
-		say("  ", step)
+		fmt.Fprintln(a.term.stdout, "  "+step)
 	}
 }
 
@@ -239,7 +244,7 @@ func (a adviser) nextSteps(c inspect.Concern, example operate.Event) (steps []st
 		return append(steps, destinationSteps(c)...)
 	}
 	if example.Identity != "" {
-		steps = append(steps, "to see why: postrider why "+escape.Shell(example.Identity)+inspect.BranchFlag(example.Branch))
+		steps = append(steps, "to see why: "+advice.Why(advice.Event{ID: example.Identity, Branch: example.Branch}))
 	}
 	if c.State != "" {
 		steps = append(steps, "to list the events: postrider events --state "+cmp.Or(c.Held, c.State)+topic+inspect.BranchFlag(c.Branch))

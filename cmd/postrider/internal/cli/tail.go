@@ -144,9 +144,10 @@ func (c *tailCommand) tailLine(ctx context.Context, session operatorSession, e o
 	if !c.asJSON {
 		return c.term.secrets.Scrub(line.Text()), nil
 	}
-	for _, text := range []*string{&line.Topic, &line.Key, &line.Type, &line.Cause} {
-		*text = c.term.secrets.Scrub(*text)
+	for _, text := range []*string{&line.Topic, &line.Key, &line.Type} {
+		*text = c.term.secrets.ScrubName(*text)
 	}
+	line.Cause = c.term.secrets.Scrub(line.Cause)
 	if line.Content != nil && len(line.Headers) > 0 {
 		line.Headers = []byte(c.term.secrets.Scrub(string(line.Headers)))
 	}

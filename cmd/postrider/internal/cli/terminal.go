@@ -77,8 +77,12 @@ func (t *terminal) printRows(rows [][]any) {
 	for _, row := range rows {
 		cells := make([]string, len(row))
 		for i, value := range row {
+			scrub := t.secrets.Scrub
+			if i < len(rows[0]) && rows[0][i] == "TOPIC" || row[0] == "topic" {
+				scrub = t.secrets.ScrubName
+			}
 			if at, ok := value.(time.Time); !ok {
-				cells[i] = t.secrets.Scrub(oneLine(fmt.Sprint(value)))
+				cells[i] = scrub(oneLine(fmt.Sprint(value)))
 			} else if !at.IsZero() {
 				cells[i] = at.Format(time.RFC3339)
 			}

@@ -3,6 +3,8 @@ package config
 import (
 	"strings"
 	"testing"
+
+	"github.com/postrider/postrider/internal/advice"
 )
 
 func TestRedactURL(t *testing.T) {
@@ -61,6 +63,29 @@ func TestScrub_TakesNoAllowedNetworkForASecret(t *testing.T) {
 	s.AddURL("https://receiver/in?allow_private=10.1.0.0/16&code=canary")
 	if got := s.Scrub("allow its network: allow_private=10.1.0.0/16, canary"); got != "allow its network: allow_private=10.1.0.0/16, ***" {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestScrub_HidesAPasswordOnlyWhereItIsACredential(t *testing.T) {
+	t.Parallel()
+	var s Scrubber
+	s.AddURL("postgres://app:orders@db/shop")
+	s.Add("1234")
+	for in, want := range map[string]string{
+		`topic "orders": bad password orders`:                   `topic "orders": bad password ***`,
+		`msg=held topic=orders.eu error="topic orders"`:         `msg=held topic=orders.eu error="topic ***"`,
+		`{"topic":"orders","cause":"orders"}`:                   `{"topic":"orders","cause":"***"}`,
+		`hint="run \"postrider cancel --topic orders\" orders"`: `hint="run \"postrider cancel --topic orders\" ***"`,
+		`topic "postgres://app:orders@db"`:                      `topic "postgres://app:***@db"`,
+		`\"postrider retry --config 'x://app:orders@db'\"`:      `\"` + advice.Withheld + `\"`,
+	} {
+		if got := s.Scrub(in); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	const names = "  \"topic\": \"orders\",\n  \"orders.eu\": 12345,\n"
+	if got := s.ScrubValues(names + `  "error": "orders"`); got != names+`  "error": "***"` {
+		t.Errorf("got %s", got)
 	}
 }
 

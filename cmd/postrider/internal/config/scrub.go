@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"github.com/postrider/postrider/internal/advice"
 )
 
 // Scrubber removes known secrets from texts that others made: errors of drivers
@@ -121,27 +123,53 @@ func (s *Scrubber) addSpellings(secret string) {
 	slices.SortFunc(s.secrets, func(a, b string) int { return len(b) - len(a) })
 }
 
-// names are the names of members in YAML and in indented JSON, each of which
-// begins its line.
-var names = regexp.MustCompile(`(?m)^ *(?:- )*(?:"[a-z_]+": |[a-z_]+:(?: |$))`)
+const jsonText = `"(?:[^"\\]|\\.)*"`
 
-// ScrubValues is Scrub for YAML or indented JSON that this program made: the
-// names of members stay, or a password that is one of them would break the
-// document.
-func (s *Scrubber) ScrubValues(text string) string {
+var (
+	// members matches what begins a line of YAML or of indented JSON and is no foreign text: the name
+	// of a member, with its value if that is a number or a name too.
+	members = regexp.MustCompile(`(?m)^ *(?:- )*("(?:topic|branch|schema|destination|name|key|type|event_id|id)": ` + jsonText + `|` +
+		jsonText + `: (?:-?\d[\d.]*)?|(?:topic|branch): .*|[a-z_]+:(?: |$))`)
+	// topics matches a topic or a branch in a sentence, and in a line of either format of the log.
+	topics = regexp.MustCompile(`(?:^|[\s("])(?:topic=|branch=|[Tt]opic(?:":|\b)|[Bb]ranch(?:":|\b))( \\?"[^"\n]*"|\\?"[^"\n]*"|\b[\w.-]+)`)
+)
+
+// ScrubValues is Scrub for YAML or indented JSON that this program made. Names and numbers stay, or a
+// password that is one of them would break the document.
+func (s *Scrubber) ScrubValues(text string) string { return s.besideNames(text, members, s.Scrub) }
+
+// Scrub returns text with every known secret masked, except in the names of topics and branches, and
+// in commands. A password such as "orders" is no credential there, and *** would select every topic.
+func (s *Scrubber) Scrub(text string) string {
+	return advice.Around(text, func(prose string) string { return s.besideNames(prose, topics, s.maskAll) }, s.Keeps)
+}
+
+// ScrubName is Scrub for a name.
+func (s *Scrubber) ScrubName(name string) string {
+	if !strings.ContainsAny(name, "@=") && !strings.Contains(name, "://") {
+		return name
+	}
+	return s.maskAll(name) // it may be a connection string in the wrong place
+}
+
+// Keeps reports whether a name can be shown as it is.
+func (s *Scrubber) Keeps(name string) bool { return s.ScrubName(name) == name }
+
+// besideNames treats what the group at the end of names matches as a name, and passes the rest through scrub.
+func (s *Scrubber) besideNames(text string, names *regexp.Regexp, scrub func(string) string) string {
 	var out strings.Builder
 	from := 0
-	for _, name := range names.FindAllStringIndex(text, -1) {
-		out.WriteString(s.Scrub(text[from:name[0]]))
-		out.WriteString(text[name[0]:name[1]])
-		from = name[1]
+	for _, match := range names.FindAllStringSubmatchIndex(text, -1) {
+		start := match[2]
+		out.WriteString(scrub(text[from:start]))
+		out.WriteString(s.ScrubName(text[start:match[1]]))
+		from = match[1]
 	}
-	out.WriteString(s.Scrub(text[from:]))
+	out.WriteString(scrub(text[from:]))
 	return out.String()
 }
 
-// Scrub returns text with every known secret masked.
-func (s *Scrubber) Scrub(text string) string {
+func (s *Scrubber) maskAll(text string) string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for _, secret := range s.secrets {
