@@ -184,6 +184,9 @@ func (s *Server) pause(ctx context.Context, o operatorSession, t operate.Target,
 	evidence, err := operate.Confirmation{Outbox: o.Outbox, Hub: o.inspect.Hub, Lease: o.inspect.Lease}.Await(ctx, resolved.Last())
 	holds, _ := o.CountHeld(ctx, t) // the pause stands without its count
 	warnings := append(evidence.Warnings(), s.cfg.Scrub(resolved.Warning))
+	if !changed {
+		warnings = append(warnings, "it was paused already, so the first name and reason stand and yours were not recorded")
+	}
 	if !resolved.Proven {
 		warnings = append(warnings, s.nameCheck(o, evidence.Confirmed).Warning(ctx, resolved.Last()))
 	}

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/escape"
 	"github.com/postrider/postrider/internal/operate"
@@ -33,6 +34,8 @@ func (s *Server) routes() map[string]answerFunc {
 		"GET /api/held":       s.searching(views.held),
 		"GET /api/causes":     s.searching(causes),
 		"GET /api/events":     s.searching(views.events),
+		"GET /api/story":      s.searching(views.story),
+		"GET /api/schemas":    s.schemas,
 		"GET /api/event":      s.searching(views.event),
 		"GET /api/neighbours": s.searching(views.neighbours),
 		"GET /api/content":    s.searching(views.content),
@@ -162,13 +165,20 @@ func failureOf(err error) failure {
 	f := failure{http.StatusServiceUnavailable, errclass.CleanText(err.Error(), 2000), cmp.Or(relay.HintOf(err), "try again; Doctor examines the database")}
 	switch _, refused := errors.AsType[operate.Refusal](err); {
 	case refused:
-		f.status = http.StatusBadRequest
+		f.status, f.Text, f.Hint = http.StatusBadRequest, withoutFlags(f.Text), withoutFlags(f.Hint)
 	case errors.Is(err, operate.ErrOverlap):
 		f.status = http.StatusConflict
 	case errors.Is(err, context.DeadlineExceeded):
 		f.status, f.Hint = http.StatusGatewayTimeout, "the database is slow or the search is too wide; narrow it with since and until, because the history is indexed only by time"
 	}
 	return f
+}
+
+var flagName = regexp.MustCompile(`(^|[ (])--([a-z])`)
+
+// withoutFlags calls the flags in a refusal by the names of the page's fields.
+func withoutFlags(text string) string {
+	return advice.Around(text, func(prose string) string { return flagName.ReplaceAllString(prose, "$1$2") }, func(string) bool { return true })
 }
 
 // session says what the page may offer. It asks no database.

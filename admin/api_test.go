@@ -126,7 +126,7 @@ func TestAPI_ListsAreBoundedAndIDsAreStrings(t *testing.T) {
 	w := newWorld(t, "postgres")
 	w.serve(admin.Config{})
 	w.buryMany(1001)
-	w.get("causes").has("causes.*.events causes.*.various more", "1000 true true")
+	w.get("causes").has("causes.0.events other_events more", "1 970 true")
 	first := w.get("events?state=dead").has("events.0.id", "9007199254740993")
 	w.exec("DELETE FROM outbox_dead WHERE id < 9007199254741000")
 	w.get("events?state=dead&cursor="+first.at("next")).has("events.0.id", "9007199254741043")

@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"path"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -72,6 +74,7 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
+	c.BasePath = strings.TrimSuffix(path.Clean("/"+c.BasePath), "/") // a ServeMux panics at any other form
 	if c.StallAfter == 0 {
 		c.StallAfter = time.Minute
 	}

@@ -21,6 +21,7 @@ type eventViews struct{ cfg *Config }
 const (
 	shownHeads  = 10
 	groupedDead = 1000
+	shownCauses = 30
 )
 
 func (v eventViews) held(ctx context.Context, r request) (any, error) {
@@ -30,7 +31,11 @@ func (v eventViews) held(ctx context.Context, r request) (any, error) {
 
 func causes(ctx context.Context, r request) (any, error) {
 	groups, more, err := r.outbox.Causes(ctx, groupedDead)
-	return object{"causes": list(groups), "more": more}, err
+	shown, others := groups[:min(len(groups), shownCauses)], 0
+	for _, c := range groups[len(shown):] {
+		others += c.Events
+	}
+	return object{"causes": list(shown), "other_events": others, "more": more}, err
 }
 
 func (v eventViews) events(ctx context.Context, r request) (any, error) {
@@ -53,20 +58,21 @@ func (v eventViews) events(ctx context.Context, r request) (any, error) {
 // filter reads a selection from the query, which may also have the other parameters.
 // One that is misspelled or empty is refused, since it would select everything.
 func (r request) filter(ctx context.Context, others ...string) (f operate.Filter, err error) {
-	known := append(others, "database", "schema", "id", "topic", "branch", "key", "type", "destination", "cause", "since", "until") //nolint:gocritic // others is ours
+	known := append(others, "database", "schema", "id", "topic", "branch", "key", "type", "destination", "cause", "class", "whole_cause", "literal", "since", "until") //nolint:gocritic // others is ours
 	for name, values := range r.Values {
 		if !slices.Contains(known, name) || values[0] == "" || len(values) > 1 && name != "id" {
-			return f, operate.Refuse("select by id, topic, branch, key, type, destination, cause, since and until", "a parameter is unknown, empty, or given twice")
+			return f, operate.Refuse("select by id, topic, branch, key, type, destination, cause, class, whole_cause, since and until", "a parameter is unknown, empty, or given twice")
 		}
 	}
 	f = operate.Filter{Topic: r.Get("topic"), Branch: r.Get("branch"), Key: r.Get("key"), Type: r.Get("type"), Cause: r.Get("cause")}
-	f.Destination = r.Get("destination")
+	f.Destination, f.Class, f.WholeCause, f.Literal = r.Get("destination"), r.Get("class"), r.Get("whole_cause"), r.Has("literal")
+	f.ByDue = r.Get("state") == string(operate.Scheduled) // the time that the list shows
 	now, err := r.outbox.Now(ctx)
 	if err == nil && r.Has("since") {
-		f.Since, err = operate.ParseTime(r.Get("since"), now)
+		f.Since, err = f.ParseTime(r.Get("since"), now)
 	}
 	if err == nil && r.Has("until") {
-		f.Until, err = operate.ParseTime(r.Get("until"), now)
+		f.Until, err = f.ParseTime(r.Get("until"), now)
 	}
 	if err == nil {
 		err = r.outbox.Select(ctx, &f, r.Values["id"])
@@ -103,7 +109,7 @@ func (v eventViews) event(ctx context.Context, r request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	reasons, err := r.outbox.inspect.Why(ctx, inspect.EventOf(e, now), nil)
+	reasons, err := r.outbox.why(ctx, inspect.EventOf(e, now))
 	if err != nil {
 		return nil, err
 	}
@@ -111,9 +117,43 @@ func (v eventViews) event(ctx context.Context, r request) (any, error) {
 	content, _ := r.outbox.Content(ctx, e)
 	answer := object{"event": v.cfg.hideKeys(e)[0], "reasons": reasons, "trace_id": traceID(content)}
 	if e.Branch != "" {
-		answer["branches"], err = branchStates(ctx, r.outbox.inspect, e)
+		answer["branches"], err = branchStates(ctx, r.outbox, e)
 	}
 	return answer, err
+}
+
+// why explains an event, with commands that select its outbox.
+func (o operatorSession) why(ctx context.Context, e inspect.Event) ([]inspect.Reason, error) {
+	reasons, err := o.inspect.Why(ctx, e, nil)
+	for i := range reasons {
+		reasons[i].Hint = o.scope.Hint(reasons[i].Hint)
+	}
+	return reasons, err
+}
+
+// story answers with a key's events in all states, and with what the first waiting ones wait for.
+func (v eventViews) story(ctx context.Context, r request) (any, error) {
+	f, err := r.filter(ctx)
+	if err != nil {
+		return nil, err
+	}
+	story, err := operate.ReadStory(ctx, r.outbox.Reader, f)
+	if err != nil {
+		return nil, err
+	}
+	now, err := r.outbox.Now(ctx)
+	if err != nil {
+		return nil, err
+	}
+	heads := []object{}
+	for _, head := range story.Heads[:min(len(story.Heads), shownHeads)] {
+		reasons, err := r.outbox.why(ctx, inspect.EventOf(head.Event, now))
+		if err != nil {
+			return nil, err
+		}
+		heads = append(heads, object{"event": v.cfg.hideKeys(head.Event)[0], "reasons": reasons, "behind": head.Behind})
+	}
+	return object{"events": v.cfg.hideKeys(story.Events...), "counts": story.Counts, "heads": heads}, nil
 }
 
 // branchState is what has become of an event in one branch. It has no row if the branch has no copy.
@@ -126,19 +166,19 @@ type branchState struct {
 }
 
 // branchStates explains each copy of an event, in the order of the branches' names.
-func branchStates(ctx context.Context, o inspect.Outbox, e operate.Event) (all []branchState, _ error) {
-	copies, err := o.Find(ctx, e.Identity)
+func branchStates(ctx context.Context, o operatorSession, e operate.Event) (all []branchState, _ error) {
+	copies, err := o.inspect.Find(ctx, e.Identity)
 	if err != nil {
 		return nil, err
 	}
 	for _, c := range copies {
-		reasons, err := o.Why(ctx, c, nil)
+		reasons, err := o.why(ctx, c)
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, branchState{c.Branch, c.ID, c.State, c.Held, reasons})
 	}
-	_, without, err := o.WithoutCopy(ctx, copies)
+	_, without, err := o.inspect.WithoutCopy(ctx, copies)
 	for _, branch := range without {
 		all = append(all, branchState{Branch: branch, Reasons: []inspect.Reason{inspect.NoCopy}})
 	}
@@ -151,8 +191,8 @@ func (v eventViews) neighbours(ctx context.Context, r request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	events, err := r.outbox.Neighbours(ctx, e, 5)
-	return object{"events": v.cfg.hideKeys(events...)}, err
+	events, behind, err := r.outbox.Neighbours(ctx, e, 5)
+	return object{"events": v.cfg.hideKeys(events...), "behind": behind}, err
 }
 
 // Content is what an event carries, on its way to the page: see [Config].Redact.

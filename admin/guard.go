@@ -80,10 +80,6 @@ func (g guard) identify(w http.ResponseWriter, r *http.Request) (caller, error) 
 		}
 		return caller{user: user}, nil
 	}
-	proxied := r.Header.Get("Forwarded")+r.Header.Get("X-Forwarded-For")+r.Header.Get("X-Real-Ip") != ""
-	if !g.hasToken() && proxied {
-		return caller{}, errNotLocal
-	}
 	readOnly, err := g.checkToken(w, r)
 	return caller{r.Header.Get(g.cfg.UserHeader), readOnly}, err
 }
@@ -116,12 +112,16 @@ func (g guard) protect(next http.Handler) http.Handler {
 // cannot be read does not lock out the other token.
 func (g guard) checkToken(w http.ResponseWriter, r *http.Request) (readOnly bool, err error) {
 	if !g.hasToken() {
-		if !isLocal(r.Host) || !isLocal(r.RemoteAddr) {
+		proxied := r.Header.Get("Forwarded")+r.Header.Get("X-Forwarded-For")+r.Header.Get("X-Real-Ip") != ""
+		if proxied || !isLocal(r.Host) || !isLocal(r.RemoteAddr) {
 			return false, errNotLocal
 		}
 		return false, nil
 	}
-	given, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+	scheme, given, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") {
+		given = ""
+	}
 	reader, full := g.readToken(g.cfg.ReadTokenFile), g.readToken(g.cfg.TokenFile)
 	switch {
 	case reader == "" && full == "":

@@ -131,10 +131,11 @@ func TestS69_NoRouteShowsTheCanary(t *testing.T) {
 			}
 		}
 		served := map[string]bool{"GET /api/content": true} // which is the point
+		served["GET /api/schemas"] = true                   // which needs a pattern of schemas, and has only their names
 		scan := func(body string) {
 			for _, route := range append(w.page.Routes(), "GET /", "GET /metrics", "GET /progressz") {
 				for query := range strings.FieldsSeq("id=1 id=2 id=4 id=99 state=delivered state=dead state=held&" + key + " action=retry&" + key +
-					" action=dead+retry operation=1 kind=topic&name=t state=held&cursor=" + canary + " " + key + "%zz") {
+					" action=dead+retry operation=1 kind=topic&name=t state=held&cursor=" + canary + " " + key + "%zz " + key) {
 					r := w.call(route+"?"+query, body)
 					served[route] = served[route] || r.Code == http.StatusOK
 					silent(route+"?"+query, r.Body.String())

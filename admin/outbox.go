@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/destination"
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
@@ -86,6 +88,7 @@ type operatorSession struct {
 	operate.Outbox
 	inspect inspect.Outbox
 	source  *source
+	scope   advice.Scope // selects the outbox in a command
 }
 
 // session takes the schema of a pattern, in which "" is the hub; else "".
@@ -144,8 +147,33 @@ func (s *Server) withOutbox(next answerFunc) answerFunc {
 		r.outbox.Configure(r.outbox.inspect.Hub, s.configuredNames(r.Get("database")))
 		r.outbox.inspect.Routes = destination.RoutesOf(s.relay, r.Get("database"))
 		r.outbox.UseRoutes(r.outbox.inspect.Routes)
-		return next(ctx, r)
+		if schema := r.Get("schema"); schema != "" {
+			r.outbox.scope.Only = r.Get("database") + "/" + schema
+		} else if len(s.inventory.Load().sources) > 1 {
+			r.outbox.scope.Only = r.Get("database")
+		}
+		value, err := next(ctx, r)
+		if schema := r.Get("schema"); err != nil && schema != "" {
+			if all, listErr := r.outbox.source.schemas(ctx); listErr == nil && !slices.Contains(all, schema) {
+				return nil, failure{http.StatusNotFound, fmt.Sprintf("there is no schema %q", schema), "choose one from the list under Schema"}
+			}
+		}
+		return value, err
 	}
+}
+
+// schemas answers with the schemas that match a database's pattern, and its hub.
+func (s *Server) schemas(ctx context.Context, r request) (any, error) {
+	all, err := s.inventory.Load().outbox(r.Get("database")).schemas(ctx)
+	return object{"schemas": list(all)}, err
+}
+
+func (o *source) schemas(ctx context.Context) ([]string, error) {
+	if o == nil || o.DB == nil || o.Hub == "" {
+		return nil, errNoTables
+	}
+	all, err := sqlops.New(o.DB, o.Dialect, o.names("")).Schemas(ctx)
+	return slices.DeleteFunc(all, func(schema string) bool { return schema != o.Hub && !naming.MatchTopic(o.Names.Schema, schema) }), err
 }
 
 // searching is withOutbox for what may read a whole table. Such requests take turns, so that

@@ -45,6 +45,10 @@ type database struct {
 	live relay.DatabaseStatus
 }
 
+// known reports whether the counts and states of a database are those of the present. No view may
+// show the others as healthy or as zero.
+func (d *database) known() bool { return d.Counted && d.Error == "" }
+
 // monitor makes the overview, and keeps the samples for its charts.
 type monitor struct {
 	relay     Relay
@@ -251,7 +255,7 @@ func (d *database) notes() (all []inspect.Concern) {
 		})
 	}
 	for _, problem := range d.live.Housekeeping {
-		all = append(all, inspect.Concern{Kind: "note", Text: "Background maintenance is delayed", Cause: problem, Hint: "Delivery continues. See Doctor."})
+		all = append(all, inspect.Concern{Kind: "note", Text: "Background maintenance is delayed", Cause: problem, Hint: "See Doctor."})
 	}
 	return all
 }

@@ -128,7 +128,7 @@ func TestOverview_ReadsEventsByTheStoresReportAlone(t *testing.T) {
 // read it, so its size cannot matter.
 func BenchmarkFirstView(b *testing.B) {
 	w := newWorld(b, "postgres")
-	w.buryMany(1000)
+	w.buryMany(1001)
 	w.exec(`INSERT INTO outbox (topic, key, payload) SELECT 't' || n % 10, 'k' || n % 10000, repeat('x', 300)::bytea FROM generate_series(1, 100000) n;
 		UPDATE outbox SET held = CASE WHEN id <= 10000 THEN 'blocked' ELSE 'behind' END WHERE id % 100 = 0; ANALYZE`)
 	ok(w.outbox.Database.Store.Open(b.Context()))(w)
@@ -136,7 +136,7 @@ func BenchmarkFirstView(b *testing.B) {
 	defer tx.Rollback()
 	ok(tx.Exec("LOCK outbox_delivered"))(w)
 	w.serve(admin.Config{})
-	for _, c := range [][2]string{{"status", "databases.0.counted"}, {"held", "more"}, {"causes", "causes.0.various"}} {
+	for _, c := range [][2]string{{"status", "databases.0.counted"}, {"held", "more"}, {"causes", "more"}} {
 		b.Run(c[0], func(b *testing.B) {
 			for b.Loop() {
 				reply{w.get(c[0]).ResponseRecorder, b}.has(c[1], "true")

@@ -20,7 +20,8 @@ const (
 	stateUnchecked = "unchecked" // the broker has not been checked, and no destination is down
 	stateDegraded  = "degraded"  // some destinations are down
 	stateDown      = "down"
-	stateDrops     = "drops" // the route sends nothing
+	stateUnknown   = "unknown" // nothing is sent or counted, because a database is unavailable
+	stateDrops     = "drops"   // the route sends nothing
 )
 
 // brokerView is one broker on the page.
@@ -63,9 +64,12 @@ type routeView struct {
 	// Topics are the first of the topics for which this is the first matching route.
 	Topics     []string `json:"topics"`
 	MoreTopics int      `json:"more_topics,omitempty"`
-	// Delivered counts this relay's deliveries since it started.
+	// Delivered and Dropped count what this relay has done since it started.
 	Delivered int64 `json:"delivered_events"`
-	Pending   int64 `json:"pending_events"`
+	Dropped   int64 `json:"dropped_events"`
+	// Pending is nil if it is unknown. Estimated says that counting stopped at its limit.
+	Pending   *int64 `json:"pending_events"`
+	Estimated bool   `json:"estimated,omitempty"`
 }
 
 // retryView is the schedule on which a route's rejected events are tried again.
@@ -98,7 +102,7 @@ func (s *Server) routing(ctx context.Context, _ request) (any, error) {
 	brokers := s.brokerViews(sending, databases)
 	views := make([]routeView, len(exits))
 	for i, x := range exits {
-		v := routeView{Topic: x.Topic, Database: x.Database, Schema: x.Schema, Branch: x.Name, Type: x.Type, Retired: x.Retired, State: stateDrops}
+		v := routeView{Topic: x.Topic, Database: x.Database, Schema: x.Schema, Branch: x.Name, Type: x.Type, Retired: x.Retired, State: stateDrops, Pending: new(int64)}
 		if !x.Drop {
 			v.Broker, v.Destination, v.Format, v.OnFailure, v.MaxAttempts = x.Broker, publicDestination(x.Destination), x.Format, x.OnFailure, x.MaxAttempts
 			v.Retry, v.ExpireAfterSeconds = retryViewOf(x.Retry), x.ExpireAfter.Seconds()
@@ -110,8 +114,41 @@ func (s *Server) routing(ctx context.Context, _ request) (any, error) {
 	for _, b := range brokers {
 		b.markDown(views)
 	}
+	unknown := markUnknown(views, brokers, databases)
 	byName := slices.SortedFunc(maps.Values(brokers), func(a, b *brokerView) int { return cmp.Compare(a.Name, b.Name) })
-	return object{"routes": views, "brokers": list(byName), "unrouted_topics": unrouted}, nil
+	return object{"routes": views, "brokers": list(byName), "unrouted_topics": unrouted, "unknown_databases": unknown}, nil
+}
+
+// markUnknown takes the good news out of the routes and brokers of databases that are not known,
+// and returns the names of those.
+func markUnknown(routes []routeView, brokers map[string]*brokerView, databases []*database) []string {
+	unknown := []string{}
+	doubt := func(state *string) {
+		if *state == stateUp || *state == stateUnchecked {
+			*state = stateUnknown
+		}
+	}
+	for _, d := range databases {
+		for i := range routes {
+			switch r := &routes[i]; {
+			case r.Database != "" && r.Database != d.Name:
+			case d.known():
+				r.Estimated = r.Estimated || d.Estimated
+			default:
+				r.Pending = nil
+				doubt(&r.State)
+			}
+		}
+		if !d.known() {
+			unknown = append(unknown, d.Name)
+		}
+	}
+	if len(unknown) == len(databases) { // only a publish would tell
+		for _, b := range brokers {
+			doubt(&b.State)
+		}
+	}
+	return unknown
 }
 
 func (s *Server) relayRoutes() []relay.Route {
@@ -265,7 +302,7 @@ func (s *Server) assignTopics(routes []relay.Route, exits []exit, views []routeV
 	unrouted := []string{}
 	for _, d := range databases {
 		unrouted = append(unrouted, d.live.NoRoute...)
-		add := func(name, branch string, delivered, pending int64) {
+		add := func(name, branch string, delivered, dropped, pending int64) {
 			schema, topic := "", name
 			if o := s.inventory.Load().outbox(d.Name); o != nil && o.Hub != "" {
 				schema, topic = naming.SplitTopic(name)
@@ -280,14 +317,18 @@ func (s *Server) assignTopics(routes []relay.Route, exits []exit, views []routeV
 			if i >= 0 {
 				views[i].Topics = append(views[i].Topics, name)
 				views[i].Delivered += delivered
-				views[i].Pending += pending
+				views[i].Dropped += dropped
+				*views[i].Pending += pending
 			}
 		}
 		for _, c := range d.live.Delivered {
-			add(c.Topic, c.Branch, c.Count, 0)
+			add(c.Topic, c.Branch, c.Count, 0, 0)
+		}
+		for _, c := range d.live.Dropped {
+			add(c.Topic, c.Branch, 0, c.Count, 0)
 		}
 		for _, t := range d.Topics {
-			add(t.Topic, t.Branch, 0, t.PendingEvents)
+			add(t.Topic, t.Branch, 0, 0, t.PendingEvents)
 		}
 	}
 	for i := range views {

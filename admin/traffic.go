@@ -207,25 +207,18 @@ func seconds(micros int64) float64 { return float64(micros) / 1e6 }
 // countedHistory is the number of delivered events at which counting stops.
 const countedHistory = 10_000
 
-// eventCount is the number on a tab of the list of events.
-type eventCount struct {
-	Events int64 `json:"events"`
-	// AtLeast says that counting may have stopped at a bound.
-	AtLeast bool `json:"at_least,omitempty"`
-}
-
 // counts answers with the number of events in each state. A state that cannot be counted
 // cheaply, or not at the moment, is left out: a zero would look like health.
 func (s *Server) counts(ctx context.Context, r request) (any, error) {
 	o := r.outbox.source
-	counts := map[operate.State]eventCount{}
+	counts := map[operate.State]operate.Count{}
 	history, _ := o.historyOf(r.outbox)
 	if history != historyAdopted {
 		n, err := r.outbox.CountDelivered(ctx, countedHistory+1)
 		if err != nil {
 			return nil, err
 		}
-		counts[operate.Delivered] = eventCount{min(n, countedHistory), n > countedHistory}
+		counts[operate.Delivered] = operate.Count{Events: min(n, countedHistory), AtLeast: n > countedHistory}
 	}
 	for _, d := range s.monitor.overview(ctx).Databases {
 		if d.Name != o.Database.Name || !d.Counted {
@@ -239,7 +232,7 @@ func (s *Server) counts(ctx context.Context, r request) (any, error) {
 			operate.Pending: report.PendingEvents, operate.Held: report.HeldEvents,
 			operate.Scheduled: report.ScheduledEvents, operate.Dead: report.DeadEvents,
 		} {
-			counts[state] = eventCount{n, d.Estimated && n > 0}
+			counts[state] = operate.Count{Events: n, AtLeast: d.Estimated && n > 0}
 		}
 	}
 	return object{"counts": counts, "history": history}, nil

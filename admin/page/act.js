@@ -40,7 +40,7 @@ const pauseEffects = {
   resume: "Delivery of the waiting events starts within 30 seconds.",
 };
 
-function targetName({ kind, name, branch }) {
+export function targetName({ kind, name, branch }) {
   if (!branch) return `${kind} ${name}`;
   return name ? `branch ${branch} of topic ${name}` : `branch ${branch}`;
 }
@@ -94,6 +94,8 @@ function missingPeriods(plan) {
   return periods && `The history lacks events that were delivered ${periods.join(", and ")}. They cannot be replayed.`;
 }
 
+const tally = (counts = {}) => Object.entries(counts).map(([name, n]) => `${name} (${number(n)})`).join(", ");
+
 function preview(plan, params) {
   const sample = (some) => table("Some of the events", some, [
     ["Event", shortID, "tight"],
@@ -106,8 +108,12 @@ function preview(plan, params) {
       ...place(params),
       ["Selection", Array.isArray(params.id) ? plural(params.id.length, "event") : code(plan.selection)],
       ["Delivered", plan.action === "replay" && plan.first_at && `${moment(plan.first_at)} to ${moment(plan.last_at)}`],
-      ["Topics", Object.entries(plan.topics).map(([topic, n]) => `${topic} (${number(n)})`).join(", ")],
-      ["Copies", Object.entries(plan.branches ?? {}).map(([branch, n]) => `${branch} (${number(n)})`).join(", ")],
+      ["Topics", tally(plan.topics)],
+      ["Copies", tally(plan.branches)],
+      ["Classes", tally(plan.classes)],
+      ["Causes", plan.causes && h("ul", {},
+        plan.causes.map((c) => h("li", {}, `${c.cause || "none"} (${number(c.events)})`)),
+        plan.other_causes && h("li", {}, `others (${number(plan.other_causes)})`))],
       ["Former branches", plan.former_branches && `The copies for ${plan.former_branches.join(", ")} wait unless a route names their branch in "formerly"`],
       ["Without a route", plan.unrouted && `The copies for ${Object.keys(plan.unrouted).join(", ")} are left out`],
       ["Not split yet", plan.unsplit && `${plural(plan.unsplit, "further event")} can still reach the branch or destination`],
@@ -144,19 +150,25 @@ export const account = (op) => `${number(op.done)} done, ${number(op.missed)} mi
 // follow shows an operation's progress. It runs in the relay, also when the dialog is closed.
 async function follow(dialog, title, scope, op, by) {
   const about = { ...scope, operation: op.id };
-  const [progress, errors] = [h("div", { role: "status" }), h("div", { role: "alert" })];
+  const [progress, silence, errors] = ["status", "alert", "alert"].map((role) => h("div", { role }));
   const failed = (error) => update(errors, problem(error));
   const abort = button("Abort", () => post("abort", about, { by }).catch(failed));
-  draw(dialog, title, progress, errors, row(button("Close", () => dialog.close()), abort));
+  draw(dialog, title, progress, silence, errors, row(button("Close", () => dialog.close()), abort));
   while (dialog.open) {
     update(progress,
       h("progress", { max: op.total, value: op.total - op.left, "aria-label": "Progress" }),
       h("p", {}, `Operation ${op.id} ${op.state}: ${account(op)}.`),
+      op.action === "replay" && op.done > 0 && quiet("A replayed event leaves its old place among the delivered events, and is listed at its new time."),
       op.missed > 0 && quiet("Missed events changed state after the preview or are invalid, and were not touched."),
       op.state === "running" && quiet("The operation continues if you close this dialog. You can follow it under Activity."));
-    if (op.state !== "running") return abort.remove();
+    if (op.state !== "running") return [abort, errors].forEach((part) => part.remove());
     await new Promise((done) => setTimeout(done, 500));
-    op = (await get("operation", about).catch(failed)) ?? op;
+    try {
+      op = await get("operation", about);
+      show(silence);
+    } catch (error) {
+      update(silence, problem(error));
+    }
   }
 }
 

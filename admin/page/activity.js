@@ -1,6 +1,6 @@
 // What operators did, here or with the commands: operations and the audit.
 
-import { account, confirm, isPageAction, pause } from "./act.js";
+import { account, confirm, isPageAction, pause, pauseButton, targetName } from "./act.js";
 import { scopeOf, session } from "./api.js";
 import { h } from "./dom.js";
 import { capital } from "./format.js";
@@ -13,11 +13,12 @@ export async function* activity(params, read, again) {
     return h("div", { class: "row spread" }, heading("Activity"), choice.length > 0 && searchForm("activity", scope, "Show", choice));
   };
   if (!again) yield [title(), quiet("Loading…")]; // if this database is down, another can be chosen
-  const [started, audit] = await Promise.all(["operations", "audit"].map((list) => read(list, { ...scope, before: params[list] })));
+  const [status, started, audit] = await Promise.all([read("status"), ...["operations", "audit"].map((list) => read(list, { ...scope, before: params[list] }))]);
   const older = (list, items, text) => row(link("activity", { ...scope, [list]: items.at(-1).id }, text));
   yield [
     title(),
     session.actions && card("Pause a topic, a branch or a destination", pauseForm(scope)),
+    card("Pauses", pauses(status.databases.find((d) => d.name === scope.database))),
     card("Operations", operations(scope, started.operations), started.more && older("operations", started.operations, "Older operations")),
     card("Audit log", entries(audit.entries), audit.more && older("audit", audit.entries, "Older entries")),
   ];
@@ -29,6 +30,17 @@ function pauseForm(scope) {
     field("Name", "name", "", { required: true }),
     field("Branch (optional)", "branch", ""),
     h("button", {}, "Pause…"));
+}
+
+function pauses(d) {
+  if (!d?.counted || d.error) return quiet("The pauses are unknown at the moment.");
+  if (d.pauses.length === 0) return quiet("Nothing is paused.");
+  return table("Pauses", d.pauses, [
+    ["What", (p) => [targetName(p), p.host && ` (${p.host})`, p.schema && ` in schema ${p.schema}`]],
+    ["By", (p) => p.by],
+    ["Reason", (p) => p.reason, "wide"],
+    session.actions && ["Action", (p) => pauseButton("resume", { database: d.name, ...p }), "actions"],
+  ]);
 }
 
 function operations(scope, all) {

@@ -5,6 +5,7 @@
 export const session = {};
 
 export const setToken = (token) => sessionStorage.setItem("postrider.token", token);
+export const forgetToken = () => sessionStorage.removeItem("postrider.token");
 export const getToken = () => sessionStorage.getItem("postrider.token");
 
 export const get = (route, params, signal) => call(route, params, { signal });

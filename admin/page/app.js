@@ -5,12 +5,12 @@
 // as slower parts arrive.
 
 import { activity } from "./activity.js";
-import { get, getToken, session, setToken } from "./api.js";
+import { forgetToken, get, getToken, session, setToken } from "./api.js";
 import { doctor } from "./doctor.js";
 import { h, show, update } from "./dom.js";
 import { event } from "./event.js";
 import { events, isLiveList } from "./events.js";
-import { capital } from "./format.js";
+import { capital, clock } from "./format.js";
 import { overview } from "./overview.js";
 import { address, button, field, form, heading, problem, quiet } from "./parts.js";
 import { routes } from "./routes.js";
@@ -23,8 +23,8 @@ const liveViews = ["overview", "routes", "traffic", "activity"];
 const isLive = (name) => liveViews.includes(name) || (name === "events" && isLiveList());
 const interval = 5000;
 
-const [content, alert, live, mode] = ["view", "alert", "live", "mode"].map((id) => document.getElementById(id));
-let loading, timer, onScreen;
+const [content, alert, live, mode, age, signOut] = ["view", "alert", "live", "mode", "age", "sign-out"].map((id) => document.getElementById(id));
+let loading, timer, onScreen, readAt;
 
 async function load({ focus = false, unasked = false } = {}) {
   loading?.abort();
@@ -45,7 +45,7 @@ async function load({ focus = false, unasked = false } = {}) {
     for await (const nodes of views.get(name)(params, read, again)) {
       if (unwanted()) return;
       clearTimeout(slow);
-      onScreen = location.hash;
+      [onScreen, readAt] = [location.hash, Date.now()];
       draw(nodes);
       if (name === "overview") schedule(name); // details that are slow must not hold up the next look
     }
@@ -67,6 +67,7 @@ function schedule(name) {
 }
 
 function tick() {
+  markAge();
   if (live.checked) load({ unasked: true });
 }
 
@@ -75,9 +76,18 @@ function draw(nodes) {
   update(content, nodes);
   show(alert);
   content.classList.remove("stale");
+  markAge();
   const title = content.querySelector("h1");
   document.title = `${title.textContent} · Postrider`;
   if (hadFocus && !content.contains(document.activeElement)) title.focus({ preventScroll: true });
+}
+
+// markAge dates a view that does not refresh, in a line that stays on the screen.
+function markAge() {
+  const off = !live.parentElement.hidden && !live.checked;
+  age.hidden = onScreen === undefined || !(off || live.parentElement.hidden);
+  content.classList.toggle("frozen", off);
+  update(age, !age.hidden && `${off ? "Live is off" : "This view does not refresh by itself"}. It was read at ${clock(readAt)}.`);
 }
 
 function blank(title, ...nodes) {
@@ -87,7 +97,7 @@ function blank(title, ...nodes) {
 
 // stale keeps what was last known, but it must not pass for the present.
 function stale(error) {
-  update(alert, problem(error), onScreen !== undefined && quiet("The data below is out of date."));
+  update(alert, problem(error), onScreen !== undefined && quiet(`The data below is out of date. It was read at ${clock(readAt)}.`));
   content.classList.add("stale");
   document.title = `${capital(error.message)} · Postrider`;
 }
@@ -98,6 +108,7 @@ function drawHeader(current, { database, schema }) {
     h("a", { href: address(name, { database, schema }), "aria-current": name === current && "page" }, capital(name))));
   update(mode, [session.user, !session.actions && "Read-only"].filter(Boolean).join(" · "));
   live.parentElement.hidden = !isLive(current);
+  signOut.hidden = !getToken();
 }
 
 function signIn(error) {
@@ -119,4 +130,8 @@ addEventListener("refresh", () => {
   load();
 });
 live.onchange = tick;
+signOut.onclick = () => {
+  forgetToken();
+  location.reload(); // which also forgets all that was read
+};
 load();

@@ -1,7 +1,7 @@
 // Age, backlog and throughput: each as it is now, and over the time that the relay remembers.
 
 import { h, svg } from "./dom.js";
-import { duration, number } from "./format.js";
+import { count, duration, number } from "./format.js";
 
 const [width, height] = [300, 56];
 // There is a sample each minute. Where some are missing the line is broken.
@@ -17,13 +17,13 @@ export function charts(d, status) {
   const chart = (title, current, points, spell) => {
     const peak = Math.max(0, ...points.map((p) => p.value));
     return h("figure", {},
-      h("figcaption", {}, title, h("strong", {}, (d.counted && current) || "–")),
+      h("figcaption", {}, title, h("strong", {}, d.counted ? current || "–" : count())),
       plot(points, (at) => width * (1 - (now - at) / span), (value) => height * (1 - value / Math.max(peak, 1))),
       h("p", { class: "quiet axis" }, h("span", {}, `last ${duration(span / 1000)}`), h("span", {}, points.length > 0 ? `peak ${spell(peak)}` : "no samples yet")));
   };
   return h("div", { class: "charts" },
     chart("Age of the oldest event", duration(d.oldest_pending_seconds), series("oldest_pending_seconds"), duration),
-    chart("Backlog", number(d.pending_events) + (d.estimated ? "+" : ""), series("pending_events"), number),
+    chart("Backlog", count(d.pending_events, d.estimated), series("pending_events"), number),
     chart("Delivered by this relay", rates.length > 0 && perSecond(rates.at(-1).value), rates, perSecond));
 }
 

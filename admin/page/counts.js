@@ -1,7 +1,7 @@
 // The numbers on the tabs of the list of events, and the notes that qualify them.
 
 import { h } from "./dom.js";
-import { number } from "./format.js";
+import { count } from "./format.js";
 import { quiet } from "./parts.js";
 
 /** @typedef {{ history: string, counts: Record<string, { events: number, at_least?: boolean } | undefined> }} Counts */
@@ -19,20 +19,19 @@ const historyNotes = {
  * @returns {Node | false}
  */
 export function tabCount(answer, state) {
-  const count = answer?.counts[state];
-  if (!count) return false;
-  const needsAttention = count.events > 0 && (state === "held" || state === "dead");
-  return h("span", { class: needsAttention ? "count warn" : "count" }, number(count.events), count.at_least && "+");
+  const known = answer?.counts[state];
+  if (!known) return false;
+  const needsAttention = known.events > 0 && ["held", "blocked", "dead"].includes(state);
+  return h("span", { class: needsAttention ? "count warn" : "count" }, count(known.events, known.at_least));
 }
 
 /**
  * Returns the notes above the list of a state.
  * @param {Counts | undefined} answer
  * @param {string} state
- * @param {boolean} filtered
  * @returns {unknown[]}
  */
-export function countsNote(answer, state, filtered) {
+export function countsNote(answer, state) {
   const note = answer && state === "delivered" && historyNotes[answer.history];
-  return [note && quiet(note), filtered && quiet("The counts on the tabs ignore the filter.")];
+  return [note && quiet(note)];
 }

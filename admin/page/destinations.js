@@ -3,7 +3,7 @@
 import { actionButtons, pauseButton } from "./act.js";
 import { session } from "./api.js";
 import { h } from "./dom.js";
-import { number, plural } from "./format.js";
+import { count, plural } from "./format.js";
 import { badge, destinationName, field, folded, link, quiet, searchForm, table } from "./parts.js";
 
 /**
@@ -22,9 +22,10 @@ export function destinations(d) {
   /** @type {(e: Endpoint) => { database: string, schema?: string }} */
   const scope = (e) => ({ database: d.name, schema: e.schema });
   /** @type {(state: "pending" | "dead") => (e: Endpoint) => unknown} */
-  const count = (state) => (e) => {
+  const counts = (state) => (e) => {
     const n = e[`${state}_events`];
-    return n > 0 ? link("events", { ...scope(e), destination: e.name, state }, number(n), d.destinations_partial && "+") : "0";
+    const text = count(n, d.destinations_partial);
+    return n > 0 ? link("events", { ...scope(e), destination: e.name, state }, text) : text;
   };
   /** @type {(e: Endpoint) => unknown[]} */
   const controls = (e) => [
@@ -35,8 +36,8 @@ export function destinations(d) {
   const columns = [
     ["Destination", destinationName],
     ["Cause", (e) => [badge(e.state), " ", e.cause], "wide"],
-    ["Pending", count("pending"), "number"],
-    ["Dead", count("dead"), "number"],
+    ["Pending", counts("pending"), "number"],
+    ["Dead", counts("dead"), "number"],
   ];
   if (/** @type {{ actions?: boolean }} */ (session).actions) columns.push(["Action", controls, "actions"]);
   return [

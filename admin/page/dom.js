@@ -9,16 +9,21 @@ export const svg = (tag, attributes, ...children) =>
 // False, null and undefined are left out, so that "condition && child" works.
 const present = (value) => value !== false && value != null;
 
-// A direction mark in a response, a key or a topic would reorder the text around it, so it is spelled out.
-const inOrder = (child) =>
-  typeof child === "string" ? child.replace(/\p{Bidi_Control}/gu, (mark) => `\\u${mark.charCodeAt(0).toString(16).padStart(4, "0")}`) : child;
+// What cannot be seen, or would reorder the text around it, is spelled out. The style sheet keeps plain spaces.
+const invisible = /(?! )[\p{Cc}\p{Cf}\p{Z}]/gu;
+
+function asStored(child, parent) {
+  const keeps = (c) => parent.nodeName === "PRE" && "\n\t".includes(c);
+  const spell = (c) => (keeps(c) ? c : c.replace(/[^]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`));
+  return typeof child === "string" ? child.replace(invisible, spell) : child;
+}
 
 function fill(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
     if (name.startsWith("on")) element[name] = value;
     else if (present(value)) element.setAttribute(name, value);
   }
-  element.append(...children.flat(Infinity).filter(present).map(inOrder));
+  element.append(...children.flat(Infinity).filter(present).map((child) => asStored(child, element)));
   return element;
 }
 

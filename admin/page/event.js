@@ -3,13 +3,16 @@
 import { eventButtons } from "./act.js";
 import { scopeOf, session } from "./api.js";
 import { h, show } from "./dom.js";
-import { capital, plural } from "./format.js";
+import { plural } from "./format.js";
 import { formattedJSON } from "./json.js";
-import { address, badge, button, card, code, destinationName, eventLink, facts, heading, keyTitle, link, problem, quiet, row, shortID, table, time } from "./parts.js";
+import { address, badge, button, card, code, destinationName, eventLink, facts, heading, keyLink, keyTitle, link, problem, quiet, reasonList, row, shortID, table, time } from "./parts.js";
 
-export async function* event(params, read) {
+export async function* event(params, read, again) {
   const scope = scopeOf(params);
-  const { event: e, reasons, trace_id, branches } = await read("event", { ...scope, id: params.id?.trim(), branch: params.branch, at: params.at });
+  const gone = (error) => (again && error.status === 404 ? undefined : Promise.reject(error));
+  const answer = await read("event", { ...scope, id: params.id?.trim(), branch: params.branch, at: params.at }).catch(gone);
+  if (!answer) return yield [row(heading("The event is gone")), quiet("It was discarded or removed. ", link("activity", scope, "Activity"), " shows what operators have done.")];
+  const { event: e, reasons, trace_id, branches } = answer;
   const about = { ...scope, id: e.event_id, branch: e.branch, at: e.at };
   history.replaceState(null, "", address("event", about)); // a retry gives it another row
   let payload = payloadOffer;
@@ -20,7 +23,7 @@ export async function* event(params, read) {
     h("div", { class: "columns" },
       card("Timeline", timeline(e)),
       card("Details", facts([
-        ["Database", scope.database], ["Schema", scope.schema], ["Topic", e.topic], ["Branch", e.branch], [keyTitle(), e.key && code(e.key)],
+        ["Database", scope.database], ["Schema", scope.schema], ["Topic", e.topic], ["Branch", e.branch], [keyTitle(), keyLink(scope, e)],
         ["Destination", destinationName(e.destination)],
         ["Type", e.type], ["Row", e.id], ["Trace id", trace_id && code(trace_id)], ["Size", plural(e.payload_bytes, "byte")],
       ]))),
@@ -39,10 +42,8 @@ export async function* event(params, read) {
   }
 
   yield draw(quiet(e.key ? "Loading…" : "This event has no key, so it is not ordered relative to other events."));
-  if (e.key) yield draw(await read("neighbours", about).then(({ events }) => neighbours(scope, e, events), problem));
+  if (e.key) yield draw(await read("neighbours", about).then((near) => neighbours(scope, e, near), problem));
 }
-
-const reasonList = (reasons) => h("ul", {}, reasons.map((r) => h("li", {}, capital(r.text), r.hint && quiet(r.hint))));
 
 function branchTable(scope, self, branches) {
   const name = (b) => {
@@ -75,7 +76,7 @@ function timeline(e) {
     }[e.held ?? e.state] ?? [`Held: ${e.held}`]));
 }
 
-function neighbours(scope, self, events) {
+function neighbours(scope, self, { events, behind }) {
   return [
     table("Events of the same key", events, [
       ["Event", (e) => (e.id === self.id ? [shortID(e), " ", badge("this one")] : eventLink(scope, e))],
@@ -83,6 +84,7 @@ function neighbours(scope, self, events) {
       ["State", (e) => badge(e.held ?? e.state)],
       ["Since", (e) => time(e.at), "tight"],
     ]),
+    h("p", {}, `The key has ${plural(behind, "waiting event")} after this one. `, link("events", { ...scope, key: self.key }, "Show all events of the key")),
     quiet("Up to five events before and after this one, in order. Delivered events are listed only if they are within ten minutes of it."),
   ];
 }
@@ -90,18 +92,25 @@ function neighbours(scope, self, events) {
 function content({ content_type, headers, payload_base64, cut }) {
   return [
     facts([["Content type", content_type], ...Object.entries(headers ?? {}).map(([name, value]) => [name, code(value)])]),
-    payload_base64 === null ? quiet("This event is a tombstone: it has no payload.") : bytes(payload_base64, cut),
+    payload_base64 === null ? quiet("This event is a tombstone: it has no payload.") : bytes(payload_base64, cut, content_type),
     cut && quiet('Only the first 64 KiB are shown. "postrider events --payload" prints the whole payload.'),
   ];
 }
 
 // bytes does not parse JSON to indent it, which would round large numbers.
-function bytes(base64, cut) {
+function bytes(base64, cut, type) {
+  const text = /protobuf|avro|octet-stream/i.test(type) ? undefined : textOf(base64, cut);
+  if (text === undefined) return [quiet("The payload is binary. It is shown in base64."), h("pre", {}, base64)];
+  return formattedJSON(text) ?? h("pre", {}, text);
+}
+
+// textOf returns undefined for what is not UTF-8, or has other control characters than a text.
+function textOf(base64, cut) {
   try {
     const raw = Uint8Array.from(atob(base64), (c) => c.charCodeAt(0));
-    const text = new TextDecoder("utf-8", { fatal: true }).decode(raw, { stream: cut });
-    return formattedJSON(text) ?? h("pre", {}, text);
+    const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(raw, { stream: cut });
+    return /(?![\t\n\r])\p{Cc}/u.test(text) ? undefined : text;
   } catch {
-    return [quiet("The payload is binary. It is shown in base64."), h("pre", {}, base64)];
+    return undefined;
   }
 }

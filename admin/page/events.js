@@ -7,16 +7,20 @@ import { countsNote, tabCount } from "./counts.js";
 import { h } from "./dom.js";
 import { capital, number } from "./format.js";
 import {
-  address, badge, code, destinationName, eventLink, field, heading, keyTitle, link, problem, quiet, row, scopeFields, searchForm, table, time, topicName,
+  address, badge, destinationName, eventLink, field, heading, keyLink, keyTitle, link, problem, quiet, row, scopeFields, searchForm, table, time, topicName,
 } from "./parts.js";
 import { filterOf, frozenPage, selectionOf } from "./selection.js";
+import { story } from "./story.js";
 
 const states = ["pending", "held", "blocked", "scheduled", "dead", "delivered"];
 const bulkActions = { pending: ["cancel"], scheduled: ["cancel"], held: ["retry", "cancel"], blocked: ["retry"], dead: ["dead retry", "dead discard"], delivered: ["replay"] };
 const selectionActions = { ...bulkActions, held: ["retry", "skip", "cancel"], blocked: ["retry", "skip", "cancel"] };
 const examples = { topic: "orders.*", branch: "", key: "the key itself", type: "", destination: "name, URL or host", cause: "error text", since: "90m", until: "2026-01-31" };
+// A group of dead letters adds these, which have fields only while they are set.
+const ofGroup = { class: "Class", whole_cause: "Whole cause, or its hash" };
 
-const stateOf = (params) => (states.includes(params.state) ? params.state : "delivered");
+// A key without a state is shown in all states.
+const stateOf = (params) => (states.includes(params.state) ? params.state : params.key ? "all" : "delivered");
 const orderOf = (params) => (params.order === "oldest" ? "oldest" : "newest");
 
 export function isLiveList() {
@@ -30,12 +34,19 @@ export async function* events(params, read, again) {
   const scope = scopeOf(params);
   const [state, order] = [stateOf(params), orderOf(params)];
   if (!again) counted = undefined;
-  const filter = { ...scope, ...Object.fromEntries(Object.keys(examples).map((name) => [name, params[name]])) };
+  const given = [...Object.keys(examples), ...Object.keys(ofGroup), "literal"].filter((name) => params[name]);
+  const filter = { ...scope, ...Object.fromEntries(given.map((name) => [name, params[name]])) };
   const tab = (name) => h("a", {
     href: address("events", { ...filter, state: name, order: params.order, since: "", until: "" }),
     "aria-current": name === state && "page",
   }, capital(name), " ", tabCount(counted, name));
-  const fields = () => Object.entries(examples).map(([name, placeholder]) => field(capital(name), name, filter[name], { placeholder }));
+  const fields = () => [
+    Object.entries(examples).map(([name, placeholder]) => field(capital(name), name, filter[name], { placeholder })),
+    Object.entries(ofGroup).map(([name, label]) => filter[name] && field(label, name, filter[name])),
+  ];
+  const fixed = ({ key, topic, branch }) => ({
+    ...scope, state: (!key || key === filter.key) && state, literal: topic === filter.topic && branch === (filter.branch ?? "") && filter.literal,
+  });
   const orders = () => h("label", {}, "Order", h("select", { name: "order" },
     ["newest", "oldest"].map((value) => h("option", { value, selected: value === order }, `${capital(value)} first`))));
   const draw = (result) => [
@@ -43,27 +54,33 @@ export async function* events(params, read, again) {
       heading(`${capital(state)} events`),
       searchForm("event", scope, "Find", field("Event id or row number", "id", "", { required: true }))),
     h("section", { class: "card" },
-      h("nav", { "aria-label": "States" }, states.map(tab)),
-      searchForm("events", { ...scope, state }, "Filter", scopeFields(scope), fields(), orders()),
-      h("div", {}, countsNote(counted, state, Object.keys(examples).some((name) => filter[name]))),
+      h("nav", { "aria-label": "States" }, filter.key && tab("all"), states.map(tab)),
+      searchForm("events", fixed, "Filter", scopeFields(scope), fields(), orders()),
+      h("div", {}, countsNote(counted, state), state === "scheduled" && quiet("Since and Until select by the time at which an event is due.")),
       h("div", {}, result)),
   ];
   if (!again) yield draw(quiet("Loading…"));
+  if (state === "all") {
+    const whole = await read("story", filter).catch((error) => error);
+    counted = whole instanceof Error ? undefined : whole;
+    return yield draw(counted ? story(scope, whole) : problem(whole));
+  }
+  const none = `No event matches.${state === "delivered" && filter.until ? " A replayed event leaves this range, and is listed at its new time." : ""}`;
   const pages = (next) => row(
     params.cursor && link("events", { ...filter, state, order }, "First page"),
     next && link("events", { ...filter, state, order, cursor: next }, "Next page"));
   const found = (page) => [
-    page.events.length > 0 ? list(scope, state, filter, page) : !page.stopped_after && quiet("No event matches."),
+    page.events.length > 0 ? list(scope, state, filter, page) : !page.stopped_after && quiet(none),
     page.stopped_after > 0 && quiet(`The search stopped after ${number(page.stopped_after)} events. Go to the next page to search older events, `,
       "or choose the order Oldest first to search them all at once."),
     pages(page.next),
   ];
   const frozen = frozenPage();
   if (frozen) return yield draw(found(frozen));
-  const counting = read("counts", scope).catch((error) => (error.status ? undefined : counted));
+  const counting = read("counts", scope).catch(() => undefined);
   const result = await read("events", { ...filter, state, order, cursor: params.cursor }).then((page) => () => found(page), (error) => () => problem(error));
   yield draw(result());
-  counted = await counting;
+  counted = await counting.then((all) => all && (given.length > 0 ? { ...all, counts: {} } : all)); // they would ignore the filter
   yield draw(result());
 }
 
@@ -81,7 +98,7 @@ function list(scope, state, filter, page) {
       ["Event", (e) => [acts && box(e), eventLink(scope, e)], "tight"],
       ["Topic", topicName],
       ["Type", (e) => e.type],
-      [keyTitle(), (e) => code(e.key)],
+      [keyTitle(), (e) => keyLink(scope, e)],
       page.events.some((e) => e.destination?.host) && ["Destination", (e) => destinationName(e.destination)],
       page.events.some((e) => e.state !== "delivered") && ["State", (e) => [badge(e.held ?? e.state), " ", e.cause]],
       [{ dead: "Dead-lettered", delivered: "Delivered", scheduled: "Due" }[state] ?? "Queued", (e) => time(state === "scheduled" ? e.due_at : e.at), "tight"],

@@ -25,11 +25,12 @@ export async function* overview({ range }, read) {
 function verdict(status) {
   const tone = ["bad", "warn"].find((t) => status.concerns.some((c) => c.kind !== "note" && toneOf(c.kind) === t)) ?? "good";
   const list = (some) => h("ul", { class: "findings" }, some.map((c) => concern(c, status.databases)));
+  const [pauses, others] = [true, false].map((paused) => status.concerns.filter((c) => (c.kind === "paused") === paused));
   return h("section", { class: `card verdict ${tone}` },
     h("div", { "aria-live": "polite" }, heading(status.verdict)),
     quiet(`As of ${clock(status.at)}. An event is late after ${duration(status.late_after_seconds)}.`),
-    h("p", { class: "frozen" }, "Live is off, so this may no longer be true."),
-    status.concerns.length > 0 && folded(status.concerns, 8, list));
+    h("div", {}, others.length > 0 && folded(others, 8, list)),
+    pauses.length > 0 && folded(pauses, 8, list));
 }
 
 function concern(c, databases) {

@@ -1,6 +1,6 @@
 // What several views are made of.
 
-import { query, session } from "./api.js";
+import { get, outboxOf, query, session } from "./api.js";
 import { h } from "./dom.js";
 import { capital, moment } from "./format.js";
 
@@ -20,7 +20,7 @@ export const refresh = () => dispatchEvent(new Event("refresh"));
 
 const tones = {
   bad: ["loss", "down", "stuck", "late", "blocked", "action", "refused"],
-  warn: ["dead", "paused", "unknown", "retry", "failing", "aborted", "degraded"],
+  warn: ["dead", "paused", "unknown", "retry", "failing", "aborted", "stalled", "degraded"],
   good: ["delivered", "finished", "up"],
 };
 export const toneOf = (word) => Object.keys(tones).find((tone) => tones[tone].includes(word)) ?? "plain";
@@ -51,11 +51,15 @@ export function table(label, items, columns) {
 export const facts = (pairs) =>
   h("dl", {}, pairs.filter(([, value]) => value).map(([name, value]) => [h("dt", {}, name), h("dd", {}, value)]));
 
-// folded draws the first items, and the others on demand.
+// folded shows the first rows of a table or a list, and the others on demand.
 export function folded(items, first, draw) {
-  const rest = items.slice(first);
-  return [draw(items.slice(0, first)), rest.length > 0 && h("details", {}, h("summary", {}, `${rest.length} more`), draw(rest))];
+  const all = draw(items);
+  const rest = [...all.querySelectorAll(":scope > li, tbody > tr")].slice(first);
+  rest.forEach((item) => item.classList.add("rest"));
+  return [all, rest.length > 0 && h("details", {}, h("summary", {}, `${rest.length} more`))];
 }
+
+export const reasonList = (reasons) => h("ul", {}, reasons.map((r) => h("li", {}, capital(r.text), r.hint && quiet(r.hint))));
 
 // form calls submit with the values of its fields.
 export function form(submit, ...content) {
@@ -66,10 +70,10 @@ export function form(submit, ...content) {
   return h("form", { onsubmit }, content);
 }
 
-// searchForm leads to a view, with its fields beside the fixed parameters.
+// searchForm leads to a view, with its fields beside the fixed parameters, which may depend on them.
 export function searchForm(view, fixed, label, ...fields) {
   const go = (values) => {
-    const target = address(view, { ...fixed, ...values });
+    const target = address(view, { ...(typeof fixed === "function" ? fixed(values) : fixed), ...values });
     if (location.hash === target) refresh();
     else location.hash = target;
   };
@@ -81,9 +85,22 @@ export function scopeFields({ database, schema }) {
   const options = session.outboxes.map(({ name }) => h("option", { value: name, selected: name === database }, name));
   return [
     options.length > 1 && h("label", {}, "Database", h("select", { name: "database" }, options)),
-    session.outboxes.some((o) => o.many_schemas) && field("Schema", "schema", schema, { placeholder: "coordination schema" }),
+    session.outboxes.some((o) => o.many_schemas) && schemaField({ database, schema }, { placeholder: "coordination schema" }),
   ].filter(Boolean);
 }
+
+// schemaField offers the schemas of a database, which are read once.
+export function schemaField({ database, schema }, attributes) {
+  const id = `schemas-${database}`;
+  if (outboxOf(database)?.many_schemas && !document.getElementById(id)) {
+    const list = document.body.appendChild(h("datalist", { id }));
+    get("schemas", { database }).then(({ schemas }) => list.append(...schemas.map((value) => h("option", { value }))), () => list.remove());
+  }
+  return field("Schema", "schema", schema, { list: id, ...attributes });
+}
+
+// keyLink leads to the whole story of an event's key.
+export const keyLink = (scope, e) => e.key && link("events", { ...scope, key: e.key }, h("code", { class: "key" }, e.key));
 
 export const keyTitle = () => (session.plain_keys ? "Key" : "Key (hashed)");
 

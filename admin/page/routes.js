@@ -1,7 +1,7 @@
 // The brokers and the routes of this relay, with their state.
 
 import { h } from "./dom.js";
-import { number, plural } from "./format.js";
+import { count, number, plural } from "./format.js";
 import { badge, card, code, heading, problem, quiet, row, table, time } from "./parts.js";
 
 /** @typedef {{ database: string, name: string, host?: string, since: string, cause: string }} Destination */
@@ -10,13 +10,14 @@ import { badge, card, code, heading, problem, quiet, row, table, time } from "./
  * @typedef {{ topic: string, database?: string, schema?: string, branch?: string, type?: string, retired?: boolean,
  *   broker: string, destination: string, format: string,
  *   on_failure?: string, max_attempts?: number, state: string, topics: string[], more_topics?: number,
- *   delivered_events: number, pending_events: number }} Route
+ *   delivered_events: number, dropped_events: number, pending_events: number | null, estimated?: boolean }} Route
  */
-/** @typedef {{ brokers: Broker[], routes: Route[], unrouted_topics: string[] }} Routing */
+/** @typedef {{ brokers: Broker[], routes: Route[], unrouted_topics: string[], unknown_databases: string[] }} Routing */
 
 /** @type {Record<string, string | undefined>} */
 const stateTexts = {
   up: "The broker has answered, and no destination is down.",
+  unknown: "Nothing is sent while the database is unavailable, so an outage would not show.",
   unchecked: "The broker has not been checked. No destination is down.",
 };
 
@@ -29,10 +30,14 @@ const policies = { block: "Block the key", dead_letter: "Dead-letter" };
  * @returns {AsyncGenerator<unknown[]>}
  */
 export async function* routes(_params, read) {
-  const { brokers, routes: all, unrouted_topics: unrouted } = await read("routing");
+  const { brokers, routes: all, unrouted_topics: unrouted, unknown_databases: unknown } = await read("routing");
   yield [
     row(heading("Routes and brokers")),
     quiet("This is the state that this relay sees. It notices a broker's outage when a publish fails."),
+    h("div", {}, unknown.length > 0 && problem({
+      message: `The state of ${unknown.length > 1 ? "databases" : "database"} ${unknown.join(", ")} is unknown`,
+      hint: "Events may be waiting there. The Overview has the cause.",
+    })),
     h("div", {}, unrouted.length > 0 && problem({
       message: `No route matches ${plural(unrouted.length, "topic")}: ${unrouted.slice(0, 10).join(", ")}${unrouted.length > 10 ? ", …" : ""}`,
       hint: "Add a route and restart the relays. The events wait in the outbox.",
@@ -73,14 +78,15 @@ function routeTable(all) {
     ["Topics", (r) => [r.topics.join(", ") || "–", r.more_topics && ` and ${number(r.more_topics)} more`]],
     ["On failure", (r) => [policies[r.on_failure ?? ""] ?? "Default", r.max_attempts && quiet(`after ${plural(r.max_attempts, "attempt")}`)]],
     ["Delivered", (r) => number(r.delivered_events), "number"],
-    ["Pending", (r) => number(r.pending_events), "number"],
+    ["Pending", (r) => count(r.pending_events, r.estimated), "number"],
   ];
+  if (all.some((r) => r.state === "drops" || r.dropped_events > 0)) columns.splice(-1, 0, ["Dropped", (r) => number(r.dropped_events), "number"]);
   if (all.some((r) => r.branch)) {
     columns.splice(1, 0, ["Branch", (r) => [r.branch ?? "–", r.type && quiet(`Type ${r.type}`), r.retired && quiet("Retired")]]);
   }
   return [
     table("Routes", all, columns),
-    quiet("An event takes the first route that matches. Delivered counts this relay's deliveries since it started."),
+    quiet("An event takes the first route that matches. Its delivered and dropped events are those of this relay since it started."),
     quiet("By default, an event that fails permanently blocks its key. An event without a key becomes a dead letter."),
   ];
 }

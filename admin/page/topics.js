@@ -2,7 +2,7 @@
 
 import { pauseButton } from "./act.js";
 import { outboxOf, session, topicScope } from "./api.js";
-import { capital, number } from "./format.js";
+import { capital, count, number } from "./format.js";
 import { badge, folded, link, quiet, table, topicName } from "./parts.js";
 import { latency, rate } from "./plot.js";
 import { awaitsTraffic, flowColumns, flowNote, trafficOf } from "./traffic.js";
@@ -65,9 +65,10 @@ function columnsOf(d, status, flow) {
   /** @type {(t: Topic, state: string, text?: string) => unknown} */
   const listLink = (t, state, text) => (hasTables ? link("events", { ...topicScope(d.name, t.topic), branch: t.branch, state }, text) : text);
   /** @type {(state: "pending" | "held" | "scheduled" | "dead") => Column} */
-  const count = (state) => [capital(state), (t) => {
+  const counts = (state) => [capital(state), (t) => {
     const n = t[`${state}_events`];
-    return n > 0 ? listLink(t, state, number(n)) : "0";
+    const text = count(n, d.estimated && d.topics.some((other) => other[`${state}_events`] > 0));
+    return n > 0 ? listLink(t, state, text) : text;
   }, "number"];
   /** @type {(t: Topic) => unknown} */
   const age = ({ pending_events, oldest_pending_seconds: seconds, customers }) =>
@@ -88,7 +89,7 @@ function columnsOf(d, status, flow) {
   /** @type {Column[]} */
   const columns = [
     ["Topic", (t) => [listLink(t, "delivered", topicName(t)), " ", pauseOf(t) && badge("paused")]],
-    ...flow, count("pending"), ["Oldest", age, "number"], count("held"), count("scheduled"), count("dead"),
+    ...flow, counts("pending"), ["Oldest", age, "number"], counts("held"), counts("scheduled"), counts("dead"),
   ];
   if (/** @type {{ actions?: boolean }} */ (session).actions && hasTables) columns.push(["Action", control, "actions"]);
   return columns;

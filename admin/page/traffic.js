@@ -5,8 +5,8 @@ import { get, outboxOf, scopeOf } from "./api.js";
 import { backlogSeries } from "./backlog.js";
 import { charts } from "./chart.js";
 import { h } from "./dom.js";
-import { duration, number, plural } from "./format.js";
-import { card, field, heading, link, quiet, row, searchForm, table, topicName } from "./parts.js";
+import { count, duration, number, plural } from "./format.js";
+import { card, heading, link, quiet, row, schemaField, searchForm, table, topicName } from "./parts.js";
 import { figure, latency, plot, rate } from "./plot.js";
 
 /** @typedef {{ latency_p50_seconds?: number | null, latency_p99_seconds?: number | null }} Latency */
@@ -102,7 +102,7 @@ const coverage = (t) => (t.row_limit ? `All relays, from the newest ${number(t.r
 
 /** @type {(scope: { database: string, schema?: string }) => Node} */
 const schemaForm = ({ database, schema }) =>
-  searchForm("traffic", { database }, "Show throughput and latency", field("Schema", "schema", schema, { required: true }));
+  searchForm("traffic", { database }, "Show throughput and latency", schemaField({ database, schema }, { required: true }));
 
 /**
  * @param {Traffic} t
@@ -131,7 +131,7 @@ function backlogCharts({ seconds, points }, d, status) {
   const { pending, oldest } = backlogSeries(points, samples, seconds / points.length);
   // The least scales keep the few events that are always in flight from looking like trouble.
   return [
-    figure({ title: "Backlog", current: number(d.pending_events) + (d.estimated ? "+" : ""), series: [pending], seconds, format: number, leastTop: 10 }),
+    figure({ title: "Backlog", current: count(d.pending_events, d.estimated), series: [pending], seconds, format: number, leastTop: 10 }),
     figure({ title: "Oldest pending", current: latency(d.oldest_pending_seconds), series: [oldest], seconds, format: latency, leastTop: 1 }),
   ];
 }

@@ -4,8 +4,8 @@
 import { actionButtons, eventButtons } from "./act.js";
 import { get, outboxOf, session, topicScope } from "./api.js";
 import { h } from "./dom.js";
-import { number } from "./format.js";
-import { badge, code, destinationName, eventLink, folded, keyTitle, link, problem, quiet, table, time, topicName } from "./parts.js";
+import { count, number } from "./format.js";
+import { badge, destinationName, eventLink, folded, keyLink, keyTitle, link, problem, quiet, table, time, topicName } from "./parts.js";
 
 const keepFor = 30_000;
 const mostSchemas = 3;
@@ -32,7 +32,14 @@ function partsOf(d) {
   });
 }
 
-export const readDetails = (databases) => Promise.all(databases.flatMap((d) => partsOf(d).map((part) => read(part, d[part.count]))));
+addEventListener("hashchange", () => known.clear());
+
+// A part that is no longer needed is forgotten, or it would appear in the next incident.
+export function readDetails(databases) {
+  const needed = databases.flatMap(partsOf);
+  known.forEach((part, key) => needed.includes(part) || known.delete(key));
+  return Promise.all(databases.flatMap((d) => partsOf(d).map((part) => read(part, d[part.count]))));
+}
 
 // Fewer events than at the last reading: somebody has acted, and wants to see it.
 async function read(part, events) {
@@ -56,7 +63,7 @@ function heldKeys(scope, { events, more }) {
     table("Keys with held events", events, [
       ["Failed event", (e) => eventLink(scope, e), "tight"],
       ["Topic", topicName],
-      [keyTitle(), (e) => code(e.key)],
+      [keyTitle(), (e) => keyLink(scope, e)],
       events.some((e) => e.destination?.host) && ["Destination", (e) => destinationName(e.destination)],
       ["Cause", (e) => [badge(e.held), " ", e.cause], "wide"],
       ["Attempts", (e) => number(e.attempts), "number"],
@@ -66,15 +73,19 @@ function heldKeys(scope, { events, more }) {
   ];
 }
 
-function causes(scope, { causes, more }) {
-  const filter = (c) => ({ ...scope, topic: c.topic, branch: c.branch, cause: (!c.various && c.cause) || c.cause_class });
+function causes(scope, { causes, other_events: others, more }) {
+  const filter = (c) => ({ ...scope, topic: c.topic, branch: c.branch, literal: true, class: c.cause_class, whole_cause: c.cause_hash });
   const draw = (some) => table("Dead letters by cause", some, [
     ["Topic", topicName],
-    ["Cause", (c) => [badge(c.cause_class), c.various ? " various, such as: " : " ", c.cause], "wide"],
+    ["Cause", (c) => [badge(c.cause_class), " ", c.cause], "wide"],
     ["Latest", (c) => time(c.last_at), "tight"],
-    ["Events", (c) => link("events", { ...filter(c), state: "dead" }, number(c.events)), "number"],
+    ["Events", (c) => link("events", { ...filter(c), state: "dead" }, count(c.events, more)), "number"],
     session.actions && ["Action", (c) => actionButtons(["dead retry", "dead discard"], filter(c), `dead letters of ${topicName(c)}`), "actions"],
   ]);
-  const grouped = causes.reduce((sum, c) => sum + c.events, 0);
-  return [folded(causes, 5, draw), more && quiet(`The groups cover only the newest ${number(grouped)} dead letters.`)];
+  const grouped = causes.reduce((sum, c) => sum + c.events, others);
+  return [
+    folded(causes, 5, draw),
+    others > 0 && quiet(link("events", { ...scope, state: "dead" }, `${count(others, more)} dead letters`), " have rarer causes."),
+    more && quiet(`The groups count only the newest ${number(grouped)} dead letters. A button also takes the older ones of its cause.`),
+  ];
 }

@@ -1,7 +1,6 @@
 package operate
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -272,6 +271,9 @@ func (r Reader) page(ctx context.Context, s Search) ([]Event, error) {
 	if strings.Contains(s.Type, "*") { // a backend compares whole types
 		s.Type = ""
 	}
+	if s.ByDue && s.State == Scheduled { // and the times of writing
+		s.Since, s.Until = time.Time{}, time.Time{}
+	}
 	events, err := r.backend.Events().Page(ctx, s)
 	for i := range events {
 		e := &events[i]
@@ -392,54 +394,4 @@ func (r Reader) CountBlocked(ctx context.Context, wanted func(Event) bool) (n in
 		return true
 	})
 	return n, err
-}
-
-// Cause is the dead letters of a topic and a branch that died alike.
-type Cause struct {
-	Topic  string `json:"topic"`
-	Branch string `json:"branch,omitempty"`
-	Class  string `json:"cause_class"`
-	// Text is their error; where they are Various, that of the first.
-	Text    string    `json:"cause"`
-	Various bool      `json:"various,omitempty"`
-	Events  int       `json:"events"`
-	Last    time.Time `json:"last_at,omitzero"`
-}
-
-// mostTexts is how many errors of one topic and class are told apart. Errors that quote
-// a size or an id all differ, and would each make a group of one.
-const mostTexts = 5
-
-// Causes groups the newest dead letters, up to limit of them, the largest group first.
-// more says that there are others.
-func (r Reader) Causes(ctx context.Context, limit int) (causes []Cause, more bool, err error) {
-	r.showsDestinations = false
-	page, err := r.NewestEvents(ctx, Dead, Filter{}, "", limit)
-	classes := map[[2]string][]Cause{}
-	for _, e := range slices.Backward(page.Events) {
-		class := [2]string{e.StoredTopic(), e.CauseClass}
-		groups := classes[class]
-		i := slices.IndexFunc(groups, func(c Cause) bool { return c.Various || c.Text == e.Cause })
-		switch {
-		case i < 0 && len(groups) < mostTexts:
-			i, groups = len(groups), append(groups, Cause{Topic: e.Topic, Branch: e.Branch, Class: e.CauseClass, Text: e.Cause})
-		case i < 0:
-			for _, other := range groups[1:] {
-				groups[0].Events += other.Events
-			}
-			groups[0].Various = true
-			i, groups = 0, groups[:1]
-		}
-		groups[i].Events++
-		groups[i].Last = e.At
-		classes[class] = groups
-	}
-	for _, groups := range classes {
-		causes = append(causes, groups...)
-	}
-	slices.SortFunc(causes, func(a, b Cause) int {
-		return cmp.Or(cmp.Compare(b.Events, a.Events), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Branch, b.Branch),
-			cmp.Compare(a.Class, b.Class), cmp.Compare(a.Text, b.Text))
-	})
-	return causes, page.Next != "", err
 }

@@ -39,8 +39,15 @@ type Filter struct {
 	Destination string `json:",omitempty"`
 	// Cause is the class of a dead letter, or a part of the last error.
 	Cause string
-	// Since, which is included, and Until, which is not, bound [Event.At].
+	// Class is the class of a dead letter, and WholeCause the whole last error or its [Cause.Hash].
+	Class      string `json:",omitempty"`
+	WholeCause string `json:",omitempty"`
+	// Literal says that Topic is no pattern, and that an empty Branch selects no copies.
+	Literal bool `json:",omitempty"`
+	// Since, which is included, and Until, which is not, bound [Event.At]. With ByDue, they bound
+	// [Event.Due] of a scheduled event.
 	Since, Until time.Time
+	ByDue        bool `json:",omitempty"`
 	// Only limits a plan to one of the states that its action applies to.
 	Only State `json:",omitempty"`
 }
@@ -116,7 +123,7 @@ func (f Filter) validate() error {
 	}
 	return errors.Join(checkText("topic", f.Topic, 255), checkText("branch", f.Branch, 255),
 		checkText("key", f.Key, 1024), checkText("type", f.Type, 1024), checkText("cause", f.Cause, 1000),
-		checkText("destination", f.Destination, maxURLBytes))
+		checkText("class", f.Class, 255), checkText("whole cause", f.WholeCause, 4000), checkText("destination", f.Destination, maxURLBytes))
 }
 
 func checkText(what, text string, limit int) error {
@@ -128,8 +135,15 @@ func checkText(what, text string, limit int) error {
 
 // ParseTime reads a time as [input.Time] does, with durations before now. The error is a
 // [Refusal].
-func ParseTime(text string, now time.Time) (time.Time, error) {
-	t, err := input.Time(text, now, input.Past)
+func ParseTime(text string, now time.Time) (time.Time, error) { return Filter{}.ParseTime(text, now) }
+
+// ParseTime reads Since or Until. With ByDue, durations are after now.
+func (f Filter) ParseTime(text string, now time.Time) (time.Time, error) {
+	direction := input.Past
+	if f.ByDue {
+		direction = input.Future
+	}
+	t, err := input.Time(text, now, direction)
 	if err != nil || !Plausible(t) {
 		return time.Time{}, errTime(text)
 	}
@@ -156,7 +170,7 @@ func (f Filter) selectsDestination(e Event) bool {
 // selectsRow checks what the row itself tells.
 func (f Filter) selectsRow(e Event) bool {
 	row, err := strconv.ParseInt(e.Row, 10, 64)
-	numbered := err == nil
+	numbered, at := err == nil, f.timeOf(e)
 	return (!f.Named() || slices.Contains(f.EventIDs, e.Ref.EventID) || numbered && f.namesRow(row, e.Identity) ||
 		slices.Contains(f.Texts, e.Row) || slices.Contains(f.Texts, e.Identity)) &&
 		(f.FromRow == 0 || numbered && row >= f.FromRow) &&
@@ -165,9 +179,20 @@ func (f Filter) selectsRow(e Event) bool {
 		(f.Branch == "" || f.Branch == e.Branch) &&
 		(f.Key == "" || f.Key == e.Key) &&
 		(f.Type == "" || naming.MatchTopic(f.Type, e.Type)) &&
+		(!f.Literal || f.Topic == e.Topic && f.Branch == e.Branch) &&
 		f.selectsCause(e) &&
-		(f.Since.IsZero() || !e.At.Before(f.Since)) &&
-		(f.Until.IsZero() || !e.At.IsZero() && e.At.Before(f.Until))
+		(f.Class == "" || f.Class == e.CauseClass) &&
+		(f.WholeCause == "" || f.WholeCause == e.Cause || f.WholeCause == causeHash(e.Cause)) &&
+		(f.Since.IsZero() || !at.Before(f.Since)) &&
+		(f.Until.IsZero() || !at.IsZero() && at.Before(f.Until))
+}
+
+// timeOf returns the time that Since and Until bound.
+func (f Filter) timeOf(e Event) time.Time {
+	if f.ByDue && e.State == Scheduled {
+		return e.Due
+	}
+	return e.At
 }
 
 func (f Filter) namesRow(row int64, identity string) bool {
@@ -207,6 +232,10 @@ func (f Filter) String() string {
 	add(f.Type != "", "type=%q", f.Type)
 	add(f.Destination != "", "destination=%q", destination.Printable(f.Destination))
 	add(f.Cause != "", "cause=%q", f.Cause)
+	add(f.Literal, "literal=%t", true)
+	add(f.Class != "", "class=%q", f.Class)
+	add(f.WholeCause != "", "whole-cause=%q", f.WholeCause)
+	add(f.ByDue && !(f.Since.IsZero() && f.Until.IsZero()), "time=%s", "due")
 	add(!f.Since.IsZero(), "since=%s", f.Since.UTC().Format(time.RFC3339Nano))
 	add(!f.Until.IsZero(), "until=%s", f.Until.UTC().Format(time.RFC3339Nano))
 	add(parts == nil, "%s", "all")

@@ -38,6 +38,14 @@ func TargetOf(c storeapi.Control) Target {
 	return t
 }
 
+// holds reports whether a pause of the target is known to keep an event from being sent.
+func (t Target) holds(e Event) bool {
+	if t.Kind == "destination" {
+		return e.Destination.Is(t.Name)
+	}
+	return (t.Name == "" || t.Name == e.Topic) && (t.Branch == "" || t.Branch == e.Branch)
+}
+
 // StoredName is the name of the target's control.
 func (t Target) StoredName() string { return StoredTopic(t.Name, t.Branch) }
 

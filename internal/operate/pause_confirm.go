@@ -82,6 +82,19 @@ func (c Confirmation) Await(ctx context.Context, t Target) (Evidence, error) {
 	}
 }
 
+// obeyed returns the first pauses that every relay has confirmed. What cannot be read is not confirmed.
+func (c Confirmation) obeyed(ctx context.Context) (all []Target) {
+	const most = 20 // each takes some queries
+	controls, _ := c.Outbox.Backend.Monitor().Controls(ctx)
+	pauses := Pauses(controls)
+	for _, p := range pauses[:min(len(pauses), most)] {
+		if _, e, _ := c.look(ctx, TargetOf(p)); e.Confirmed {
+			all = append(all, TargetOf(p))
+		}
+	}
+	return all
+}
+
 // look reads the leases once. silent names the relays that deliver and have yet to confirm the pause.
 func (c Confirmation) look(ctx context.Context, t Target) (silent []string, e Evidence, err error) {
 	leases, err := c.delivering(ctx)

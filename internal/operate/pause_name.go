@@ -11,9 +11,8 @@ import (
 
 // NameCheck finds pauses that probably hold nothing. Relays confirm those like any other.
 //
-// A topic is known if an event has it, or a route matches it. A route for all topics matches every
-// typo too, so it counts only where the events do not tell: the history is empty, or there are too
-// many to read. Only the relays know the names of their destinations, and tell when they confirm a
+// A topic is known if a waiting or recent event has it, or a route names it. A route's pattern matches
+// typos too, so it does not count. Only the relays know the names of their destinations, and tell when they confirm a
 // pause. A branch is resolved by [Names].
 type NameCheck struct {
 	Outbox Outbox
@@ -32,7 +31,7 @@ func (n NameCheck) Warning(ctx context.Context, t Target) string {
 	case t.Kind == "destination" && (strings.Contains(t.Name, "*") || slices.Contains(n.Brokers, t.Name)):
 		return fmt.Sprintf("this pauses only a destination that is named exactly %q. To stop a whole broker, pause each of its topics or destinations", t.Name)
 	case t.Kind != "destination" && t.Name != "" && n.unknown(ctx, t.Name):
-		return fmt.Sprintf("no route names the topic %q, and no event of it was found, so check the name", t.Name)
+		return fmt.Sprintf("no route names the topic %q, and no event of it was found, so this pause may hold nothing: check the name", t.Name)
 	case t.Kind == "destination" && n.Confirmed && n.lacksDestination(ctx, t.Name):
 		return fmt.Sprintf("no relay reports a destination named %q, so this pause may hold nothing. "+
 			`The name can differ from a route's "destination": on NATS, MQTT and Redis it is the topic. To be sure, pause the topic or the branch`, n.Outbox.Directory(ctx).ShownName(t.Name))
@@ -60,11 +59,10 @@ func (n NameCheck) lacksBranch(ctx context.Context, t Target) bool {
 
 func (n NameCheck) unknown(ctx context.Context, topic string) bool {
 	patterns, err := n.patterns(ctx)
-	specific := slices.DeleteFunc(slices.Clone(patterns), func(p string) bool { return strings.Trim(p, "*") == "" })
-	if err != nil || slices.ContainsFunc(specific, func(p string) bool { return naming.MatchTopic(p, topic) }) {
+	if err != nil || slices.Contains(patterns, topic) {
 		return false
 	}
-	mayBeRouted := len(patterns) == 0 || len(specific) < len(patterns)
+	mayBeRouted := len(patterns) == 0 || slices.ContainsFunc(patterns, func(p string) bool { return naming.MatchTopic(p, topic) })
 	for _, state := range []State{Delivered, Pending, Scheduled, Dead} {
 		// With the topic in its query, the database would read a whole table to find nothing.
 		found, examined := false, 0
@@ -72,7 +70,7 @@ func (n NameCheck) unknown(ctx context.Context, topic string) bool {
 			found, examined = e.Topic == topic, examined+1
 			return !found && examined < examinedRows
 		})
-		if err != nil || found || mayBeRouted && (examined == examinedRows || examined == 0 && state == Delivered) {
+		if err != nil || found || mayBeRouted && state == Pending && examined == examinedRows { // it may wait further down
 			return false
 		}
 	}

@@ -15,15 +15,17 @@ func (w *world) doubts(topic string, routes ...string) bool {
 
 func TestNameCheck_WarnsOfATopicWithoutEventOrRoute(t *testing.T) {
 	on(t, allTables, func(w *world) {
-		w.equal("without history or routes", w.doubts("ordres"), "false")
-		w.equal("without history, beside a route for all", w.doubts("ordres", "orders", "*"), "false")
+		w.equal("without history or routes", w.doubts("ordres"), "true")
+		w.equal("without history, beside a route for all", w.doubts("ordres", "orders", "*"), "true")
+		w.equal("beside a pattern", w.doubts("pay ", "pay*"), "true")
+		w.equal("named by a route", w.doubts("pay", "pay"), "false")
 		w.equal("without a route", w.doubts("ordres", "orders"), "true")
 		w.write("orders", "a1")
 		w.deliver()
 		w.write("mails", "b1")
 		w.bury()
 		w.write("bills", "c1")
-		for topic, want := range map[string]bool{"orders": false, "mails": false, "bills": false, "stock.eu": false, "ordres": true} {
+		for topic, want := range map[string]bool{"orders": false, "mails": false, "bills": false, "stock.eu": true, "ordres": true} {
 			w.equal(topic, w.doubts(topic, "stock.*", "*"), fmt.Sprint(want))
 		}
 	})

@@ -96,6 +96,11 @@ type Plan struct {
 	Total    int64            `json:"total"`
 	Topics   map[string]int64 `json:"topics"`
 	Branches map[string]int64 `json:"branches,omitempty"`
+	// Classes counts the dead letters of each class. Causes are the ten most frequent errors, and
+	// OtherCauses counts the events that have another.
+	Classes     map[string]int64 `json:"classes,omitempty"`
+	Causes      []Cause          `json:"causes,omitempty"`
+	OtherCauses int64            `json:"other_causes,omitempty"`
 	// FormerBranches are those of Branches that no route is known to have, if the action sends.
 	FormerBranches []string `json:"former_branches,omitempty"`
 	// Unrouted counts, by branch, the copies that such an action leaves out because no route takes them.
@@ -104,7 +109,7 @@ type Plan struct {
 	Unsplit int64 `json:"unsplit,omitempty"`
 	// Omitted counts the events that are left out because their payload is gone.
 	Omitted int64 `json:"payload_omitted,omitempty"`
-	// First and Last are the least and the greatest [Event.At].
+	// First and Last are the least and the greatest time, of those that the filter bounds.
 	First time.Time `json:"first_at,omitzero"`
 	Last  time.Time `json:"last_at,omitzero"`
 	// Sample are up to ten of the events.
@@ -123,6 +128,7 @@ type Plan struct {
 	wanted func(Event) bool // narrows the filter, and may be nil
 	at     time.Time
 	set    []member
+	causes causeCounts
 }
 
 type member struct {
@@ -158,7 +164,7 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 	}
 	p := &Plan{
 		Action: a, Selection: f.String(), Topics: map[string]int64{}, Branches: map[string]int64{}, Unrouted: map[string]int64{},
-		Sample: []Event{}, filter: f, wanted: wanted, at: now,
+		Classes: map[string]int64{}, causes: causeCounts{}, Sample: []Event{}, filter: f, wanted: wanted, at: now,
 	}
 	if err := cmp.Or(f.validate(), p.validate(), pl.reader.allows(a)); err != nil {
 		return nil, err
@@ -171,7 +177,7 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 		err = pl.find(ctx, p, p.add)
 	case a == Cancel:
 		if err = pl.countUnsplit(ctx, p); err == nil {
-			err = pl.find(ctx, p, newCancellation(pl, p).add)
+			err = pl.find(ctx, p, newCancellation(ctx, pl, p).add)
 		}
 	case a == Erase:
 		err = pl.findErasable(ctx, p)
@@ -189,6 +195,11 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 	}
 	if err != nil {
 		return nil, err
+	}
+	p.Causes = p.causes.sorted()
+	p.Causes = p.Causes[:min(len(p.Causes), 10)]
+	for _, c := range p.Causes {
+		p.OtherCauses -= int64(c.Events)
 	}
 	slices.SortFunc(p.set, func(a, b member) int {
 		return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.ref.ID.Hi, b.ref.ID.Hi), cmp.Compare(a.ref.ID.Lo, b.ref.ID.Lo),
@@ -327,11 +338,19 @@ func (pl Planner) refuseUndelivered(ctx context.Context, f Filter) error {
 }
 
 func (p *Plan) add(e Event) {
-	if p.Total == 0 || e.At.Before(p.First) {
-		p.First = e.At
+	at := p.filter.timeOf(e)
+	if p.Total == 0 || at.Before(p.First) {
+		p.First = at
 	}
-	if e.At.After(p.Last) {
-		p.Last = e.At
+	if at.After(p.Last) {
+		p.Last = at
+	}
+	if e.CauseClass != "" {
+		p.Classes[e.CauseClass]++
+	}
+	if e.State == Dead || e.State == Held && e.Cause != "" {
+		p.causes.add("", "", e)
+		p.OtherCauses++
 	}
 	p.Total++
 	p.Topics[e.Topic]++
@@ -373,10 +392,12 @@ type cancellation struct {
 	plan      *Plan
 	scheduled map[Ref]bool
 	blockedAt map[storeapi.Key]int64 // the place of a key's blocked event
+	paused    []Target               // as all relays have confirmed
 }
 
-func newCancellation(pl Planner, p *Plan) *cancellation {
-	return &cancellation{planner: pl, plan: p, scheduled: map[Ref]bool{}, blockedAt: map[storeapi.Key]int64{}}
+func newCancellation(ctx context.Context, pl Planner, p *Plan) *cancellation {
+	confirmation := Confirmation{Outbox: New(pl.reader.backend, pl.competing), Hub: pl.reader.hub}
+	return &cancellation{planner: pl, plan: p, scheduled: map[Ref]bool{}, blockedAt: map[storeapi.Key]int64{}, paused: confirmation.obeyed(ctx)}
 }
 
 func (c *cancellation) add(e Event) {
@@ -393,6 +414,7 @@ func (c *cancellation) add(e Event) {
 	case e.Held == storeapi.HeldBlocked:
 		c.blockedAt[key] = e.Place
 	case e.Held == storeapi.HeldBehind && blocked && head <= e.Place && !c.planner.competing:
+	case slices.ContainsFunc(c.paused, func(t Target) bool { return t.holds(e) }):
 	default:
 		if p.InFlight++; len(p.InFlightIDs) < mostIDs && !slices.Contains(p.InFlightIDs, e.Identity) {
 			p.InFlightIDs = append(p.InFlightIDs, e.Identity)

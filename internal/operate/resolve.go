@@ -149,31 +149,34 @@ func (r Reader) Locate(ctx context.Context, id, branch string, seen time.Time) (
 // neighbourhood is how far around an event the history is read for others of its key.
 const neighbourhood = 10 * time.Minute
 
-// Neighbours returns e between the n events of its key before it and the n after it.
-func (r Reader) Neighbours(ctx context.Context, e Event, n int) ([]Event, error) {
+// Neighbours returns e between the n events of its key before it and the n after it, and counts
+// the waiting events after it.
+func (r Reader) Neighbours(ctx context.Context, e Event, n int) (near []Event, behind int64, _ error) {
 	if e.Key == "" {
-		return []Event{e}, nil
+		return []Event{e}, 0, nil
 	}
-	order := func(a, b Event) int { return cmp.Or(cmp.Compare(a.Place, b.Place), cmp.Compare(a.Row, b.Row)) }
-	near := []Event{e}
+	near = []Event{e}
 	for _, state := range []State{Pending, Dead, Delivered} {
 		s := Search{State: state, Filter: Filter{Topic: e.Topic, Branch: e.Branch, Key: e.Key}, Limit: pageRows}
 		if state == Delivered && Plausible(e.At) {
 			s.Since, s.Until = e.At.Add(-neighbourhood), e.At.Add(neighbourhood)
 		}
 		err := r.walkKept(ctx, s, func(other Event) bool {
-			if i, known := slices.BinarySearchFunc(near, other, order); !known && other.StoredTopic() == e.StoredTopic() {
+			if state == Pending && other.StoredTopic() == e.StoredTopic() && inKeyOrder(other, e) > 0 {
+				behind++
+			}
+			if i, known := slices.BinarySearchFunc(near, other, inKeyOrder); !known && other.StoredTopic() == e.StoredTopic() {
 				near = slices.Insert(near, i, other)
-				middle, _ := slices.BinarySearchFunc(near, e, order)
+				middle, _ := slices.BinarySearchFunc(near, e, inKeyOrder)
 				near = near[max(middle-n, 0):min(middle+n+1, len(near))]
 			}
 			return true
 		})
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 	}
-	return near, nil
+	return near, behind, nil
 }
 
 // walkKept is walk for which a table that keeps no history has an empty one.

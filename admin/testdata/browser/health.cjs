@@ -145,7 +145,7 @@ module.exports = ({ currentPage, view, still, audit, confirm }) => {
       await delivered("first", 1);
       await delivered("second", 1);
       await page.reload();
-      await rows().filter({ hasText: "first" }).getByRole("link").click();
+      await rows().filter({ hasText: "first" }).getByRole("link").first().click();
       await see("Generation 1");
       await role("button", "Show payload").click();
       assert.equal(await page.locator("pre.json").textContent(), formatted);

@@ -229,7 +229,7 @@ const steps = {
     await see("stream (1)");
     await confirm("Cancel 1 waiting event", 1);
     await page.getByText("orders → stream").waitFor({ state: "detached" });
-    await role("table", "Events").getByRole("link").click();
+    await role("table", "Events").getByRole("link").first().click();
     await view("Status in branch search");
     await see("Has no copy of the event");
     await audit("branches");

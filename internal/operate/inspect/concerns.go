@@ -97,12 +97,12 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 	}
 	if s.BlockedKeys > 0 {
 		all = append(all, Concern{
-			Kind: "stuck", Text: counted(s.BlockedKeys, "key is", "keys are") + " blocked by a failed event", State: "held", Held: string(storeapi.HeldBlocked),
+			Kind: "stuck", Text: s.counted(s.BlockedKeys, "key is", "keys are") + " blocked by a failed event", State: "held", Held: string(storeapi.HeldBlocked),
 			Hint: advice.Blocked,
 		})
 	} else if s.HeldEvents > 0 {
 		c := Concern{
-			Kind: "note", Text: counted(s.HeldEvents, "event is", "events are") + " held for a retry", State: "held",
+			Kind: "note", Text: s.counted(s.HeldEvents, "event is", "events are") + " held for a retry", State: "held",
 			Hint: "The relay retries automatically. If the events stay held, check the cause. " + advice.Retrying,
 		}
 		if len(s.Pauses) > 0 {
@@ -114,7 +114,7 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 	t := s.OldestOwn()
 	if age := time.Duration(min(t.OldestPendingSeconds, longest) * float64(time.Second)); age >= late && len(s.Topics) > 0 {
 		all = append(all, Concern{
-			Kind: "late", Text: fmt.Sprintf("The oldest event, of %s, has waited %s", operate.DescribeTopic(t.Topic, t.Branch), age.Truncate(time.Second)),
+			Kind: "late", Text: fmt.Sprintf("The oldest event, of %s, has waited %s", operate.DescribeTopic(t.Topic, t.Branch), duration.Text(age.Truncate(time.Second).Seconds())),
 			State: "pending", Topic: t.Topic, Branch: t.Branch,
 			Hint: "Look up why it is waiting. If the backlog is falling, the relay is catching up.",
 		})
@@ -122,7 +122,7 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 	ofCustomers := s.deadOfCustomers()
 	if ofCustomers > 0 {
 		all = append(all, Concern{
-			Kind: "note", Text: counted(ofCustomers, "event for a customer is a dead letter", "events for customers are dead letters"), State: "dead",
+			Kind: "note", Text: s.counted(ofCustomers, "event for a customer is a dead letter", "events for customers are dead letters"), State: "dead",
 			Hint: "Retry them when their customer is back.",
 		})
 	}
@@ -131,7 +131,7 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 		if len(s.Rewinding) > 0 {
 			hint = `Those of the class "withdrawn" wait for the rewind, which removes them. Neither retry nor discard those before it has finished.`
 		}
-		all = append(all, Concern{Kind: "dead", Text: counted(s.DeadEvents-ofCustomers, "event is a dead letter", "events are dead letters"), State: "dead", Hint: hint})
+		all = append(all, Concern{Kind: "dead", Text: s.counted(s.DeadEvents-ofCustomers, "event is a dead letter", "events are dead letters"), State: "dead", Hint: hint})
 	}
 	return all
 }
@@ -164,6 +164,14 @@ func DescribeTarget(t operate.Target, host string) string {
 
 func counted(n int64, one, many string) string {
 	return humanize.Comma(n) + " " + english.PluralWord(int(n), one, many)
+}
+
+// counted marks a count of the report as a lower bound if counting stopped at its limit.
+func (s *Status) counted(n int64, one, many string) string {
+	if s.Estimated {
+		return humanize.Comma(n) + "+ " + many
+	}
+	return counted(n, one, many)
 }
 
 func inSchema(schema string) string {

@@ -24,3 +24,8 @@ func (m monitor) Hub(ctx context.Context) (hub string, err error) {
 	err = m.each(ctx, "hub", selectHub, names, func(scan sqldialect.Scan) error { return scan(&hub) })
 	return hub, err
 }
+
+// Schemas returns the sorted names of the schemas that applications can have.
+func (db Database) Schemas(ctx context.Context) ([]string, error) {
+	return collect(ctx, db, db.DB, whole[string], "SELECT nspname FROM pg_namespace WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' ORDER BY 1")
+}

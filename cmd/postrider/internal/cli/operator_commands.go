@@ -77,6 +77,8 @@ func selectionFlags(cmd *cobra.Command) *selection {
 	flags.StringVar(&s.filter.Type, "type", "", "select this event type; * matches any text")
 	flags.StringVar(&s.filter.Destination, "destination", "", "select this destination by its name, its URL or its host")
 	flags.StringVar(&s.filter.Cause, "cause", "", "select a class of dead letters (permanent, rejected, expired, skipped, cancelled, withdrawn), or text in the last error")
+	flags.StringVar(&s.filter.Class, "class", "", "select the dead letters of this class, also beside --cause or --whole-cause")
+	flags.StringVar(&s.filter.WholeCause, "whole-cause", "", "select events whose last error is exactly this `text`, or has this hash from the web page")
 	flags.StringVar(&s.since, "since", "", "select events delivered, dead-lettered or queued at or after this `time`: 2026-01-31T15:04:05Z, 2026-01-31, or 90m for 90 minutes ago")
 	flags.StringVar(&s.until, "until", "", "select events delivered, dead-lettered or queued before this `time`")
 	flags.Int64Var(&s.filter.FromRow, "from-row", 0, "select rows with this number or a higher one")
@@ -305,6 +307,15 @@ func printSelected(term *terminal, verb string, p *operate.Plan, dryRun bool) {
 	}
 	for _, branch := range slices.Sorted(maps.Keys(p.Branches)) {
 		fmt.Fprintf(term.stdout, "  copies for branch %q: %d\n", branch, p.Branches[branch])
+	}
+	for _, class := range slices.Sorted(maps.Keys(p.Classes)) {
+		fmt.Fprintf(term.stdout, "  class %q: %d\n", class, p.Classes[class])
+	}
+	for _, c := range p.Causes {
+		fmt.Fprintf(term.stdout, "  cause %q: %d\n", term.shorten(term.secrets.Scrub(c.Text), 2*textWidth), c.Events)
+	}
+	if p.OtherCauses > 0 {
+		fmt.Fprintf(term.stdout, "  other causes: %d\n", p.OtherCauses)
 	}
 	if p.Omitted > 0 {
 		fmt.Fprintf(term.stdout, "  left out: %d whose payload was erased or not kept\n", p.Omitted)

@@ -206,7 +206,7 @@ func (a *app) mark(sub *cobra.Command) {
 const producerCommands = "relay write init adopt debezium install compare remove"
 
 // filterFlags select events, each by one value.
-const filterFlags = "topic branch key type destination cause since until from-row to-row"
+const filterFlags = "topic branch key type destination cause class whole-cause since until from-row to-row"
 
 // refuseRepeats makes it an error to repeat a flag that says which events are meant.
 // Otherwise the last value wins, and "pause --topic a --topic b" lets a go on.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -311,8 +312,8 @@ func positive(d Duration, path string, problems *Problems) {
 func (c *Config) checkAdmin(problems *Problems) {
 	a := c.Admin
 	a.checkTokens(problems)
-	if a.BasePath != "" && (!strings.HasPrefix(a.BasePath, "/") || strings.HasSuffix(a.BasePath, "/")) {
-		problems.add("admin.base_path", "must begin with a slash and not end with one")
+	if a.BasePath != "" && (a.BasePath != strings.TrimSuffix(path.Clean("/"+a.BasePath), "/") || strings.ContainsAny(a.BasePath, "{}?# \t")) {
+		problems.add("admin.base_path", "must begin with a slash and not end with one, and be a plain path such as /ops/outbox")
 	}
 	positive(a.StallAfter, "admin.stall_after", problems)
 	if a.Listen == "off" {

@@ -107,6 +107,9 @@ func (r *reach) noteAccepted() {
 			r.accepted[d.BrokerName] = instant.Later(r.accepted[d.BrokerName], d.Accepted())
 		}
 	}
+	for broker, at := range r.accepted {
+		r.checks.noteAccepted(broker, at)
+	}
 }
 
 // delivers returns [selfreport.Announcement].Delivers.

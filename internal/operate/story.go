@@ -1,0 +1,115 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/internal/storeapi"
+)
+
+// Count is a number of events. AtLeast says that counting stopped there.
+type Count struct {
+	Events  int64 `json:"events"`
+	AtLeast bool  `json:"at_least,omitempty"`
+}
+
+// Story is what has become of the events of a key, in all states.
+type Story struct {
+	// Events are in the order of their topic and key, the scheduled ones last. Of each state, they
+	// are the storyRows that are nearest to the present.
+	Events []Event
+	Counts map[State]Count
+	// Heads are the first waiting event of each topic and branch.
+	Heads []Head
+}
+
+// Head is the first waiting event of a key, with the number of those that wait behind it.
+type Head struct {
+	Event
+	Behind int64
+}
+
+const (
+	storyRows = 50
+	// storyHistoryTime bounds the search of the history, which has no index of keys.
+	storyHistoryTime = 20 * time.Second
+)
+
+// ReadStory reads the selected events of a key. It looks in the order in which events move, so that
+// it misses none.
+func ReadStory(ctx context.Context, r Reader, f Filter) (Story, error) {
+	if f.Key == "" {
+		return Story{}, Refuse("name it with --key", "only a key has an order across all states")
+	}
+	if err := f.validate(); err != nil {
+		return Story{}, err
+	}
+	s := Story{Counts: map[State]Count{}}
+	for _, state := range []State{Scheduled, Pending, Dead} {
+		if err := s.read(ctx, r, state, f); err != nil {
+			return Story{}, err
+		}
+	}
+	bounded, cancel := context.WithTimeout(ctx, storyHistoryTime)
+	defer cancel()
+	if err := s.read(bounded, r, Delivered, f); bounded.Err() != nil {
+		s.Counts[Delivered] = Count{s.Counts[Delivered].Events, true}
+	} else if err != nil {
+		return Story{}, err
+	}
+	pending := s.Counts[Pending]
+	for _, state := range []State{Held, Blocked} {
+		s.Counts[state] = Count{s.Counts[state].Events, pending.AtLeast}
+	}
+	last := map[State]int{Scheduled: 1}
+	slices.SortStableFunc(s.Events, func(a, b Event) int {
+		return cmp.Or(cmp.Compare(a.StoredTopic(), b.StoredTopic()), cmp.Compare(last[a.State], last[b.State]), inKeyOrder(a, b))
+	})
+	return s, nil
+}
+
+func inKeyOrder(a, b Event) int {
+	return cmp.Or(cmp.Compare(a.Place, b.Place), cmp.Compare(a.Row, b.Row))
+}
+
+// read adds the events of one state.
+func (s *Story) read(ctx context.Context, r Reader, state State, f Filter) error {
+	count := func(state State) { s.Counts[state] = Count{Events: s.Counts[state].Events + 1} }
+	s.Counts[state] = Count{}
+	search := Search{State: state, Filter: f, Limit: storyRows + 1, Newest: state == Dead || state == Delivered, shown: true}
+	return r.walkKept(ctx, search, func(e Event) bool {
+		if s.Counts[state].Events == pageRows {
+			s.Counts[state] = Count{pageRows, true}
+			return false
+		}
+		count(state)
+		if s.Counts[state].Events <= storyRows {
+			s.Events = append(s.Events, e)
+		}
+		if e.State == Held {
+			count(Held)
+		}
+		if e.Held == storeapi.HeldBlocked {
+			count(Blocked)
+		}
+		if state == Pending {
+			s.addWaiting(e)
+		}
+		return true
+	})
+}
+
+func (s *Story) addWaiting(e Event) {
+	i := slices.IndexFunc(s.Heads, func(h Head) bool { return h.StoredTopic() == e.StoredTopic() })
+	if i < 0 {
+		s.Heads = append(s.Heads, Head{Event: e})
+		return
+	}
+	head := &s.Heads[i]
+	head.Behind++
+	if inKeyOrder(e, head.Event) < 0 {
+		head.Event = e
+	}
+}
