@@ -30,7 +30,8 @@ func ExampleWriter_Write() {
 	}
 	defer session.EndSession(ctx)
 	_, err = session.WithTransaction(ctx, func(ctx context.Context) (any, error) {
-		if _, err := db.Collection("orders").UpdateByID(ctx, "o-17", bson.M{"$set": bson.M{"state": "paid"}}); err != nil {
+		pay := bson.M{"$set": bson.M{"state": "paid"}, "$inc": bson.M{"version": 1}}
+		if _, err := db.Collection("orders").UpdateByID(ctx, "o-17", pay); err != nil {
 			return nil, err
 		}
 		return nil, writer.Write(ctx, outbox.Event{Topic: "orders", Key: "o-17", Type: "order.paid", Payload: []byte(`{"id":"o-17"}`)})

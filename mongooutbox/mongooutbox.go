@@ -48,7 +48,7 @@ func NewWriter(db *mongo.Database, cfg outbox.Config) (*Writer, error) {
 // is an [*outbox.ValidationError], and nothing was sent. An event must be a little smaller than
 // 16 MiB, whatever MaxPayload allows. AvailableAt is kept to the millisecond.
 //
-// For the order of a key, change the aggregate's document first and write the event last. A
+// For the order of a key, count a version in the aggregate's document and write the event last. A
 // concurrent transaction on that document then fails with a write conflict and is repeated.
 func (w *Writer) Write(ctx context.Context, events ...outbox.Event) error {
 	if err := mongoapp.RequireTransaction(ctx); err != nil || len(events) == 0 {

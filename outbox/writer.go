@@ -135,8 +135,8 @@ func NewWriter(d Dialect, c Config) (*Writer, error) {
 // failed statement leaves it. The events and their maps and slices are only
 // read.
 //
-// For the order of a key: change the aggregate first, write the event last. A
-// row lock of the change then makes concurrent writers of one key take turns.
+// For the order of a key: lock the aggregate's row when you read it, and write
+// the event last. Concurrent writers of one key then take turns.
 func (w *Writer) Write(ctx context.Context, tx Tx, events ...Event) error {
 	if tx == nil {
 		return ErrNoTransaction

@@ -147,7 +147,8 @@ def test_the_page_on_celery(sqlite, outbox_events):
     page = run_snippets(GUIDES / "celery.md", names)
     page["test_paying_sends_a_receipt"](outbox_events)
     engine = sqlalchemy.create_engine(sqlite.alchemy_url(), poolclass=sqlalchemy.NullPool)
-    page["pay_in"](orm.Session(engine), Order(id=18))
+    page["Order"] = globals()["Order"]  # SQLAlchemy's model of the same table
+    page["pay_in"](orm.Session(engine), 17)
     assert len(sqlite.ids()) == 2
     for _ in range(2):
         page["refund"].apply([17], task_id="same").get()
@@ -215,7 +216,7 @@ def test_the_guides_writers(guide, conn, postgres, outbox_events):
     assert postgres.column("SELECT payload FROM outbox") == [b'{"id":17}'] * 4
 
 
-def test_the_guides_django_writer(guide, sqlite):
+def test_the_guides_django_writer(guide, sqlite, monkeypatch):
     class Order(models.Model):
         state = models.TextField()
 
@@ -223,7 +224,9 @@ def test_the_guides_django_writer(guide, sqlite):
             app_label, db_table = "shop", "orders"
 
     sqlite.sql("CREATE TABLE orders (id integer PRIMARY KEY, state text)")
-    guide["pay_with_django"](Order(id=17))
+    sqlite.sql("INSERT INTO orders VALUES (17, 'new')")
+    monkeypatch.setitem(guide, "Order", Order)
+    guide["pay_with_django"](17)
     assert sqlite.sql("SELECT state, key FROM orders, outbox") == [("paid", "17")]
     sqlite.sql("DROP TABLE orders")
 

@@ -261,3 +261,23 @@ class TestDjangoTestCase(TestCase):
             outbox.write(connection, EVENT)
         with transaction.atomic():
             assert len(outbox.write(connection, EVENT)) == 1
+
+
+def test_sqlalchemy_updates_a_value_that_seems_unchanged(postgres):
+    class Order(orm.declarative_base()):
+        __tablename__ = "assigned"
+        id = sqlalchemy.Column(sqlalchemy.Integer, primary_key=True)
+        state = sqlalchemy.Column(sqlalchemy.Text)
+        note = sqlalchemy.Column(sqlalchemy.Text)
+        twice = sqlalchemy.Column(sqlalchemy.Integer, sqlalchemy.Computed("id * 2", persisted=True))
+
+    engine = sqlalchemy.create_engine(postgres.alchemy_url(), poolclass=sqlalchemy.NullPool)
+    Order.metadata.create_all(engine)
+    postgres.sql("INSERT INTO assigned VALUES (1, 'paid', 'read')")
+    with orm.Session(engine) as session, session.begin():
+        order = session.get_one(Order, 1)
+        postgres.sql("UPDATE assigned SET state = 'cancelled', note = 'newer'")
+        order.id, order.state, order.twice = 1, "paid", 2
+        outbox.write(session, EVENT)
+    assert postgres.sql("SELECT state, note FROM assigned") == [("paid", "newer")]
+    postgres.sql("DROP TABLE assigned")

@@ -96,8 +96,8 @@ class Outbox:
     def write(self, tx: Transaction, *events: Event) -> list[str]:
         """Insert the events, in order, in the open transaction of `tx`, and return their ids.
 
-        Change your data first and write the events last. The row locks of the change then
-        order concurrent writers of one key. After a ValidationError the transaction is still
+        Lock the key's row when you read it, and write the events last. Concurrent writers
+        of one key then take turns. After a ValidationError the transaction is still
         usable. After any other exception, roll it back.
         """
         driver = adapt(tx)

@@ -76,7 +76,7 @@ class Outbox:
     def write(self, session: ClientSession, *events: Event) -> list[str]:
         """Insert the events, in order, in the session's open transaction, and return their ids.
 
-        Change your data first and write the events last. After a ValidationError the transaction
+        Count a version in your document before you write. After a ValidationError the transaction
         is still usable. After a failure of the insert, it can no longer commit.
         """
         tx = self._collections.transaction(session, asynchronous=False)

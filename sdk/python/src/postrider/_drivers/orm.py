@@ -76,6 +76,17 @@ class Django(Driver):
                 raise TransactionEndedError(ENDED)
 
 
+def _assigned_but_equal(state: Any) -> Iterator[str]:
+    """Yield the writable columns that were assigned the value that they had."""
+    for attribute in state.mapper.column_attrs:
+        name, column = attribute.key, attribute.columns[0]
+        if name not in state.committed_state or column.primary_key:
+            continue
+        generated = any(getattr(column, kind, None) is not None for kind in ("computed", "identity"))
+        if state.attrs[name].history.unchanged and not generated:
+            yield name
+
+
 class SQLAlchemy(Driver):
     def __init__(self, tx: Any) -> None:
         self.tx = tx() if callable(tx) else tx  # a scoped session
@@ -104,7 +115,25 @@ class SQLAlchemy(Driver):
             self._with_change = session._flushing or any(changed_states(session, certain=True))
         # The change must lock its rows before the event gets its place in the order.
         if self.is_session:
+            self._mark_assignments()
             self._flush()
+
+    def _mark_assignments(self) -> None:
+        """Make the flush update each assigned column, also if it seems to have that value already.
+
+        Another transaction may have changed the row since it was read. Without an UPDATE, the row
+        would keep that other value, and contradict the event.
+        """
+        from sqlalchemy.orm.attributes import flag_modified
+
+        if self.tx._flushing:
+            return
+        for instance in self.tx.dirty:
+            state = instance._sa_instance_state
+            if self._binds and write_bind(self.tx, state.mapper) is not self._bind:
+                continue
+            for name in _assigned_but_equal(state):
+                flag_modified(instance, name)
 
     def _flush(self) -> None:
         if self._binds:

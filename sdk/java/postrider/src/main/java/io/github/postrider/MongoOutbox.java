@@ -22,8 +22,8 @@ import org.bson.BsonTimestamp;
 /**
  * Writes events in a transaction of MongoDB's synchronous driver. Threads can share it.
  *
- * <p>Change your data first and write the events last. Concurrent writers of one document then conflict, so
- * their events keep their order.
+ * <p>Count a version in your document, and write the events last. Concurrent writers of one document then
+ * conflict, so their events keep their order.
  */
 public final class MongoOutbox {
   private static final int LARGEST_PAYLOAD = 15 << 20; // A document may have 16 MiB.

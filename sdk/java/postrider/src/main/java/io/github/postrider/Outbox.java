@@ -16,8 +16,8 @@ import java.util.function.Consumer;
 /**
  * Writes events in the application's transaction. It holds no connection, and threads can share it.
  *
- * <p>Change your data first and write the events last. The row locks of the change then order concurrent
- * writers of one key.
+ * <p>Lock the key's row when you read it, and write the events last. Concurrent writers of one key then take
+ * turns.
  */
 public final class Outbox {
   private final Names names;
