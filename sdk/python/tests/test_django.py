@@ -1,7 +1,9 @@
-"""Django's manual transactions, test databases and system checks."""
+"""Django's manual transactions, test databases and connections."""
+
+import sqlite3
+from contextlib import closing
 
 import pytest
-from django.core import checks
 from django.core.management import call_command
 from django.db import connections, transaction
 from django.test import override_settings, utils
@@ -127,13 +129,21 @@ def test_a_data_migration_that_comes_first_can_write(db, tmp_path, monkeypatch):
                 manage("migrate", db, app_label=label, migration_name="zero")
 
 
-def test_deferred_sqlite_transactions_are_reported(sqlite, monkeypatch):
-    def reported():
-        return [message.obj for message in checks.run_checks(tags=["postrider"])]
+@pytest.mark.parametrize(
+    ("options", "project", "locks"),
+    [({}, {}, True), ({"transaction_mode": "DEFERRED"}, {}, False), ({}, {"inbox_only": True}, False)],
+)
+def test_sqlite_takes_the_write_lock_at_the_start(sqlite, monkeypatch, options, project, locks):
+    def another_writer_must_wait():
+        with closing(sqlite3.connect(sqlite.url, timeout=0, isolation_level=None)) as relay:
+            try:
+                relay.execute("BEGIN IMMEDIATE")
+            except sqlite3.OperationalError:
+                return True
+        return False
 
-    call_command("check", fail_level="WARNING")
-    assert reported() == ["default", "sqlite"]
-    monkeypatch.setitem(connections["sqlite"].settings_dict, "OPTIONS", {"transaction_mode": "immediate"})
-    assert reported() == ["default"]
-    with override_settings(POSTRIDER={"inbox_only": True}):
-        assert reported() == []
+    with closing(connections["sqlite"]) as conn, override_settings(POSTRIDER=project):
+        conn.close()
+        monkeypatch.setitem(conn.settings_dict, "OPTIONS", options)
+        with transaction.atomic("sqlite"):
+            assert another_writer_must_wait() == locks

@@ -254,7 +254,7 @@ def test_django_atomic_on_another_alias_does_not_count(postgres):
         outbox.write(connection, EVENT)
 
 
-@pytest.mark.usefixtures("sqlite")
+@pytest.mark.usefixtures("databases")
 class TestDjangoTestCase(TestCase):
     def test_its_own_transaction_does_not_hide_a_missing_atomic(self):
         with pytest.raises(NoTransactionError):

@@ -49,9 +49,18 @@ function run(db: Database, statement: Statement): number {
   }
 }
 
+/** node:sqlite has no busy timeout by default, so a transaction would fail whenever the relay writes. */
+function waitForTheRelay(db: Database): void {
+  const pragma = db.prepare("PRAGMA busy_timeout") as { get?(): { timeout: number | bigint } };
+  if (Number(pragma.get?.().timeout) === 0) db.prepare("PRAGMA busy_timeout = 5000").run();
+}
+
 function runCached(db: Database, { sql, args }: Statement): number {
   let cache = caches.get(db);
-  if (!cache) caches.set(db, (cache = new Map<string, Prepared>()));
+  if (!cache) {
+    waitForTheRelay(db);
+    caches.set(db, (cache = new Map<string, Prepared>()));
+  }
   let prepared = cache.get(sql);
   if (!prepared) {
     if (cache.size === maxCached) cache.clear();

@@ -41,6 +41,17 @@ describe.skipIf(oldestNode)("node:sqlite", () => {
     expect(await written()).toMatchObject([{ id, json: { id: 17 } }]);
   });
 
+  test("a write gives a busy timeout to a connection that has none", () => {
+    for (const [before, after] of [[0, 5000], [7, 7]]) {
+      const other = connect({ timeout: before });
+      other.exec("BEGIN IMMEDIATE");
+      new Outbox().write(other, event);
+      other.exec("ROLLBACK");
+      expect(other.prepare("PRAGMA busy_timeout").get()).toEqual({ timeout: after });
+      other.close();
+    }
+  });
+
   test("a database that was closed and opened again takes events", async () => {
     inTransaction(() => new Outbox().write(db, event));
     db.close();

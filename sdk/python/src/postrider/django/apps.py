@@ -2,10 +2,13 @@
 
 from django.apps import AppConfig
 from django.core import checks
+from django.db import connections
+from django.db.backends.signals import connection_created
 from django.db.models.signals import pre_migrate
 
-from ._checks import celery_serializer, sqlite_transaction_mode
+from ._checks import celery_serializer
 from ._schema import check_schema
+from ._sqlite import begin_immediately
 from ._tables import create_before_data_migrations, create_without_migrations
 
 
@@ -17,5 +20,7 @@ class PostriderConfig(AppConfig):  # type: ignore[misc]
         pre_migrate.connect(check_schema, sender=self)
         pre_migrate.connect(create_without_migrations, sender=self)
         pre_migrate.connect(create_before_data_migrations, sender=self)
-        checks.register(sqlite_transaction_mode, self.label)
+        connection_created.connect(begin_immediately)
+        for connection in connections.all(initialized_only=True):  # another application may have connected
+            begin_immediately(connection)
         checks.register(celery_serializer, self.label)
