@@ -77,9 +77,12 @@ export class AsyncOutbox<Tx> {
   async #insert<T>(session: Session, rows: Row[], ids: T): Promise<T> {
     // The changed rows must be locked before the event draws its id, or two transactions could swap their events.
     if (session.flush) await session.flush();
-    for (const insert of this.#writer.inserts(session.dialect, rows)) {
-      this.#writer.verify(session.dialect, insert, await session.run(insert));
-    }
+    const work = async (run: Session["run"]) => {
+      for (const insert of this.#writer.inserts(session.dialect, rows)) {
+        this.#writer.verify(session.dialect, insert, await run(insert));
+      }
+    };
+    await (rows.length > 0 && session.holdCommit ? session.holdCommit(work) : work((insert) => session.run(insert)));
     return ids;
   }
 }

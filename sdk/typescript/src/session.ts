@@ -22,6 +22,8 @@ export interface Session {
   run(statement: Statement): Promise<number>;
   /** The calls that a commit must not overtake, if the library does not keep the order by itself. */
   pending?: PendingCalls | undefined;
+  /** Runs the statements of a write so that no commit can overtake them, if `pending` cannot. */
+  holdCommit?(work: (run: Session["run"]) => Promise<void>): Promise<void>;
   /** Identifies the transaction, if the caller's object does not. */
   identity?: object;
   /** Sends the changes that an ORM has delayed. */

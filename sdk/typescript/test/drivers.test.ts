@@ -110,16 +110,34 @@ describe.each(tiered(drivers, ({ name, server }) => usual.test(`${name} on ${ser
     expect([await write]).toEqual((await written()).map(({ id }) => id));
   });
 
-  test.runIf(name === "Prisma 8")("a write that the end of its transaction overtakes is rejected, and never commits alone", async () => {
-    for (const end of [() => Promise.resolve(), () => Promise.reject(failure)]) {
-      let refusal: Promise<unknown> | undefined;
-      await d.transaction((tx) => {
-        refusal = outbox().write(tx, event).catch((error: unknown) => error);
-        return end();
-      }).catch(() => {});
-      expect(await refusal).toMatchObject({ code: "RUNTIME.TRANSACTION_CLOSED" });
-    }
-    expect(await written()).toEqual([]);
+  test.runIf(name === "Prisma 8")("a transaction cannot commit while a write is unfinished, or after it has failed", async () => {
+    const unawaited: Promise<unknown>[] = [];
+    const forget = (tx: unknown) => void unawaited.push(outbox().write(tx, event).catch(() => {}));
+    const transactions: ((tx: unknown) => unknown)[] = [
+      forget,
+      (tx) => Promise.reject((forget(tx), failure)),
+      async (tx) => {
+        const first = outbox().write(tx, event);
+        forget(tx);
+        await first;
+      },
+    ];
+    const change = (finish: (tx: unknown) => unknown) => d.transaction(async (tx) => {
+      await d.query(tx, "INSERT INTO inbox (consumer, identity) VALUES ('the change', '1')");
+      await finish(tx);
+    });
+    for (const finish of transactions) await expect(change(finish)).rejects.toThrow();
+    await change((tx) => outbox({ table: "missing" }).write(tx, event).catch(() => {})); // PostgreSQL turns this COMMIT into a ROLLBACK.
+    await Promise.all(unawaited);
+    expect([await rows("SELECT identity FROM inbox"), await written()]).toEqual([[], []]);
+  });
+
+  test.runIf(name === "Prisma 8")("concurrent writes take turns, also with the inbox", async () => {
+    await d.transaction(async (tx) => {
+      await Promise.all(["1", "2"].map((key) => outbox().write(tx, { ...event, key })));
+      await inbox().process(tx, "mail", { id: "1" }, () => void outbox().write(tx, { ...event, key: "3" }));
+    });
+    expect((await written()).map(({ key }) => key)).toEqual(["1", "2", "3"]);
   });
 
   test.runIf(name === "Prisma 8")("a transaction on another database is unsupported", () => {
