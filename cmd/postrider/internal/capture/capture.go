@@ -40,6 +40,9 @@ const (
 
 // Database is a database with an outbox, and with tables to capture.
 type Database struct {
+	// AsLogin lets a trigger run as the login that installs it.
+	AsLogin bool
+
 	db      *sql.DB
 	dialect outbox.Dialect
 	sql     *sqldialect.Dialect

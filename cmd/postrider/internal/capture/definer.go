@@ -3,13 +3,15 @@ package capture
 // A trigger runs with the privileges of its definer, so the application needs none on the outbox.
 // If the definer is dropped or loses a privilege, the application's inserts fail.
 //
-// An installation therefore gives a trigger to a role if it can, and otherwise to its own user. It
-// takes over every other trigger, unless that is known to run as a role with all privileges.
+// An installation therefore gives a trigger to a role if it can. It gives it to its own login only
+// when told to, or if a trigger of the outbox depends on a login already. It takes over every other
+// trigger, unless that is known to run as a role with all privileges.
 
 import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/relay"
@@ -38,6 +40,12 @@ func (a account) lasts(table TableName) bool {
 	return (a.role || a.owner) && a.fault != nil && a.fault(table) == ""
 }
 
+// isPassing reports whether the account is a login that a rotation may drop. PostgreSQL refuses to
+// drop the outbox's owner, and MySQL's root outlasts any role, which a dump leaves behind.
+func (a account) isPassing() bool {
+	return !a.role && !a.owner && !a.permanent && !strings.HasPrefix(a.name, "root@")
+}
+
 // installer is the user who plans an installation.
 type installer struct {
 	name string
@@ -45,6 +53,8 @@ type installer struct {
 	roles func(TableName) []string
 	// mayReplace reports whether it may replace a table's trigger.
 	mayReplace func(TableName) bool
+	// getRole returns the step after which roles has an account for the table.
+	getRole func(TableName) string
 }
 
 // definers reads each account once.
@@ -87,6 +97,10 @@ func (s definers) assign(ctx context.Context, diff *difference) (refusal, _ erro
 	if err != nil {
 		return nil, fmt.Errorf("read the user's roles: %w", err)
 	}
+	acceptsLogin, err := s.acceptsLogin(ctx, slices.Concat(diff.kept, diff.surplus))
+	if err != nil {
+		return nil, err
+	}
 	for _, t := range diff.kept {
 		replace, err := s.takesOver(ctx, user, t)
 		if err != nil {
@@ -105,12 +119,26 @@ func (s definers) assign(ctx context.Context, diff *difference) (refusal, _ erro
 		if fault := a.faultOn(t.table); fault != "" && refusal == nil {
 			refusal = relay.Hint(fmt.Errorf("the trigger of table %s would run as %s, which %s", t.table, a.name, fault), s.db.kind.definerNeeds)
 		}
+		if a.isPassing() && !acceptsLogin && refusal == nil {
+			refusal = relay.Hint(fmt.Errorf("the trigger of table %s would run as the login %s instead of a role, so dropping that login would fail the application's inserts", t.table, a.name),
+				"pass --as-login if that login will stay, or first "+user.getRole(t.table))
+		}
 		diff.missing[i].name = triggerName(t.body, a.name)
 		if a.role || a.owner { // otherwise it is whoever runs the statements
 			diff.missing[i].definer = a.name
 		}
 	}
 	return refusal, nil
+}
+
+// acceptsLogin reports whether the operator has accepted a login as a definer, now or earlier.
+func (s definers) acceptsLogin(ctx context.Context, present []trigger) (bool, error) {
+	for _, t := range present {
+		if a, err := s.account(ctx, t.definer); err != nil || a.isPassing() {
+			return true, err
+		}
+	}
+	return s.db.AsLogin, nil
 }
 
 func (s definers) takesOver(ctx context.Context, user installer, t trigger) (bool, error) {

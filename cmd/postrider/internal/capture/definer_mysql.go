@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 )
@@ -123,25 +124,51 @@ FROM mysql.user u WHERE CONCAT(user, '@', host) = ?`
 	return grants, nil
 }
 
-func mysqlInstaller(ctx context.Context, db *sql.DB, _ TableName) (user installer, _ error) {
-	var mariaDB, needsSuper bool
-	const self = `SELECT CURRENT_USER(), VERSION() LIKE '%MariaDB%', @@log_bin AND NOT @@log_bin_trust_function_creators`
-	if err := db.QueryRowContext(ctx, self).Scan(&user.name, &mariaDB, &needsSuper); err != nil {
+func mysqlInstaller(ctx context.Context, db *sql.DB, outbox TableName) (user installer, _ error) {
+	var version string
+	var needsSuper bool
+	const self = `SELECT CURRENT_USER(), VERSION(), @@log_bin AND NOT @@log_bin_trust_function_creators`
+	if err := db.QueryRowContext(ctx, self).Scan(&user.name, &version, &needsSuper); err != nil {
 		return user, err
 	}
+	server := mysqlserver.ParseVersion(version)
 	grants, err := showGrants(ctx, db, "")
 	global := func(privilege string) bool { return grants.allow(privilege, TableName{}) }
 	var roles []string
 	switch {
 	case err != nil:
-	case mariaDB:
+	case server.MariaDB:
 		roles, err = sqldialect.Collect(ctx, db, `SELECT CONCAT(CURRENT_ROLE(), '@') FROM DUAL WHERE CURRENT_ROLE() IS NOT NULL`, nil, sqldialect.Value[string])
 	case global("SUPER") || global("SET_USER_ID") || global("SET_ANY_DEFINER"):
 		roles, err = sqldialect.Collect(ctx, db, `SELECT CONCAT(role_name, '@', role_host) FROM information_schema.enabled_roles ORDER BY 1`, nil, sqldialect.Value[string])
 	}
 	user.roles = func(TableName) []string { return roles }
 	user.mayReplace = func(t TableName) bool { return grants.allow("LOCK TABLES", t) && (!needsSuper || global("SUPER")) }
+	user.getRole = func(t TableName) string {
+		return "let an administrator run: " + strings.Join(mysqlRoleStatements(user.name, t, outbox, server), "; ") + ";"
+	}
 	return user, unlessRefused(err)
+}
+
+// mysqlRoleStatements gives a user a role that can run a table's trigger. The grant is for the whole
+// database, so that it also holds for a table that is renamed.
+func mysqlRoleStatements(user string, table, outbox TableName, server mysqlserver.Version) []string {
+	const role = "postrider_capture"
+	user = mysqlQuoteAccount(user)
+	statements := []string{
+		"CREATE ROLE IF NOT EXISTS " + role,
+		"GRANT SELECT, TRIGGER ON " + mysql.Quote(table.Schema) + ".* TO " + role,
+		"GRANT INSERT ON " + outbox.quoted(mysql) + " TO " + role,
+		"GRANT " + role + " TO " + user,
+	}
+	if server.MariaDB {
+		return append(statements, "SET DEFAULT ROLE "+role+" FOR "+user)
+	}
+	setDefiner := "SET_ANY_DEFINER"
+	if !server.SaysBinaryLog() { // both came with 8.2
+		setDefiner = "SET_USER_ID"
+	}
+	return append(statements, "SET DEFAULT ROLE ALL TO "+user, "GRANT SELECT ON mysql.* TO "+user, "GRANT "+setDefiner+" ON *.* TO "+user)
 }
 
 // mysqlGrants has the privileges that SHOW GRANTS lists.

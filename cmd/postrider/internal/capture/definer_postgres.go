@@ -50,6 +50,9 @@ func postgresInstaller(ctx context.Context, db *sql.DB, outbox TableName) (insta
 	user := installer{
 		roles:      func(t TableName) []string { return roles[t] },
 		mayReplace: func(t TableName) bool { return mayCreate && owned[t] },
+		getRole: func(t TableName) string {
+			return "give the outbox's owner USAGE on the schema " + t.Schema + " and CREATE on " + outbox.Schema + ", and run the command as that owner or a member of it"
+		},
 	}
 	const self = `SELECT current_user, EXISTS (SELECT FROM pg_namespace WHERE nspname = $1 AND has_schema_privilege(oid, 'CREATE'))`
 	if err := db.QueryRowContext(ctx, self, outbox.Schema).Scan(&user.name, &mayCreate); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/relay"
 )
 
 const insertEvent = "INSERT INTO events VALUES ('1', 't', 'k', 'p')"
@@ -27,6 +28,13 @@ func wantDefiner(t *testing.T, d capturetest.Database, severity doctor.Severity,
 	if err != nil || (len(h.Losses()) > 0) != (severity == doctor.Action) {
 		t.Fatalf("the status has %v, %v", h.Losses(), err)
 	}
+}
+
+// asLogin accepts that the triggers run as the user.
+func asLogin(d capturetest.Database, user string) capturetest.Database {
+	d = d.As(user)
+	d.AsLogin = true
+	return d
 }
 
 func wantNoChange(t *testing.T, d capturetest.Database) {
@@ -47,7 +55,7 @@ func TestDefiner_PostgresUsesTheOwnerOfTheOutbox(t *testing.T) {
 	}
 	exec("CREATE TABLE events" + eventColumns + `; ALTER TABLE events OWNER TO {owner};
 		GRANT ALL ON SCHEMA public TO {owner}; GRANT ALL ON ALL TABLES IN SCHEMA public TO {owner}`)
-	rollOut(t, d.As(first), events()) // it is no member of the outbox's owner
+	rollOut(t, asLogin(d, first), events()) // it is no member of the outbox's owner
 	wantDefiner(t, d, doctor.Note, first)
 	exec("ALTER TABLE postrider ENABLE ROW LEVEL SECURITY")
 	wantDefiner(t, d, doctor.Action, "row-level security")
@@ -68,7 +76,7 @@ func TestDefiner_TheOwnerAddsPartitionsAfterATakeover(t *testing.T) {
 	app := testenv.Postgres(t).Role(t, "LOGIN")
 	d := capturetest.Open(t, "postgres")
 	d.Exec("GRANT ALL ON SCHEMA public TO " + app + "; GRANT ALL ON ALL TABLES IN SCHEMA public TO " + app)
-	owner := d.As(app)
+	owner := asLogin(d, app)
 	owner.Exec("CREATE TABLE events" + eventColumns + " PARTITION BY LIST (t)")
 	rollOut(t, owner, events())
 	rollOut(t, d, events())
@@ -100,7 +108,7 @@ func TestDefiner_TheNextLoginTakesATriggerOver(t *testing.T) {
 	onMySQL(t, func(t *testing.T, d capturetest.Database, server *testenv.MySQLServer, empower func(string), _ bool) {
 		first, second, third := server.User(t), server.User(t), server.User(t)
 		empower(first + ", " + second + ", " + third)
-		rollOut(t, d.As(first), events())
+		rollOut(t, asLogin(d, first), events())
 		wantNoChange(t, d.As(first))
 		wantDefiner(t, d.As(second), doctor.Note, first)
 		rollOut(t, d.As(second), events())
@@ -117,6 +125,23 @@ func TestDefiner_TheNextLoginTakesATriggerOver(t *testing.T) {
 		rollOut(t, d.As(third), events()) // it cannot see that the user is gone
 		d.Exec(insertEvent)
 		captured(t, d, 3)
+	})
+}
+
+func TestDefiner_ALoginIsRefusedWithTheStatementsForARole(t *testing.T) {
+	onMySQL(t, func(t *testing.T, d capturetest.Database, server *testenv.MySQLServer, empower func(string), _ bool) {
+		user := server.User(t)
+		empower(user)
+		_, err := d.As(user).Installation(t.Context(), []config.Capture{events()}, false)
+		_, statements, found := strings.Cut(relay.HintOf(err), "run: ")
+		if !found {
+			t.Fatalf("got %v, want a refusal", err)
+		}
+		d.Exec(statements)
+		rollOut(t, d.As(user), events())
+		d.Exec("DROP USER " + user + "; " + insertEvent)
+		wantDefiner(t, d, "", "")
+		captured(t, d, 1)
 	})
 }
 
@@ -138,7 +163,7 @@ func TestDefiner_ARoleOutlastsItsLogin(t *testing.T) {
 			}
 			d.Exec("GRANT ALL ON * TO " + role)
 		}
-		rollOut(t, d.As(user), events())
+		rollOut(t, asLogin(d, user), events())
 		d.Exec(insertEvent)
 		if !mariaDB { // MySQL shows a role's own privileges only to an administrator
 			wantDefiner(t, d, doctor.Note, user+"@")
@@ -169,7 +194,7 @@ func TestDefiner_MariaDBRefusesPrivilegesThatAreSplitBetweenUserAndRole(t *testi
 	rollOut(t, d, events())
 	wantNoChange(t, d.As(user)) // it leaves a working trigger alone
 	d.Exec("GRANT INSERT ON postrider TO PUBLIC")
-	rollOut(t, d.As(user), events())
+	rollOut(t, asLogin(d, user), events())
 	wantDefiner(t, d, doctor.Note, user)
 	d.Exec(insertEvent)
 	captured(t, d, 1)
@@ -188,7 +213,7 @@ func TestDefiner_HasTheGrantsOfAWiderHost(t *testing.T) {
 		user := server.User(t)
 		local := user + "@'127.0.0.1'"
 		d.Exec("CREATE USER " + local + " IDENTIFIED BY '" + testenv.Password + "'; GRANT SUPER ON *.* TO " + local + "; GRANT ALL ON * TO " + user)
-		rollOut(t, d.As(user), events())
+		rollOut(t, asLogin(d, user), events())
 		d.Exec(insertEvent)
 		captured(t, d, 1)
 		wantDefiner(t, d, doctor.Note, user+"@127.0.0.1")

@@ -21,14 +21,17 @@ type captureCommand struct {
 	loader *configLoader
 	conn   connector
 
-	onlyPrint, prune bool
+	onlyPrint, prune, asLogin bool
 }
+
+const asLoginUsage = "let a trigger run as your login, without which the application's inserts then fail"
 
 func newCaptureCommand(a *app) *cobra.Command {
 	c := &captureCommand{term: a.term, loader: a.loader, conn: a.conn}
 	install := &cobra.Command{Use: "install", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context(), false) }}
 	remove := &cobra.Command{Use: "remove", Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context(), true) }}
 	install.Flags().BoolVar(&c.prune, "prune", false, "also drop the triggers of tables that the configuration no longer lists")
+	install.Flags().BoolVar(&c.asLogin, "as-login", false, asLoginUsage)
 	for _, sub := range []*cobra.Command{install, remove} {
 		sub.Flags().BoolVar(&c.onlyPrint, "print", false, "print the SQL and change nothing")
 	}
@@ -52,6 +55,7 @@ func (c *captureCommand) run(ctx context.Context, remove bool) error {
 		return err
 	}
 	defer db.Close() //nolint:errcheck // the work is done or has failed
+	db.triggers.AsLogin = c.asLogin
 	rollout, err := db.triggers.Coverage().Rollout(ctx, d.Capture, remove || c.prune)
 	if err == nil {
 		err = db.checkRouters(ctx, cfg, rollout.Tables)

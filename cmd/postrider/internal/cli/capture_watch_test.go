@@ -18,7 +18,7 @@ func capturing(t *testing.T, d clitest.Database) string {
 	d.Exec(t, "CREATE TABLE events (t text, p text)")
 	flag := "--config=" + clitest.PutFile(t, t.TempDir(), "postrider.yaml", "databases: [{prefix: postrider, capture: [{table: events, topic: t, payload: p}]}]")
 	clitest.Must(t, d.Env(), "migrate", "up", flag)
-	clitest.Must(t, d.Env(), "capture", "install", flag)
+	clitest.Must(t, d.Env(), "capture", "install", "--as-login", flag)
 	return flag
 }
 

@@ -31,8 +31,8 @@ type importCommand struct {
 	conn   connector
 	env    []string
 
-	worker, path string
-	apply, force bool
+	worker, path          string
+	apply, force, asLogin bool
 }
 
 func newImportCommand(a *app) *cobra.Command {
@@ -46,6 +46,7 @@ func newImportCommand(a *app) *cobra.Command {
 	flags.StringVar(&c.worker, "worker", "", "`FILE` with the worker's properties or its KafkaConnect resource, for the converters")
 	flags.StringVar(&c.path, "write", "", "write the configuration to this `FILE` instead of printing it")
 	flags.BoolVar(&c.apply, "apply", false, "create Postrider's tables and the triggers instead of printing their SQL")
+	flags.BoolVar(&c.asLogin, "as-login", false, asLoginUsage)
 	flags.BoolVar(&c.force, "force", false, "replace the file of --write if it has another content")
 	cmd := &cobra.Command{Use: "import"}
 	cmd.AddCommand(sub)
@@ -78,6 +79,7 @@ func (c *importCommand) run(ctx context.Context, file string) error {
 	for _, warning := range plan.Warnings {
 		fmt.Fprintln(c.term.stderr, "warning:", oneLine(warning))
 	}
+	db.triggers.AsLogin = c.asLogin
 	rollout, err := db.triggers.Coverage().Rollout(ctx, plan.Capture, false)
 	if err == nil {
 		err = errors.Join(rollout.Skipped...) // a table has appeared since the plan was made, or inherits

@@ -60,6 +60,7 @@ func Open(t testing.TB, server string) (d Database) {
 	d.SQL.SetMaxOpenConns(1)
 	d.Database, err = capture.New(d.SQL, dialect, names)
 	testutil.Must(t, err)
+	d.AsLogin = true // the server's administrator stays
 	return d
 }
 

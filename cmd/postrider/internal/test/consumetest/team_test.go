@@ -65,7 +65,7 @@ func runCarefulTeam(t *testing.T, admin administrator) {
 	install := func() {
 		m.run("owner", "migrate up")
 		m.run("owner", "migrate up --consumer billing")
-		m.run("owner", "capture install")
+		m.run("owner", "capture install --as-login")
 	}
 	duties := []string{"owner", "application", "relay", "consumer", "operator", "monitor"}
 	m.appoint("owner")
