@@ -7,7 +7,6 @@ import (
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 )
@@ -32,17 +31,15 @@ func checkIsolation(ctx context.Context, db sqldialect.Querier, d outbox.Dialect
 const queryEngine = `SELECT ENGINE FROM information_schema.TABLES JOIN information_schema.ENGINES USING (ENGINE)
 WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) AND TABLE_NAME = ? AND TRANSACTIONS <> 'YES'`
 
-// engineFindings reports a MySQL or MariaDB table whose storage engine has no transactions.
-func (s *Store) engineFindings(ctx context.Context) ([]driver.Finding, error) {
+// checkEngine refuses a MySQL or MariaDB table whose storage engine has no transactions.
+func (s *Store) checkEngine(ctx context.Context) error {
 	if s.cfg.Dialect != outbox.MySQL {
-		return nil, nil
+		return nil
 	}
-	return sqldialect.Collect(ctx, s.pool.DB, queryEngine, []any{s.cfg.Schema, s.cfg.Table}, func(scan func(...any) error) (driver.Finding, error) {
-		var engine string
-		err := scan(&engine)
-		return driver.Finding{
-			Problem: "table " + s.source + " uses the engine " + engine + ", which has no transactions: events of rolled-back transactions are published",
-			Hint:    "ALTER TABLE " + dialect.Qualified(s.d, s.cfg.Schema, s.cfg.Table) + " ENGINE = InnoDB",
-		}, err
-	})
+	engines, err := sqldialect.Collect(ctx, s.pool.DB, queryEngine, []any{s.cfg.Schema, s.cfg.Table}, sqldialect.Value[string])
+	if len(engines) == 0 {
+		return err
+	}
+	return mapping.Refuse("ALTER TABLE "+dialect.Qualified(s.d, s.cfg.Schema, s.cfg.Table)+" ENGINE = InnoDB",
+		"the engine %s has no transactions, so events of rolled-back transactions would be published", engines[0])
 }

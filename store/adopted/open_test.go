@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/url"
-	"slices"
 	"strings"
 	"testing"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/driver"
 	mystore "github.com/postrider/postrider/store/mysql"
 )
 
@@ -132,14 +130,19 @@ func TestOpen_RefusesAPoolThatCannotReadBytes(t *testing.T) {
 	}
 }
 
-func TestOpen_ReportsATableWithoutTransactions(t *testing.T) {
+func TestOpen_RefusesATableWithoutTransactions(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	d := newMariaDB(t)
 	d.create(t, "events", strings.Replace(suiteMySQL, "InnoDB", "MyISAM", 1), "SELECT, UPDATE")
-	server, err := d.store(t, Config{Table: "events", Mapping: suiteMapping}).Open(t.Context())
-	if err != nil || !slices.ContainsFunc(server.Findings, func(f driver.Finding) bool { return strings.Contains(f.Problem, "engine MyISAM") }) {
-		t.Errorf("findings %+v, %v", server.Findings, err)
+	store := d.store(t, Config{Table: "events", Mapping: suiteMapping})
+	_, err := store.Open(t.Context())
+	if !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), "engine MyISAM") {
+		t.Fatalf("got %v, want a refusal", err)
+	}
+	d.exec(t, errclass.HintOf(err))
+	if _, err := store.Open(t.Context()); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -58,6 +58,8 @@ type Config struct {
 	// the switchover check. Those with which the driver monitors the servers come on top. At
 	// least 4. Default 0, no further limit.
 	MaxConnections int
+	// AcceptUntestedServer relays from a server that only speaks the protocol, such as Amazon DocumentDB.
+	AcceptUntestedServer bool
 }
 
 // pooledConns is the limit without the switchover check, which has a client of its own.

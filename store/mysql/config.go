@@ -72,6 +72,8 @@ type Config struct {
 	MaxConnections int
 	// NoDoorbell turns off the wake-up by GTIDs, and saves its connection.
 	NoDoorbell bool
+	// AcceptUntestedServer relays from a server that only speaks the protocol, such as TiDB.
+	AcceptUntestedServer bool
 }
 
 func (c Config) withDefaults() Config {

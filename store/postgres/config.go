@@ -75,6 +75,8 @@ type Config struct {
 	// which writes less WAL than deleting it. A replica may then cancel a transaction that has
 	// read the history, such as a dump. Default false.
 	TruncateWithReplicas bool
+	// AcceptUntestedServer relays from a server that only speaks the protocol, such as YugabyteDB.
+	AcceptUntestedServer bool
 	// DeadRetention is how long dead letters are kept. Default 0, for ever.
 	DeadRetention time.Duration
 	// DurableSettle settles delivered rows as durably as the server's synchronous_commit

@@ -127,6 +127,8 @@ type Server struct {
 	Members, Arbiters int
 	// NoMajority says that the primary has writes which do not reach a majority.
 	NoMajority bool
+	// Hosts are the addresses of the members that can become the primary.
+	Hosts []string
 }
 
 // oldestWire is the version of the wire protocol of MongoDB 7.0.
@@ -194,6 +196,7 @@ func (db *DB) Server(ctx context.Context) (Server, error) {
 	err = db.RunCommand(ctx, bson.D{{Key: "buildInfo", Value: 1}}).Decode(&build)
 	return Server{
 		Version: build.Version, Members: len(h.Hosts) + len(h.Passives), Arbiters: len(h.Arbiters), NoMajority: h.LastWrite.lacksMajority(h.LocalTime),
+		Hosts: h.Hosts,
 	}, err
 }
 

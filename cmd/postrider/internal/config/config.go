@@ -56,6 +56,8 @@ type Database struct {
 
 	TruncateWithReplicas bool `yaml:"truncate_with_replicas" default:"false" doc:"PostgreSQL: truncate expired history even if the server has a replica. That saves about a third of an event's WAL, but can cancel a dump or another reader of the history on the replica."`
 
+	AcceptUntestedServer bool `yaml:"accept_untested_server" default:"false" doc:"Relay from a server that only speaks the protocol of a supported one, such as YugabyteDB, TiDB or Amazon DocumentDB. Events may be lost or reordered there."`
+
 	MaxConnections int `yaml:"max_connections" default:"0" doc:"The most connections that one relay opens to this database under load: at least 4, or 7 with \"columns\". 0 means as many as it can use. An idle relay holds fewer."`
 
 	Capture []Capture `yaml:"capture" doc:"PostgreSQL, MySQL and MariaDB: the tables whose new rows a trigger copies into the outbox. \"capture install\" applies this setting."`

@@ -48,6 +48,7 @@ func newMySQL(d config.Database, s StoreOptions) (relay.Store, error) {
 		PublishTimeout: s.PublishTimeout,
 	}
 	cfg.MaxConnections = ownLimit(d)
+	cfg.AcceptUntestedServer = d.AcceptUntestedServer
 	if d.Retention == 0 {
 		cfg.Retention = mysql.NoRetention
 	}

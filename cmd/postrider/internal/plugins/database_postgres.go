@@ -60,6 +60,7 @@ func newPostgres(d config.Database, s StoreOptions) (relay.Store, error) {
 		PublishTimeout: s.PublishTimeout,
 	}
 	cfg.MaxConnections = ownLimit(d)
+	cfg.AcceptUntestedServer = d.AcceptUntestedServer
 	cfg.TruncateWithReplicas = d.TruncateWithReplicas
 	if d.Retention == 0 {
 		cfg.Retention = postgres.NoRetention
