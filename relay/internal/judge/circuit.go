@@ -22,9 +22,9 @@ import (
 // Retry-After can open it sooner and for longer (limit.go).
 //
 // Many failing keys make runs too, and the retries tell them apart from an overload. While hardly any
-// retry passes, retries do not count for a run, and the run that is tolerated doubles whenever one of
-// the first probes passes. If those fail too, the destination was down, and the retries of that run
-// say nothing about their events. Otherwise each outage would make the next one harder to notice.
+// retry passes, retries do not count for a run. If the first probes fail too, the destination was down,
+// and the retries of that run say nothing about their events. Otherwise each outage would make the
+// next one harder to notice.
 type Circuit struct {
 	state  State
 	pauses int // of this outage
@@ -39,12 +39,9 @@ type Circuit struct {
 	lastAnswer Call   // with the highest Began of all answers
 	run        int
 	inRun      bool    // the last failure counted for the run
-	longRun    int     // what is tolerated while failures last
 	futility   float64 // the moving share of retries that fail, less its initial value
 	beforeRun  float64 // futility at the last answer
 	relapsed   bool    // the last retry has failed, and no outage has ended since
-	usualRun   float64 // the moving mean of the first tries that fail between two that pass
-	closedAt   time.Time
 }
 
 // State is the state of a [Circuit].
@@ -58,7 +55,7 @@ const (
 )
 
 const (
-	// ProbesPerRound is how many events are tried after a pause, if first tries usually pass.
+	// ProbesPerRound is how many events are tried after a pause.
 	ProbesPerRound = 4
 	// LongestRetryAfter caps the pause that a destination may ask for.
 	LongestRetryAfter = errclass.LongestRetryAfter
@@ -66,15 +63,11 @@ const (
 	outageRun     = 16
 	outageSilence = time.Second
 	falseAlarm    = 2 // pauses
-	unluckyRounds = 2
-	longestRun    = 4096
-	longRunLife   = time.Minute
 
 	// The share of failing retries begins high enough for fewer than outageRun of them to decide.
 	initialFutility = 0.9
 	lastingFutility = 0.93
 	futilityWeight  = 1.0 / 24
-	usualRunWeight  = 1.0 / 16
 
 	firstPause   = 100 * time.Millisecond
 	longestPause = 15 * time.Second
@@ -104,26 +97,8 @@ func (b *Circuit) Reschedule(until time.Time) { b.until = until }
 // BeginProbes makes an open circuit half-open.
 func (b *Circuit) BeginProbes() { b.state, b.probes = HalfOpen, 0 }
 
-// RoundSize returns how many probes may fail in this round. Where many events fail anyway, a few
-// probes would often miss the end of an outage. A round therefore has as many as usually contain
-// ProbesPerRound that pass, but grows by at most one for each second of the pause before it.
-func (b *Circuit) RoundSize() int {
-	return ProbesPerRound + int(min(ProbesPerRound*b.usualRun, b.pause().Seconds()))
-}
-
 // AwaitsFirstProbe reports whether no probe of this outage has failed yet.
 func (b *Circuit) AwaitsFirstProbe() bool { return b.pauses == 1 && b.probes == 0 }
-
-// BeyondChance reports whether more rounds of probes have failed than bad luck explains. That takes
-// one round if first tries usually pass, and up to unluckyRounds more if many of them fail.
-func (b *Circuit) BeyondChance() bool {
-	return b.pauses > 1+min(int((1+unluckyRounds)*b.usualRun), unluckyRounds)
-}
-
-// firstTryPassed is told how many first tries have failed since the last that passed.
-func (b *Circuit) firstTryPassed(run int) {
-	b.usualRun += usualRunWeight * (float64(min(run, outageRun)) - b.usualRun)
-}
 
 // pause returns the length of the current or last pause, without jitter and Retry-After.
 func (b *Circuit) pause() time.Duration { return doubled(firstPause, b.pauses-1, longestPause) }
@@ -163,10 +138,10 @@ func (b *Circuit) answeredAfter(ended uint64) bool {
 
 func (b *Circuit) answered(c Call) {
 	if b.isProbe(c) {
-		if b.longRun = min(2*b.toleratedRun(c.Now), longestRun); b.pauses > falseAlarm {
-			b.longRun, b.futility = outageRun, min(b.futility, b.beforeRun)
+		if b.pauses > falseAlarm {
+			b.futility = min(b.futility, b.beforeRun)
 		}
-		b.closedAt, b.relapsed = c.Now, false
+		b.relapsed = false
 		b.Close()
 	}
 	b.limits.answered(c)
@@ -222,12 +197,12 @@ func (b *Circuit) weigh(f failure, c Call, moreProbes bool) (paused, asked bool)
 		paused, asked = true, true
 	case b.state == HalfOpen && b.isProbe(c):
 		b.probes++
-		b.cause, paused = f.err, b.probes >= b.RoundSize() || !moreProbes
+		b.cause, paused = f.err, b.probes >= ProbesPerRound || !moreProbes
 		limitedForLong := limited && b.pauses >= selectiveRounds
 		asked = paused && (believed || limitedForLong)
 	case f.own && b.FailuresLast(): // it says nothing about the destination
 	case b.state == Closed && c.follows(b.opened):
-		looksDown := b.run >= b.toleratedRun(c.Now) || !f.own && silent
+		looksDown := b.run >= outageRun || !f.own && silent
 		paused = believed || !b.answeredIn(c) && looksDown
 	}
 	b.limits.asked(f.retryAfter, c)
@@ -238,13 +213,6 @@ func (b *Circuit) weigh(f failure, c Call, moreProbes bool) (paused, asked bool)
 		b.open(f.err, 0, c)
 	}
 	return paused, asked
-}
-
-func (b *Circuit) toleratedRun(now time.Time) int {
-	if !b.FailuresLast() || now.Sub(b.closedAt) > longRunLife {
-		return outageRun
-	}
-	return b.longRun
 }
 
 // open opens the circuit, or extends its pause.

@@ -127,9 +127,6 @@ func (j *Judge[ID]) Observe(r *Result[ID], c Call) {
 	}
 	firstTry := rec == nil && !r.Attempted && r.Failures == 0
 	if firstTry && r.Kind != Refused {
-		if r.Kind == Accepted {
-			j.firstTryPassed(j.controls.failing)
-		}
 		j.controls.add(r.Kind == Accepted, c)
 	}
 }

@@ -187,44 +187,6 @@ func TestCircuit_OpensAtARunOrInSilence(t *testing.T) {
 	}
 }
 
-func TestCircuit_ToleratesLongerRunsOnlyWhileRetriesFail(t *testing.T) {
-	t.Parallel()
-	for retries, want := range map[Kind]int{Failed: 2 * outageRun, Accepted: outageRun} {
-		b := newBench()
-		b.play("+" + strings.Repeat("-", outageRun) + "+")
-		for id := range b.rows {
-			b.try(id, retries)
-		}
-		run := 0
-		for b.play("+"); b.State() == Closed; run++ {
-			b.play("-")
-		}
-		if run != want {
-			t.Errorf("retries of kind %d: it opened after %d failures, want %d", retries, run, want)
-		}
-	}
-}
-
-func TestCircuit_ProbesMoreWhereManyEventsFailAnyway(t *testing.T) {
-	t.Parallel()
-	for usual, want := range map[string][10]int{
-		"+":             {4, 4, 4, 4, 4, 4, 4, 4, 4, 4},
-		"-+++++++++":    {4, 4, 4, 4, 4, 4, 4, 4, 4, 4},
-		"---+":          {4, 4, 4, 4, 5, 7, 10, 15, 15, 15},
-		"------------+": {4, 4, 4, 4, 5, 7, 10, 16, 19, 19},
-	} {
-		b := newBench()
-		b.play("+" + strings.Repeat(usual, 100) + ".-")
-		var probes [10]int
-		for ; b.Pauses() <= len(probes); b.play("-") {
-			probes[b.Pauses()-1]++
-		}
-		if probes != want {
-			t.Errorf("after %s: the rounds have %v probes, want %v", usual, probes, want)
-		}
-	}
-}
-
 func TestAdmit_ASuspectDoesNotWaitForEventsThatNeverCome(t *testing.T) {
 	t.Parallel()
 	b := newBench()

@@ -207,7 +207,7 @@ func (s *claimSearch) passOver(cl *claim, sent, behind []*buffer.Item) (marks []
 		return nil
 	}
 	hopeful := func(it *buffer.Item) bool {
-		down := it.Dest.Judge.BeyondChance() && it.Dest.IsOpen()
+		down := it.Dest.FailedAgain() && it.Dest.IsOpen()
 		eventsMayBeAtFault := it.Dest.WorthSearching() || cl.doubtful && it.Standing().Rank != 0
 		return !down || !eventsMayBeAtFault
 	}
