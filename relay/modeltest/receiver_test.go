@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -29,7 +30,7 @@ func (a answer) err() error {
 	case status500:
 		return relay.Ambiguous(relay.Unavailable(err))
 	case status503:
-		return relay.Unavailable(err)
+		return relay.Unavailable(ability.ReceiverDown(err))
 	}
 	return err
 }

@@ -4,28 +4,23 @@ import "time"
 
 // Window limits the requests in flight to a destination that takes one event per request.
 //
-// It starts at one request, grows by one with each answer, and shrinks by two with each failure. An
-// overloaded receiver therefore gets about as many requests at once as it can take, while failures
-// of less than a third of the events leave the window open. If the retries keep failing too, fewer
-// requests are no cure, and the caller counts failures as answers.
+// It starts at one request, grows by one with each answer, and shrinks by a tenth with each failure.
+// An overloaded receiver therefore gets a few more requests at once than it can take. If the retries
+// keep failing too, fewer requests are no cure, and the caller counts failures as answers.
 //
-// Nor do they cure the failures of requests that were sent one at a time, as with a broken instance
-// behind a load balancer. If those are frequent, each failure shrinks the window by less, so that it
-// stays open until the odds of a failure are up to four times theirs. To learn that soon, a window that
-// has shrunk to one stays there for one more answer.
+// A receiver that queues its requests never fails, but answers ever later. So an answer shrinks the window
+// by one if it has used a quarter of the time that a single request has to spare before the timeout. The
+// window doubles before its growth shows in the answers, which then take half of that time.
 //
 // Slow requests could fill a small window. So one more may start whenever none has for a while,
 // and the requests that it overtakes no longer count.
 type Window struct {
-	extra   float64       // its size, less one; at -1 the size is one too, and stays so after the next answer
+	extra   float64       // its size, less one
 	latency time.Duration // roughly the median time of an answer; 0 before the first
+	single  time.Duration // that of the last request that started alone
+	alone   bool          // such a request has not been answered yet
 	started time.Time
 	slow    int // the requests in flight that were overtaken
-
-	single bool // the last request started while its size was one
-	// failingSingly is the moving share of failures among the requests that started at that size.
-	failingSingly float64
-	answers       int // since the last failure
 }
 
 const (
@@ -35,19 +30,14 @@ const (
 
 	quickAnswer = 100 * time.Millisecond
 
-	// A failure shrinks the window by at most usualShrink, and at least by leastShrink. A rate limit
-	// refuses single requests too, so with a lower leastShrink such a receiver would get more that it must refuse.
-	usualShrink, leastShrink = 2, 2.0 / 3
-	failingWeight            = 1.0 / 4
-	// After calmRun answers in a row, failures are no longer frequent.
-	calmRun = 16
+	keptAtFailure = 0.9
 )
 
 // NextStart returns from when another request may start, beside those in flight. single shrinks
 // the window to one.
 func (w *Window) NextStart(inFlight int, single bool) time.Time {
 	switch {
-	case inFlight == 0 || inFlight <= w.slow+int(max(w.extra, 0)) && !single:
+	case inFlight == 0 || inFlight <= w.slow+int(w.extra) && !single:
 		return time.Time{}
 	case w.latency == 0:
 		return w.started.Add(overtakeSilent)
@@ -63,7 +53,7 @@ func (w *Window) Start(inFlight int, now time.Time) {
 	if w.slow > inFlight || now.Sub(w.started) >= max(overtakeAfter, 2*w.latency) {
 		w.slow = inFlight
 	}
-	w.started, w.single = now, w.extra < 1
+	w.started, w.alone = now, w.alone || inFlight == 0
 }
 
 // End is told how long a request took, whatever its result.
@@ -73,34 +63,25 @@ func (w *Window) End(took time.Duration) {
 	}
 }
 
-// Answered is told how long a request took. concurrency is the largest size of the window.
-func (w *Window) Answered(took time.Duration, concurrency int) {
-	w.count(0)
-	// No request is single while the window stays open, so the evidence must end with the failures.
-	if w.answers++; w.answers >= calmRun {
-		w.failingSingly = 0
-	}
-	w.extra = min(w.extra+1, float64(concurrency-1))
+// Answered is told how long a request took, and how long it could have taken. concurrency is the
+// largest size of the window.
+func (w *Window) Answered(took, timeout time.Duration, concurrency int) {
 	if took = max(took, time.Microsecond); w.latency == 0 {
 		w.latency = min(took, overtakeSilent)
 	}
 	w.latency = min(max(took, w.latency*3/4), w.latency*5/4)
+	if w.alone {
+		w.single, w.alone = took, false
+	}
+	if queued := took - w.single; queued > 0 && 4*queued > timeout-w.single {
+		w.extra = max(w.extra-1, 0)
+	} else {
+		w.extra = min(w.extra+1, float64(concurrency-1))
+	}
 }
 
 // Failed is told of a failure that too many requests may have caused.
-func (w *Window) Failed() {
-	w.count(1)
-	w.answers = 0
-	odds := w.failingSingly / (1 - w.failingSingly)
-	w.extra = max(w.extra-min(max(1/(4*odds), leastShrink), usualShrink), -1)
-}
-
-// count takes 1 for a failure and 0 for an answer.
-func (w *Window) count(failed float64) {
-	if w.single {
-		w.failingSingly += failingWeight * (failed - w.failingSingly)
-	}
-}
+func (w *Window) Failed() { w.extra = max((w.extra+1)*keptAtFailure-1, 0) }
 
 // Forget starts over after an outage.
 func (w *Window) Forget() { *w = Window{} }

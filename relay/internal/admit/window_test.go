@@ -9,11 +9,11 @@ import (
 
 func TestWindow_FollowsTheResults(t *testing.T) {
 	t.Parallel()
-	for results, want := range map[string]int{"": 1, "+++": 4, "++++++++++": 8, "++++-": 3, "+--": 1, "+++++++-++-++": 8} {
+	for results, want := range map[string]int{"": 1, "+++": 4, "++++++++++": 8, "++++-": 4, "+++++++-----": 4, "+--": 1, "+++++++-++-++": 8} {
 		var w Window
 		for _, r := range results {
 			if w.Start(0, time.Now()); r == '+' {
-				w.Answered(time.Millisecond, 8)
+				w.Answered(time.Millisecond, time.Hour, 8)
 			} else {
 				w.Failed()
 			}
@@ -30,8 +30,8 @@ func TestWindow_ASlowRequestIsOvertaken(t *testing.T) {
 	now := time.Now()
 	w.Start(0, now)
 	before := w.NextStart(1, true).Sub(now)
-	w.Answered(10*time.Millisecond, 8)
-	w.Answered(time.Minute, 8)
+	w.Answered(10*time.Millisecond, time.Hour, 8)
+	w.Answered(time.Minute, time.Hour, 8)
 	if after := w.NextStart(1, true).Sub(now); before != overtakeSilent || after != overtakeAfter {
 		t.Errorf("the wait is %v before the first answer, and then %v", before, after)
 	}
@@ -50,7 +50,7 @@ func (w *Window) play(results string) float64 {
 	sum := 0
 	for _, r := range results {
 		if w.Start(0, time.Time{}); r == '+' {
-			w.Answered(time.Millisecond, 32)
+			w.Answered(time.Millisecond, time.Hour, 32)
 		} else {
 			w.Failed()
 		}
@@ -59,32 +59,20 @@ func (w *Window) play(results string) float64 {
 	return float64(sum) / float64(len(results))
 }
 
-func TestWindow_OpensWhateverTheOrderOfChanceFailures(t *testing.T) {
+func TestWindow_StaysOpenAmidChanceFailuresAndShrinksInAnOverload(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
+		var w Window
 		r, results := rand.New(rand.NewPCG(seed, 2)), make([]byte, 1000)
 		for i := range results {
-			results[i] = "+++++----"[r.IntN(9)]
+			results[i] = "+-"[r.IntN(2)]
 		}
-		if mean := new(Window).play(string(results)); mean < 16 {
-			t.Errorf("seed %d: if four requests in nine fail, the mean size is %.1f", seed, mean)
+		if mean := w.play(string(results)); mean < 6 {
+			t.Errorf("seed %d: if half of all requests fail, the mean size is %.1f", seed, mean)
 		}
-	}
-}
-
-func TestWindow_StaysOpenIfSingleRequestsFailAsOften(t *testing.T) {
-	t.Parallel()
-	var w Window
-	r, results := rand.New(rand.NewPCG(1, 2)), make([]byte, 1000)
-	for i := range results {
-		results[i] = "+-"[r.IntN(2)]
-	}
-	if mean := w.play(string(results)); mean < 16 {
-		t.Errorf("if half of all requests fail, the mean size is %.1f", mean)
-	}
-	w.play(strings.Repeat("+", 100))
-	if w.play(strings.Repeat("-", 16)); w.size() != 1 {
-		t.Errorf("after those failures have ended, an overload leaves a size of %d", w.size())
+		if w.play(strings.Repeat("-", 32)); w.size() != 1 {
+			t.Errorf("seed %d: an overload leaves a size of %d", seed, w.size())
+		}
 	}
 }
 
@@ -94,19 +82,25 @@ func TestWindow_FollowsAReceiverThatTakesFewAtOnce(t *testing.T) {
 		var w Window
 		for round := range 200 {
 			size := w.size()
-			if size > 2*takes {
+			if size > 2*takes+3 {
 				t.Fatalf("round %d has %d requests for a receiver that takes %d", round, size, takes)
 			}
-			for inFlight := range size {
-				w.Start(inFlight, time.Time{})
-			}
-			for i := range size {
-				if i < takes {
-					w.Answered(time.Millisecond, 32)
-				} else {
-					w.Failed()
-				}
-			}
+			w.play(strings.Repeat("+", min(takes, size)) + strings.Repeat("-", max(size-takes, 0)))
+		}
+	}
+}
+
+func TestWindow_OpensForAReceiverThatIsAlwaysSlow(t *testing.T) {
+	t.Parallel()
+	for _, first := range []time.Duration{time.Millisecond, 12 * time.Second} {
+		var w Window
+		w.Answered(first, 15*time.Second, 32)
+		for range 150 {
+			w.Start(w.size()-1, time.Time{})
+			w.Answered(12*time.Second, 15*time.Second, 32)
+		}
+		if w.size() != 32 {
+			t.Errorf("after a first answer in %v, the size is %d", first, w.size())
 		}
 	}
 }

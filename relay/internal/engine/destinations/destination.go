@@ -6,8 +6,10 @@ package destinations
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/mask"
 	"github.com/postrider/postrider/internal/storeapi"
@@ -32,8 +34,10 @@ type Destination struct {
 	Ramp     admit.Ramp
 	Sizer    admit.Sizer
 	Pace     admit.RetryPace
-	Window   admit.Window // only of a [driver.Queuer]
 	Splitter admit.Splitter
+	// These two are only of a [driver.Queuer].
+	Window       admit.Window
+	Backpressure admit.Backpressure
 
 	lastTopic *Topic // the last topic that was routed to it
 	host      string // of a URL that a route or an event has chosen
@@ -190,21 +194,28 @@ func (d *Destination) Contended(now time.Time) bool {
 // Start counts a batch that begins.
 func (d *Destination) Start(retries bool, now time.Time) {
 	d.Window.Start(d.Load.Batches, now)
+	d.Backpressure.Start(now)
 	d.Load.Start(retries, now)
 }
 
 // LearnRequest takes the result of a request to a [driver.Queuer]. While first tries are sent, only their
 // failures show an overload. Retries get every other place of a small window, and would keep it small.
-func (d *Destination) LearnRequest(err error, retry bool, took time.Duration) {
+func (d *Destination) LearnRequest(err error, retry bool, took, timeout time.Duration) {
 	d.Window.End(took)
+	answered := err == nil || errclass.Refused(err)
+	if answered {
+		d.Backpressure.Accepted(retry, time.Now())
+	} else if ability.IsReceiverDown(err) && !d.FailedAgain() {
+		d.Backpressure.Refused(retry, time.Now())
+	}
 	if errclass.Postponed(err) || !d.IsClosed() {
 		return
 	}
-	if d.Outlet.Handler != nil { // its long calls must not lengthen the wait for a free place
-		took = min(took, time.Second)
+	if d.Outlet.Handler != nil { // its long calls show no queue, and must not lengthen the wait for a free place
+		took, timeout = min(took, time.Second), math.MaxInt64
 	}
-	if err == nil || errclass.Refused(err) || d.Judge.FailuresLast() {
-		d.Window.Answered(took, d.Outlet.mostInFlight(d.Window.Quick()))
+	if answered || d.Judge.FailuresLast() {
+		d.Window.Answered(took, timeout, d.Outlet.mostInFlight(d.Window.Quick()))
 	} else if !retry || !d.Load.Contended(time.Now()) {
 		d.Window.Failed()
 	}

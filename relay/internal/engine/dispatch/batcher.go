@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -124,6 +125,9 @@ func (s *batcher) room(d *destinations.Destination, oneAtATime bool, retryLimit 
 	switch {
 	case d.Outlet.PerEvent():
 		at, ok := d.NextRequest(oneAtATime)
+		if !d.FailedAgain() { // later probes are spaced by their pauses
+			at = instant.Later(at, d.Backpressure.NextStart())
+		}
 		first = ok && s.Loop.Reached(at, now)
 		return first, first && d.Load.Retries < retryLimit
 	case oneAtATime && d.Load.Batches > 0:

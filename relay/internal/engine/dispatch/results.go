@@ -30,6 +30,7 @@ type resultHandler struct {
 	screen    *buffer.Screen
 	poller    *poll.Poller
 	breaker   *destinations.Breaker
+	publisher *publish.Publisher
 	policy    *publish.Policy
 	splitter  *branches.Splitter
 	heldKeys  *heldkeys.HeldKeys
@@ -118,7 +119,7 @@ func (r *resultHandler) learn(b *batch, errs []error, accepted int, took time.Du
 			r.breaker.MissedProbe(d)
 		}
 		if b.Outlet.PerEvent() {
-			d.LearnRequest(errs[0], b.retries > 0, took)
+			d.LearnRequest(errs[0], b.retries > 0, took, r.publisher.TimeoutOf(&b.Batch))
 		}
 		switch {
 		case tried == 0 || b.retries == 0 || !d.IsClosed():
