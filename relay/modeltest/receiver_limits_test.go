@@ -76,10 +76,10 @@ func (b tokenBucket) run(t *testing.T) {
 	each, busy := requests/accepted, accepted/b.Rate/lasts.Seconds()
 	t.Logf("%s: %.2f requests for each event, %.0f %% busy", setFields(b), each, 100*busy)
 	if each > 2.5 {
-		t.Errorf("requests: %.2f for each accepted event, want at most 2.5", each)
+		slow(t, "requests: %.2f for each accepted event, want at most 2.5", each)
 	}
 	if busy < 0.8 {
-		t.Errorf("rate: the receiver is %.0f %% busy, want 80 %%", 100*busy)
+		slow(t, "rate: the receiver is %.0f %% busy, want 80 %%", 100*busy)
 	}
 }
 

@@ -21,6 +21,8 @@ import (
 //	requests   A receiver that is down, flaps or is overloaded gets few requests.
 //	verdict    While nearly all other events pass, those that may be blamed become dead letters.
 //	crashes    That takes a bounded number of crashes.
+//
+// The last four are about speed, and so is "wait" if most first tries fail. They are reported with slow.
 
 const (
 	longestPause = 17 * time.Second // between two probes, with its jitter
@@ -149,8 +151,14 @@ func (s *stage) none(rule, what string, breaks func(*ticket) bool) {
 			found = append(found, e)
 		}
 	}
-	if len(found) > 0 {
-		s.t.Errorf("%s: %d of %d events %s, first %v", rule, len(found), len(s.tickets), what, found[0])
+	if len(found) == 0 {
+		return
+	}
+	breach := fmt.Sprintf("%s: %d of %d events %s, first %v", rule, len(found), len(s.tickets), what, found[0])
+	if rule == "retry" || rule == "requests" || rule == "slow wait" {
+		slow(s.t, "%s", breach)
+	} else {
+		s.t.Error(breach)
 	}
 }
 
@@ -175,7 +183,11 @@ func (s *stage) checkWaits() {
 		return
 	}
 	var longest time.Duration
-	s.none("wait", fmt.Sprintf("were healthy and not sent within %v", s.waitBound()), func(e *ticket) bool {
+	rule := "wait"
+	if s.failingShare() > 0.5 {
+		rule = "slow wait"
+	}
+	s.none(rule, fmt.Sprintf("were healthy and not sent within %v", s.waitBound()), func(e *ticket) bool {
 		longest = max(longest, s.waited(e, e.tried))
 		return s.exceeds(e, e.tried, 0)
 	})
@@ -303,7 +315,7 @@ func (s *stage) checkRequests() {
 			run += 100 // the retries of one claim, which had failed before the outage too
 		}
 		if most := s.Relays * (s.Concurrency + run + int(lasts.Seconds())); d.requests > most {
-			s.t.Errorf("requests: %d in an outage of %v, want at most %d", d.requests, lasts, most)
+			slow(s.t, "requests: %d in an outage of %v, want at most %d", d.requests, lasts, most)
 			break
 		}
 		s.none("requests", fmt.Sprintf("were retried without a back-off in an outage of %v", lasts), func(e *ticket) bool {
@@ -311,14 +323,14 @@ func (s *stage) checkRequests() {
 		})
 	}
 	if s.failingShare() == 0 && s.Poison == 0 && len(s.arrivals) > 3*len(s.tickets) {
-		s.t.Errorf("requests: %d for %d events, want at most three for each", len(s.arrivals), len(s.tickets))
+		slow(s.t, "requests: %d for %d events, want at most three for each", len(s.arrivals), len(s.tickets))
 	}
 }
 
 func (s *stage) checkCrashes(condemned []*ticket) {
 	for _, e := range condemned {
 		if e.crashed > s.triesBound() {
-			s.t.Errorf("crashes: %v caused %d, want at most %d", e, e.crashed, s.triesBound())
+			slow(s.t, "crashes: %v caused %d, want at most %d", e, e.crashed, s.triesBound())
 		} else if e.crashes {
 			s.t.Logf("%v caused %d crashes", e, e.crashed)
 		}

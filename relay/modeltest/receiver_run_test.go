@@ -40,7 +40,7 @@ type stage struct {
 // run breaks the receiver under steady traffic, repairs it, and checks the rules.
 func (p plot) run(t *testing.T) {
 	if late := p.play(t, (*stage).condemned); late != nil {
-		t.Error(late)
+		slow(t, "%v", late)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 var (
 	firstSeed = flag.Uint64("seeds.first", 0, "the first seed of the tests that draw from a seed")
 	seedCount = flag.Int("seeds.count", 0, "how many seeds those tests play, in place of their own number")
+	countSlow = flag.Bool("slow.count", false, "only log the waits that break no guarantee")
 )
 
 // seedsInCI is how many of a test's own seeds run below the full tier.
@@ -35,4 +36,15 @@ func eachSeed(t *testing.T, count int, play func(t *testing.T, seed uint64)) {
 			synctest.Test(t, func(t *testing.T) { play(t, seed) })
 		})
 	}
+}
+
+// slow reports a breach of a rule about speed that docs/guarantees.md does not promise. It fails a fixed
+// history like any other breach. The hunt only counts it, and fails if such histories are frequent.
+func slow(t *testing.T, format string, args ...any) {
+	t.Helper()
+	if *countSlow {
+		t.Logf("slow history %s: %s", t.Name(), fmt.Sprintf(format, args...))
+		return
+	}
+	t.Errorf(format, args...)
 }

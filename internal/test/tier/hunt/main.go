@@ -2,6 +2,9 @@
 // and runs this command from the root of the repository.
 //
 // Each round is a process of its own, so that a panic ends only that round. The tests get equal time.
+//
+// A broken guarantee fails the hunt at once. A history that was only slow is counted, because some
+// unlucky history is slow under any rule, and a rule for each would never end.
 package main
 
 import (
@@ -24,14 +27,19 @@ const (
 	roundSize = 10
 	// enoughFailures ends the hunt in one test, because further failures mostly have the same cause.
 	enoughFailures = 3
+	// One in slowOneIn histories of a test may be slow.
+	slowOneIn = 200
 )
 
 // tally is what the hunt has done in one test.
 type tally struct {
 	name                     string
 	rounds, passed, failures int
+	slow                     int // of those that passed
 	spent                    time.Duration
 }
+
+func (t *tally) tooSlow() bool { return t.slow*slowOneIn > t.passed }
 
 type hunt struct {
 	program   string
@@ -104,6 +112,10 @@ func (h *hunt) play(test *tally) {
 	test.spent += time.Since(began)
 	if err == nil {
 		test.passed += r.size
+		for _, message := range slowHistories(output) {
+			test.slow++
+			fmt.Println(message)
+		}
 		return
 	}
 	test.failures++
@@ -116,9 +128,13 @@ func (h *hunt) play(test *tally) {
 
 func (h *hunt) report() error {
 	passed, failures := 0, 0
-	fmt.Println("histories  failures  test")
+	var slow []error
+	fmt.Println("histories      slow  failures  test")
 	for _, t := range h.tests {
-		fmt.Printf("%9d %9d  %s\n", t.passed, t.failures, t.name)
+		fmt.Printf("%9d %9d %9d  %s\n", t.passed, t.slow, t.failures, t.name)
+		if t.tooSlow() {
+			slow = append(slow, fmt.Errorf("more than 1 in %d histories of %s were slow", slowOneIn, t.name))
+		}
 		passed += t.passed
 		failures += t.failures
 	}
@@ -126,5 +142,5 @@ func (h *hunt) report() error {
 	if failures > 0 {
 		return errors.New("fix each failure, and keep its history as a fixed case: see " + modelFolder + "/found_test.go")
 	}
-	return nil
+	return errors.Join(slow...)
 }

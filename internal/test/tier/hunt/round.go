@@ -15,6 +15,7 @@ import (
 var (
 	testFunction = regexp.MustCompile(`(?ms)^func (Test\w+)\(t \*testing\.T\) \{$.*?^\}`)
 	draws        = regexp.MustCompile(`\b(rapid\.Check|eachSeed)\(`)
+	slowHistory  = regexp.MustCompile(`slow history (\S+): .*`)
 	failedSeed   = regexp.MustCompile(`(?:-rapid\.seed=|--- FAIL: \w+/)(\d+)`)
 )
 
@@ -57,7 +58,7 @@ func (r round) flags() string {
 }
 
 func (r round) play(program string) (output string, _ error) {
-	args := append(strings.Fields(r.flags()), "-test.run=^"+r.test+"$", "-test.v", "-test.parallel=1", "-test.timeout=15m", "-shrink=false")
+	args := append(strings.Fields(r.flags()), "-test.run=^"+r.test+"$", "-test.v", "-test.parallel=1", "-test.timeout=15m", "-shrink=false", "-slow.count")
 	out, err := exec.Command(program, args...).CombinedOutput()
 	return string(out), cmp.Or(err, r.checkPlayed(string(out)))
 }
@@ -68,6 +69,17 @@ func (r round) checkPlayed(output string) error {
 		return errors.New("the test did not play all its histories")
 	}
 	return nil
+}
+
+// slowHistories returns the first message of each history that was slow without breaking a guarantee.
+func slowHistories(output string) (messages []string) {
+	seen := map[string]bool{}
+	for _, found := range slowHistory.FindAllStringSubmatch(output, -1) {
+		if !seen[found[1]] {
+			seen[found[1]], messages = true, append(messages, found[0])
+		}
+	}
+	return messages
 }
 
 // narrowed returns the history that has failed, or the whole round if the output names none.

@@ -43,3 +43,17 @@ func TestRound_ASkippedTestHasNotPassed(t *testing.T) {
 		}
 	}
 }
+
+func TestReport_FailsOnlyIfSlowHistoriesAreFrequent(t *testing.T) {
+	slow := slowHistories("a.go:1: slow history TestA/7: retry: late\nslow history TestA/7: verdict: late\nslow history TestA/9: retry: late")
+	if len(slow) != 2 {
+		t.Fatalf("the slow histories are %q", slow)
+	}
+	for test, passes := range map[tally]bool{
+		{passed: 400, slow: 2}: true, {passed: 390, slow: 2}: false, {passed: 4000, failures: 1}: false,
+	} {
+		if err := (&hunt{tests: []*tally{&test}}).report(); (err == nil) != passes {
+			t.Errorf("%+v: %v", test, err)
+		}
+	}
+}
