@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -101,6 +103,30 @@ func TestArtemis_AStandbyCloses(t *testing.T) {
 		t.Error("both clients received")
 	}
 	testutil.Must(t, c.Close(t.Context()))
+}
+
+// A session that each refusal left open would use up the connection's channels within a day. This test
+// counts the goroutines of all sessions, so it does not run in parallel.
+func TestArtemis_AStandbyKeepsNoSessions(t *testing.T) {
+	p := realQueue(t, testenv.Artemis(t).URL(), oneConsumer)
+	p.send(t, "k")
+	receive(t, open(t, p.cfg), 1)
+	standby, refusals := open(t, p.cfg), make(chan struct{}, 10)
+	ctx, cancel := context.WithCancel(t.Context())
+	var waiting sync.WaitGroup
+	defer waiting.Wait()
+	defer cancel()
+	waiting.Go(func() { _, _ = standby.Receive(outage.OnAnswer(ctx, func() { refusals <- struct{}{} }), 1) })
+	sessionsAfterRefusal := func() int {
+		<-refusals
+		stacks := make([]byte, 1<<20)
+		return strings.Count(string(stacks[:runtime.Stack(stacks, true)]), "(*Session).mux(")
+	}
+	before := sessionsAfterRefusal()
+	sessionsAfterRefusal()
+	if after := sessionsAfterRefusal(); before == 0 || after > before+1 { // the last may still be closing
+		t.Errorf("two refusals have turned %d sessions into %d", before, after)
+	}
 }
 
 func TestArtemis_AStandbyReportsADeletedQueue(t *testing.T) {

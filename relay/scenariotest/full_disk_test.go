@@ -98,6 +98,21 @@ func TestFullDisk_DrainsTheBacklogOfAnOutage(t *testing.T) {
 	})
 }
 
+func TestFullDisk_AKeyContinuesAsSoonAsItsHeldRowHasLeft(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		held := storeapi.Mark{Ref: w.put("orders", "a", "a 0").Ref, Held: storeapi.HeldRetry, After: 2 * time.Second}
+		w.put("orders", "a", "a 1")
+		if _, err := w.db.Settle(t.Context(), relay.Settlement{Marks: []storeapi.Mark{held}}); err != nil {
+			t.Fatal(err)
+		}
+		_, _, full := w.fullDisk(lockstore.NoMarks)
+		w.node(nil, full)
+		w.drained(5 * time.Second)
+		w.firsts([]string{"a"}, 2)
+	})
+}
+
 func TestFullDisk_RepeatsNothingWhileNothingCommits(t *testing.T) {
 	t.Parallel()
 	for _, claim := range []string{relay.ClaimLanes, relay.ClaimCompeting} {

@@ -107,6 +107,27 @@ func TestRetire_FailsIfADeployChangesItsSelectionMeanwhile(t *testing.T) {
 	}
 }
 
+// The command would report a permission, while the record says that the branch is retired.
+func TestRetire_FailsIfOnlyItsEffectChangesMeanwhile(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c := newContested(t)
+		c.record("orders", "a", "b")
+		c.meanwhile = func() {
+			c.record("orders", "a", "b:retired")
+			c.meanwhile = func() {}
+		}
+		done, err := c.tryRetire(operate.Retirement{Stances: func(_, branch string) []operate.Stance {
+			return []operate.Stance{
+				{Has: true, KeepsRetired: true, KeepsPermitted: true},
+				{Has: branch != "b", Lacks: branch == "b", KeepsRetired: true, KeepsPermitted: true},
+			}
+		}})
+		if relay.HintOf(err) != "repeat the command" || len(done) > 0 {
+			t.Errorf("%v, %v", done, err)
+		}
+	})
+}
+
 // A relay that starts between the command's two writes brings the branch back by itself.
 func TestRetire_AnUndoCountsIfARelayCompletesIt(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

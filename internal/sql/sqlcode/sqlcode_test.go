@@ -51,3 +51,16 @@ func TestTrouble_NoAnswerOfAServerIsUnreachable(t *testing.T) {
 		}
 	}
 }
+
+func TestLacksSpace_KnowsAFullDiskAndAQuota(t *testing.T) {
+	for text, lacks := range map[string]bool{"No space left on device": true, "Disk quota exceeded": true, "Input/output error": false} {
+		for _, err := range []error{fmt.Errorf("%w: %s", pgError("XX000"), text), errors.New("Error 1030 (HY000): Got error " + text)} {
+			if LacksSpace(err) != lacks {
+				t.Errorf("%v: want %v", err, lacks)
+			}
+		}
+		if LacksSpace(errors.New(text)) {
+			t.Errorf("%q counts although no server has sent it", text)
+		}
+	}
+}

@@ -225,11 +225,14 @@ func TestAdvice_CancelAndDiscardAKey(t *testing.T) {
 	d.write("1")
 	d.says(file, "relay --once")
 	d.write("2")
-	clitest.Contains(t, d.says(file, "cancel --only shop --topic products"), "done=1")
-	for _, words := range []string{"cancel", "dead discard"} {
+	paste := func(words string) {
 		said := d.says(file, "prune --only shop --topic orders --key shop --until 0s --dry-run")
 		clitest.Contains(t, d.paste(strings.ReplaceAll(said, "KEY", "shop"), words), "done=1")
 	}
+	// Each step meets an event of the same key in another topic, which it must leave alone.
+	paste("cancel")
+	clitest.Contains(t, d.says(file, "cancel --only shop --topic products"), "done=1")
+	paste("dead discard")
 	d.says(file, "dead retry --only shop --all")
 	d.says(file, "relay --once")
 	d.want("1", "1", "1 2")
