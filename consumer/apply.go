@@ -99,7 +99,7 @@ func (c *Consumer) apply(ctx context.Context, j *job, e Event) error {
 	began := time.Now()
 	ctx, end := c.cfg.Trace(ctx, e)
 	applied, err := c.transact(ctx, &e, j.witness, func(ctx context.Context, tx transaction) error {
-		return protect(func() error { return tx.Apply(ctx, e) })
+		return c.protect(func() error { return tx.Apply(ctx, e) })
 	})
 	end(applied, err)
 	if err != nil {
@@ -249,11 +249,29 @@ type panicError struct {
 
 func (p *panicError) Error() string { return fmt.Sprintf("panic: %v", p.value) }
 
-func protect(do func() error) (err error) {
+// protect runs the application's code. The methods of its error are its code too, and panic if the error
+// is a nil pointer. So it calls those that the consumer will call later.
+func (c *Consumer) protect(do func() error) (err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			err = &panicError{value, debug.Stack()}
 		}
 	}()
-	return do()
+	if err = do(); err != nil {
+		readAll(err)
+		_, _, _ = c.judge(err), c.db.Classify(err), timedOut(err)
+	}
+	return err
+}
+
+// readAll asks an error and all that it wraps for their texts.
+func readAll(err error) {
+	for ; err != nil; err = errors.Unwrap(err) {
+		_ = err.Error()
+		if joined, ok := err.(interface{ Unwrap() []error }); ok {
+			for _, each := range joined.Unwrap() {
+				readAll(each)
+			}
+		}
+	}
 }

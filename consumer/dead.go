@@ -116,7 +116,7 @@ func (c *Consumer) Revive(ctx context.Context, id string) error {
 		}
 		ctx, end = c.cfg.Trace(ctx, e)
 		return tx.Guard(ctx, func(ctx context.Context) error {
-			return protect(func() error { return tx.Apply(ctx, e) })
+			return c.protect(func() error { return tx.Apply(ctx, e) })
 		})
 	})
 	end(err == nil, err)

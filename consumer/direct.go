@@ -68,7 +68,7 @@ func (d direct) isConflict(err error) bool {
 func (d direct) TryWithoutTx(ctx context.Context, e Event, call func(context.Context) error) error {
 	began := time.Now()
 	ctx, end := d.c.cfg.Trace(ctx, e)
-	err := protect(func() error { return call(ctx) })
+	err := d.c.protect(func() error { return call(ctx) })
 	end(err == nil, err)
 	if err != nil {
 		return d.outcome(ctx, &e, d.c.judge(err))

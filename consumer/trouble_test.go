@@ -174,6 +174,31 @@ func TestLostConnection_Panics(t *testing.T) {
 	}
 }
 
+type fieldError struct{ field string }
+
+func (e *fieldError) Error() string { return e.field + " is invalid" }
+
+// quietError has a text even if it is nil, but no code.
+type quietError struct{ code string }
+
+func (*quietError) Error() string      { return "quiet" }
+func (e *quietError) SQLState() string { return e.code }
+
+func TestHandler_AnErrorWhoseMethodsPanicFailsOnlyItsEvent(t *testing.T) {
+	t.Parallel()
+	w, none := newWorld(t), error((*fieldError)(nil))
+	results := map[string]error{"bare": none, "wrapped": fmt.Errorf("check: %w", none), "code": (*quietError)(nil), "fine": nil}
+	for id := range results {
+		w.send(id, id)
+	}
+	c, _ := w.start(t, func(_ context.Context, _ *sql.Tx, e consumer.Event) error { return results[e.Key] },
+		func(c *consumer.Config) { c.MaxAttempts = 1 })
+	testutil.Eventually(t, "all are acknowledged", func() bool { return w.queue.Len() == 0 })
+	if s := c.Status(); s.Dead != 3 || s.Applied != 1 {
+		t.Errorf("%+v", s)
+	}
+}
+
 // TestPgx_OpenRows: a handler that leaves the rows of a query open, as an early return does,
 // keeps its connection from the rollback. That is no outage, and would never end.
 func TestPgx_OpenRows(t *testing.T) {
