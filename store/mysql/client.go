@@ -34,6 +34,7 @@ type client struct {
 	tracker   *switchover.Tracker
 	pacers    [connpool.Query + 1]reconnect.Pacer
 	preparing preparing
+	space     space
 }
 
 // workConns is one connection to fetch and one to settle.
@@ -175,6 +176,7 @@ func (db *client) on(ctx context.Context, kind connpool.Kind, f func(context.Con
 	if err = f(ctx, own); err != nil || own.guard.applied {
 		broken = own.rollback(ctx)
 	}
+	db.space.note(err)
 	switch {
 	case isStale(err): // after a failover, all connections may lead to the old primary
 		db.pool.ResetAll()
