@@ -142,6 +142,9 @@ func foreignCode(err error) int {
 		if v.Kind() != reflect.Struct || !v.FieldByName("ExtendedCode").IsValid() {
 			continue
 		}
+		if code := v.FieldByName("ExtendedCode"); code.CanInt() && code.Int() != 0 {
+			return int(code.Int())
+		}
 		if code := v.FieldByName("Code"); code.IsValid() && code.CanInt() {
 			return int(code.Int())
 		}

@@ -18,7 +18,6 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 
 	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqlitefile"
 	"github.com/postrider/postrider/outbox"
 )
@@ -288,13 +287,15 @@ func (db *client) explain(what string, err error) error {
 		return errclass.Trouble(errclass.Hint(err, "the database file is gone; restore it, or stop the relay"), "database: missing file")
 	}
 	if isFull(err) {
-		return errclass.Trouble(errclass.Hint(err, sqlcode.NoSpaceHint), "database: no space left")
+		return errclass.Trouble(errclass.Hint(err, spaceHint(err)), "database: no space left")
 	}
 	switch errorCode(err) & 0xff {
 	case sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED:
 		return errclass.Trouble(errclass.Hint(err, "look for a program that keeps a transaction open on the file"), "database: locked")
 	case sqlite3.SQLITE_READONLY, sqlite3.SQLITE_PERM, sqlite3.SQLITE_CANTOPEN:
 		return errclass.Trouble(errclass.Hint(err, "the relay must be able to write the file and its folder"), "database: missing right")
+	case sqlite3.SQLITE_IOERR:
+		return errclass.Hint(err, "check the disk's free space and the user's quota, and then the disk itself")
 	case sqlite3.SQLITE_ERROR: // what SQL cannot do: nearly always a table that is not there
 		return errclass.Trouble(errclass.Hint(err, `run "postrider migrate up"`), "database: statement refused")
 	}

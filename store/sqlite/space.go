@@ -10,6 +10,7 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 
 	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/storeapi"
 )
 
@@ -23,7 +24,17 @@ import (
 // succeed after that, and no deletion helps. So the store refuses such a commit as if the log were full.
 
 func isFull(err error) bool {
-	return errors.Is(err, errNoRoom) || errorCode(err)&0xff == sqlite3.SQLITE_FULL
+	return errors.Is(err, errNoRoom) || errorCode(err)&0xff == sqlite3.SQLITE_FULL || mayBeQuota(err)
+}
+
+// mayBeQuota reports whether a write to a file has failed. SQLite does not tell an exceeded quota from a broken disk.
+func mayBeQuota(err error) bool { return errorCode(err) == sqlite3.SQLITE_IOERR_WRITE }
+
+func spaceHint(err error) string {
+	if mayBeQuota(err) {
+		return "check the user's disk quota and limit on file sizes; if they leave space, check the disk itself"
+	}
+	return sqlcode.NoSpaceHint
 }
 
 var errNoRoom = errors.New("the disk has no room for new pages of the database")

@@ -63,3 +63,16 @@ func TestFullDisk_DeadLettersWaitForFreedPages(t *testing.T) {
 		}
 	})
 }
+
+// mattnError has the fields of an error of mattn/go-sqlite3.
+type mattnError struct{ Code, ExtendedCode int }
+
+func (mattnError) Error() string { return "disk I/O error" }
+
+func TestFullDisk_AFailedWriteMayBeAQuota(t *testing.T) {
+	for err, full := range map[mattnError]bool{{10, 778}: true, {10, 266}: false} { // a write and a read
+		if isFull(err) != full || strings.Contains(spaceHint(err), "quota") != full {
+			t.Errorf("%+v: full is %v, and the hint %q", err.ExtendedCode, isFull(err), spaceHint(err))
+		}
+	}
+}

@@ -170,9 +170,12 @@ func (e *exam) run(ctx context.Context, c Check) {
 	ctx, cancel := context.WithTimeout(ctx, CheckTime)
 	defer cancel()
 	found, err := c.Run(ctx)
-	if err != nil {
+	switch {
+	case errclass.IsNoSpace(err):
+		found.add(Action, "enlarge that disk or remove other files from it, and see docs/guides/disk-space.md", "the server's disk has no space left: %v", err)
+	case err != nil:
 		found.add(Unknown, cmp.Or(errclass.HintOf(err), "try again, or as an administrator of the database"), "not checked: %v", err)
-	} else {
+	default:
 		e.Checked = append(e.Checked, c.Name)
 	}
 	e.record(c.Name, found)

@@ -19,6 +19,7 @@ var mysqlChecks = []check{
 	{name: "backup", run: (*exam).mysqlBackup, ofTables: true},
 	{name: "outboxes", run: otherOutboxes(mysqlOutboxes)},
 	{name: "transactions", run: (*exam).mysqlTransactions},
+	{name: "commits", run: func(e *exam, ctx context.Context) error { return mysqlCommits(ctx, e) }},
 	{name: "durability", run: (*exam).mysqlDurability},
 	{name: "replication", run: (*exam).mysqlReplication},
 	{name: "clock", run: clock(`SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))`)},
@@ -89,6 +90,18 @@ func (e *exam) mysqlBackup(ctx context.Context) error {
 				"MySQL cannot restore a backup that mariadb-dump takes while events are pending: the restore stops with error 3105 "+
 					"at the generated columns of table %s, and leaves out the application's tables that follow it", e.Names.Table)
 		}
+	})
+}
+
+// mysqlCommits finds a commit that hangs. If the binary log cannot grow, the server gives no error, and
+// waits for space. Without the privilege PROCESS, it sees the sessions of its own user, which include the relays'.
+func mysqlCommits(ctx context.Context, e *exam) error {
+	const query = `SELECT TIME FROM information_schema.PROCESSLIST
+WHERE STATE IN ('waiting for handler commit', 'Commit') AND TIME >= 10 ORDER BY TIME DESC LIMIT 1`
+	var seconds float64
+	return e.each(ctx, query, nil, []any{&seconds}, func() {
+		e.find(doctor.Action, "see the server's error log; free space on the disk of the binary log, or check the replicas that must confirm commits",
+			"a commit has waited for %s, as it does on a full disk; no delivery can be recorded meanwhile", age(seconds))
 	})
 }
 

@@ -53,7 +53,7 @@ func TestMariaDB_S03_HealthyThenBroken(t *testing.T) {
 
 func mysqlStory(p *patient) {
 	p.DB.SetMaxIdleConns(0) // a global right counts from the next connection
-	p.passes("backlog", "rights", "indexes", "durability", "replication", "clock")
+	p.passes("backlog", "rights", "indexes", "commits", "durability", "replication", "clock")
 	tx, pid := p.begin("INSERT INTO outbox (topic, payload) VALUES ('t', '" + canary + "')")
 	p.finds("transactions", doctor.Unknown, "PROCESS")
 	p.exec("GRANT PROCESS ON *.* TO " + p.role)

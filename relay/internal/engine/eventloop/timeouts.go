@@ -29,6 +29,7 @@ type Timeouts struct {
 	slowAt   time.Time     // when the latest slow statement began
 	silentAt time.Time     // when a statement about the lease last timed out
 
+	readAt     time.Time // when a fetch last succeeded
 	answeredAt time.Time // when the last successful statement about the lease began
 	cutAt      time.Time // when another statement last used up the short limit
 	cutTwiceAt time.Time // when that last happened twice in a row
@@ -79,14 +80,20 @@ func (t *Timeouts) LeaseReturned(sent time.Time, err error) error {
 	return t.Explain(err)
 }
 
+// Read is told that a fetch has succeeded.
+func (t *Timeouts) Read() { t.readAt = time.Now() }
+
 // Explain adds the likely cause to the error of a statement that the relay has given up.
 func (t *Timeouts) Explain(err error) error {
 	switch {
 	case t.short == 0 || !errors.Is(err, context.DeadlineExceeded):
 		return err
+	case time.Since(t.silentAt) <= t.short && t.readAt.After(t.silentAt.Add(-t.short/2)):
+		return errclass.Trouble(errclass.Hint(err, "the server answers reads, but writes hang: check the free space on its disks, "+
+			"the replicas that must confirm its commits, and the network"), errclass.Unreachable+": connection silent")
 	case time.Since(t.silentAt) <= t.short:
 		return errclass.Trouble(errclass.Hint(err, "even short statements get no answer: check the network to the database, "+
-			"including firewalls and proxies, and whether the server is frozen or has failed over"), errclass.Unreachable+": connection silent")
+			"including firewalls and proxies, and whether the server is frozen, has a full disk or has failed over"), errclass.Unreachable+": connection silent")
 	case errclass.TroubleOf(err) == errclass.Unreachable: // the store could not connect, and says so
 		return err
 	}

@@ -2,9 +2,12 @@ package eventloop
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/postrider/postrider/internal/errclass"
 )
 
 func TestTimeouts_ASlowStatementThatBlocksTheLeaseGetsItsFullTime(t *testing.T) {
@@ -38,6 +41,20 @@ func TestTimeouts_OnlyALaterRenewalProvesThatAStatementWasSlow(t *testing.T) {
 		_ = limits.LeaseReturned(began.Add(renewal), nil)
 		if got := limits.Limit(full, began.Add(short)); got != want {
 			t.Errorf("with a renewal %v after the statement began: limit %v, want %v", renewal, got, want)
+		}
+	}
+}
+
+func TestTimeouts_WritesThatHangBesideReadsPointToTheDisk(t *testing.T) {
+	t.Parallel()
+	for _, reads := range []bool{false, true} {
+		limits := Timeouts{short: 8 * time.Second}
+		if reads {
+			limits.Read()
+		}
+		hint := errclass.HintOf(limits.LeaseReturned(time.Now(), context.DeadlineExceeded))
+		if !strings.Contains(hint, "disk") || strings.Contains(hint, "answers reads") != reads {
+			t.Errorf("with reads %v, the hint is %q", reads, hint)
 		}
 	}
 }

@@ -159,6 +159,9 @@ func (r *Reader) returned(rd *read, reply *storeapi.Fetched, err error) {
 	now := time.Now()
 	r.Metrics.Fetched(now.Sub(rd.sent))
 	r.Health.Note("fetch", err)
+	if err == nil {
+		r.Loop.Timeouts().Read()
+	}
 	r.failing = err != nil
 	rd.filtered.Returned(r.failing, now)
 	switch {
