@@ -9,7 +9,6 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/local"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -79,9 +78,8 @@ func (s *Service[T]) useLocal() (relay.Config, error) {
 	}
 	s.local = &localHandlers[T]{subscription: &Subscription[T]{Mux: mux, Consumer: c, name: cfg.Name}, broker: broker}
 	box, prunes := s.db.(local.Inbox)
-	reporter, reports := s.store.(storeapi.Reporter)
-	if prunes && reports && len(rc.Databases) == 1 { // it cannot tell what waits in another outbox
-		s.local.pruner = &local.Pruner{Inbox: box, Outbox: reporter, Names: cfg.Inbox.Names, Consumer: cfg.Name, Logger: s.cfg.Logger}
+	if prunes && len(rc.Databases) == 1 { // it cannot tell what waits in another outbox
+		s.local.pruner = &local.Pruner{Inbox: box, Outbox: s.store, Names: cfg.Inbox.Names, Consumer: cfg.Name, Logger: s.cfg.Logger}
 	}
 	return rc, nil
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -18,9 +18,8 @@ import (
 // topic also has the branch eu. It returns the event's id.
 func (w *world) writeCopies() string {
 	id, branches := outbox.NewID().String(), []string{"eu", "search", "stream"}
-	for _, c := range append(storeapi.BranchGuards("orders", branches), storeapi.BranchRecord("orders", branches)) {
-		ok(w.owner.ExecContext(w.t.Context(), "INSERT INTO outbox_control (kind, name, by, reason) VALUES (?, ?, ?, ?)", c.Kind, c.Name, c.By, c.Reason))(w)
-	}
+	c := onetopic.Record("orders", branches)
+	ok(w.owner.ExecContext(w.t.Context(), "INSERT INTO outbox_control (kind, name, by, reason) VALUES (?, ?, ?, ?)", c.Kind, c.Name, c.By, c.Reason))(w)
 	for _, branch := range branches[1:] {
 		ok(w.owner.ExecContext(w.t.Context(), "INSERT INTO outbox (event_id, topic, key, payload) VALUES (?, ?, 'k', '{}')", id, naming.CopyTopic("orders", branch)))(w)
 	}

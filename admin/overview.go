@@ -108,11 +108,7 @@ func (m *monitor) eachDatabase(ctx context.Context, do func(context.Context, rel
 }
 
 func count(ctx context.Context, store relay.Store, d *relay.DatabaseStatus) {
-	reporter, ok := store.(storeapi.Reporter)
-	if !ok {
-		return
-	}
-	report, err := reporter.Report(ctx)
+	report, err := store.Report(ctx)
 	if err != nil {
 		d.Error = failureOf(err).Text
 		return

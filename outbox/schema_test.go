@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"io/fs"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -89,6 +90,8 @@ func TestPrint(t *testing.T) {
 			}
 			// SQLite has no other way to replace a view.
 			text = strings.Replace(text, `DROP VIEW IF EXISTS "main"."outbox_health";`+"\nCREATE VIEW", "", 1)
+			// Nor can it repeat the addition of a column, so two tables are made anew from a copy.
+			text = regexp.MustCompile(`postrider_rows AS SELECT [^;]*;\nDROP TABLE|DROP TABLE postrider_rows;`).ReplaceAllString(text, "")
 			if f != FormatGoose && (strings.Contains(text, "+goose") || strings.Contains(text, "DROP ")) {
 				t.Errorf("%s of %s has goose's parts", f, d)
 			}

@@ -30,6 +30,10 @@ var ErrLeaseLost = errors.New("lease lost")
 // another claim mode. The caller stands by and tries again.
 var ErrClaimMode = errors.New("other relays use another claim mode")
 
+// ErrOtherProtocol is returned by [storeapi.Leaser.Join] while relays of another protocol live. The
+// caller stands by and tries again.
+var ErrOtherProtocol = errors.New("relays of another release serve the outbox")
+
 // ErrNoHistory is in [storeapi.Settled.History] when rows were settled but could not be
 // kept in the history of delivered events.
 var ErrNoHistory = errors.New("history not writable")

@@ -41,7 +41,7 @@ func BranchesOf(controls []storeapi.Control) (all Branches) {
 			for _, name := range branchrecord.Names(c.Reason) {
 				all = append(all, Branch{c.Name, name, true})
 			}
-		case name == "" || c.IsGuard():
+		case name == "" || c.IsRecord():
 		case topic == "":
 			all = append(all, Branch{Topic: "*", Name: name})
 		default:

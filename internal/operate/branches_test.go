@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 )
@@ -23,7 +24,7 @@ var twoBranches = []string{"search", "stream"}
 
 func (w *world) setBranches(topic string, branches ...string) {
 	w.t.Helper()
-	w.equal("branches in the way", ok(w.open().(storeapi.Splitter).SetBranches(w.t.Context(), topic, branches))(w), "[]")
+	w.equal("branches in the way", ok(onetopic.SetBranches(w.t.Context(), w.open().(storeapi.Splitter), topic, branches))(w), "[]")
 }
 
 // split replaces the pending events of a topic by a copy for each branch, and returns those events.
@@ -35,7 +36,7 @@ func (w *world) split(topic string, branches ...string) []storeapi.Row {
 	for _, r := range rows {
 		s.Rows = append(s.Rows, storeapi.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: branches})
 	}
-	w.check(errors.Join(ok(w.open().(storeapi.Splitter).Split(w.t.Context(), s))(w)...))
+	w.check(errors.Join(ok(onetopic.Split(w.t.Context(), w.open().(storeapi.Splitter), s))(w)...))
 	return rows
 }
 
@@ -60,11 +61,11 @@ func (w *world) places(state operate.State, f operate.Filter) (all []string) {
 	return all
 }
 
-// pausesAndGuards lists the controls of the kind topic and branch, each with its author.
-func (w *world) pausesAndGuards() (all []string) {
+// storedPauses lists the controls of the kind topic and branch, each with its author.
+func (w *world) storedPauses() (all []string) {
 	for _, c := range ok(w.Backend.Monitor().Controls(w.t.Context()))(w) {
 		if topic, branch := naming.CutBranch(c.Name); c.Kind != storeapi.ControlBranches {
-			all = append(all, fmt.Sprintf("%s:%s/%s=%s", c.Kind, topic, branch, strings.Replace(c.By, storeapi.GuardAuthor, "guard", 1)))
+			all = append(all, fmt.Sprintf("%s:%s/%s=%s", c.Kind, topic, branch, strings.Replace(c.By, storeapi.RecordAuthor, "guard", 1)))
 		}
 	}
 	slices.Sort(all)
@@ -229,7 +230,7 @@ func TestBranches_ACopyReturnsToItsBranch(t *testing.T) {
 		w.Configure("", exits(twoBranches...))
 		w.do(operate.Replay, all, 1)
 		w.do(operate.RetryDead, all, 1)
-		w.equal("guards", w.pausesAndGuards(), "[]")
+		w.equal("guards", w.storedPauses(), "[]")
 		w.equal("pending", w.places(operate.Pending, all), "[orders/search:a1 orders/stream:a1]")
 	})
 }
@@ -291,36 +292,32 @@ func TestBranches_APruneKeepsToItsBranchOverManyBatches(t *testing.T) {
 		w.split("orders", twoBranches...)
 		w.deliver()
 		id := w.start(operate.Prune, operate.Filter{Branch: "search", Until: w.later()})
-		if left := ok(w.Operation(w.t.Context(), id))(w).Remainder; !strings.Contains(left, `"Topic":"*\u001f@search"`) {
-			w.t.Errorf("an earlier release would continue with %s", left)
-		}
 		w.equal("account", w.run(id), "total=210 done=210 missed=0 left=0")
 		w.equal("kept", slices.Compact(w.places(operate.Delivered, all)), "[orders/stream:a1]")
 	})
 }
 
-func TestBranches_AGuardIsNoPause(t *testing.T) {
-	on(t, backends, func(w *world) {
+// An outbox that no relay has converted yet can have false pauses.
+func TestBranches_AFalsePauseIsNoPause(t *testing.T) {
+	on(t, strings.Replace(backends, "memory", "", 1), func(w *world) {
 		ctx, orders, search := w.t.Context(), operate.TopicTarget("orders", ""), operate.TopicTarget("orders", "search")
 		w.setBranches("orders", "search")
-		w.equal("written guards", w.pausesAndGuards(), "[]")
-		for _, guard := range storeapi.BranchGuards("orders", []string{"search"}) { // as the fifth release stores them
-			w.check(w.open().(storeapi.Pauser).SetPaused(ctx, guard))
+		w.equal("written pauses", w.storedPauses(), "[]")
+		for _, name := range []string{"orders", naming.CopyTopic("orders", "search")} {
+			w.check(w.open().SetPaused(ctx, storeapi.Control{Kind: "topic", Name: name, By: storeapi.RecordAuthor}))
 		}
-		const guards = "topic:orders/=guard topic:orders/search=guard"
 		w.equal("pauses", ok(inspect.Outbox{Backend: w.Backend}.Paused(ctx))(w), "[]")
-		w.equal("resumed", fmt.Sprint(ok(w.Resume(ctx, orders, ann))(w), ok(w.Resume(ctx, search, ann))(w), w.pausesAndGuards()), "false false ["+guards+"]")
 		w.equal("paused", fmt.Sprint(ok(w.Pause(ctx, orders, ann))(w), ok(w.Pause(ctx, orders, bob))(w), ok(w.Pause(ctx, search, bob))(w)), "true false true")
-		w.equal("controls", w.pausesAndGuards(), "[branch:orders/search=bob topic:orders/=ann topic:orders/search=guard]")
-		w.equal("resumed", fmt.Sprint(ok(w.Resume(ctx, orders, ann))(w), ok(w.Resume(ctx, search, ann))(w), w.pausesAndGuards()), "true true [topic:orders/search=guard]")
+		w.equal("controls", w.storedPauses(), "[branch:orders/search=bob topic:orders/=ann topic:orders/search=guard]")
+		w.equal("resumed", fmt.Sprint(ok(w.Resume(ctx, orders, ann))(w), ok(w.Resume(ctx, search, ann))(w), w.storedPauses()), "true true [topic:orders/search=guard]")
 		w.equal("audit", w.audit()[1], `bob pause branch "search" of topic "orders"`)
 
 		ok(w.Pause(ctx, orders, ann))(w)
 		w.setBranches("orders")
-		w.equal("resumed without branches", fmt.Sprint(ok(w.Resume(ctx, orders, ann))(w), w.pausesAndGuards()), "true []")
+		w.equal("resumed without branches", ok(w.Resume(ctx, orders, ann))(w), "true")
 
 		_, stored := w.Pause(ctx, operate.TopicTarget(naming.CopyTopic("orders", "search"), ""), ann)
-		_, posing := w.Pause(ctx, orders, operate.Actor{Name: storeapi.GuardAuthor})
+		_, posing := w.Pause(ctx, orders, operate.Actor{Name: storeapi.RecordAuthor})
 		if !errors.As(stored, new(operate.Refusal)) || !errors.As(posing, new(operate.Refusal)) {
 			w.t.Errorf("a stored topic: %v; the guards' author: %v", stored, posing)
 		}

@@ -9,7 +9,6 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
@@ -24,7 +23,7 @@ func TestDeadLetters_OldOnesHideNoNewOne(t *testing.T) {
 		w.later()
 		w.write("payments", "p1")
 		w.bury()
-		report := ok(w.open().(storeapi.Reporter).Report(w.t.Context()))(w)
+		report := ok(w.open().Report(w.t.Context()))(w)
 		if !report.Estimated || !slices.Contains(report.Topics, driver.TopicReport{Topic: "payments", DeadEvents: 1}) {
 			w.t.Errorf("report: %+v", report)
 		}

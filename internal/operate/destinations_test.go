@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/stored/protocol"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
@@ -32,14 +33,13 @@ var (
 		{Topic: "hooks", Branches: []string{""}, Broker: "customers", EventURL: "{header.endpoint}"},
 		{Topic: "*", Branches: []string{""}, Broker: "stream", Name: "out.{topic}"},
 	}}
-	olderRelay = selfreport.Announcement{Routes: []selfreport.Route{{Topic: "hooks", Kind: "http"}, {Topic: "*", Kind: "kafka"}}}
 )
 
 // join adds the lease of a relay.
 func (w *world) join(says selfreport.Announcement) {
-	ctx, leaser := w.t.Context(), w.open().(storeapi.Leaser)
-	fence := ok(leaser.Join(ctx, driver.Member{Fence: driver.Fence{Instance: "1"}, Claim: spec.ClaimLanes}))(w)
-	ok(leaser.Renew(ctx, fence, selfreport.Report{Fleet: &says}.Attach(nil)))(w)
+	ctx, leaser := w.t.Context(), w.open()
+	fence := ok(leaser.Join(ctx, driver.Member{Fence: driver.Fence{Instance: "1"}, Claim: spec.ClaimLanes, Protocol: protocol.Number}))(w)
+	ok(leaser.Renew(ctx, fence, selfreport.Report{Fleet: &says}.Encode()))(w)
 }
 
 // writeHooks writes an event for each of three URLs, and one of another topic that mentions a URL.
@@ -104,13 +104,6 @@ func TestDestination_WithoutAnnouncedAddresses(t *testing.T) {
 		w.writeHooks(1)
 		w.insert(outbox.Event{Topic: "hooks", Key: "d", Headers: map[string]string{"endpoint": urlC, "referer": urlA}})
 		w.equal("without a relay", w.list(operate.Pending, operate.Filter{Destination: nameA}), "[a1 x1]")
-		w.join(olderRelay)
-		w.equal("beside an older relay", w.list(operate.Pending, operate.Filter{Destination: "shared.example"}), "[a1 b1]")
-		w.equal("a warning", w.Directory(w.t.Context()).Caveat() != "", "true")
-
-		r := ok(w.ResolvePause(w.t.Context(), at("shared.example")))(w)
-		w.equal("the pauses that it obeys", r.Pauses, fmt.Sprint([]operate.Target{at("shared.example"), at(storedA), at(destination.OfEventURL(urlB))}))
-		w.equal("a warning", r.Warning != "", "true")
 	})
 }
 

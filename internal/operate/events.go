@@ -56,7 +56,9 @@ type Event struct {
 	Attempts   int       `json:"attempts"`
 	Cause      string    `json:"cause,omitempty"`
 	CauseClass string    `json:"cause_class,omitempty"`
-	Bytes      int64     `json:"payload_bytes"`
+	// Failures is set for an event of the outbox that has failed.
+	Failures storeapi.Failures `json:"-"`
+	Bytes    int64             `json:"payload_bytes"`
 	// Omitted says that payload and headers were erased, or not kept (history: head).
 	Omitted bool `json:"payload_omitted,omitempty"`
 	// Destination is set where it was asked for, and in lists where it may be a URL.

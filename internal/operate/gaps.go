@@ -21,7 +21,7 @@ type Checkpoints interface {
 }
 
 // CheckpointPrefix comes before a broker's name in the key of its checkpoint. The checkpoints
-// share a table with other records, which older releases read only by their own keys.
+// share a table with other records.
 const CheckpointPrefix = "checkpoint of broker "
 
 // CheckpointHint says how to let a relay keep checkpoints.

@@ -90,7 +90,7 @@ func checkGapsAreRecorded(w *world) {
 	w.equal("for an event that is there", w.gaps(operate.Filter{Rows: []int64{kept}}), "[]")
 	w.equal("for an event that is not", len(w.gaps(operate.Filter{EventIDs: []outbox.ID{{1}}})), "1")
 	q := storeapi.RecallQuery{Since: gap.From, Until: gap.Until, Topic: func(string) bool { return true }}
-	w.equal("a recall", ok(w.open().(storeapi.Archiver).Archive().Recall(ctx, q, func(storeapi.Row) error { return nil }))(w), gap.String())
+	w.equal("a recall", ok(w.open().Archive().Recall(ctx, q, func(storeapi.Row) error { return nil }))(w), gap.String())
 	if w.mongo != nil {
 		return
 	}

@@ -84,7 +84,7 @@ func (j Journal) admit(ctx context.Context, by Actor) error {
 	if by.Name == "" {
 		return Refuse("say who you are with --by", "the audit needs a name")
 	}
-	if by.Name == storeapi.GuardAuthor {
+	if by.Name == storeapi.RecordAuthor {
 		return Refuse("say who you are with --by", "the name %q is reserved for relays", by.Name)
 	}
 	if err := errors.Join(checkText("name", by.Name, 255), checkText("reason", by.Reason, 500)); err != nil {

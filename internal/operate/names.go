@@ -81,7 +81,7 @@ func (r Reader) inForce(ctx context.Context) ([]Lease, error) {
 	}
 	leases, err := Waits{Outbox: o, Hub: hub}.monitor().Leases(ctx)
 	leases = slices.DeleteFunc(leases, func(l Lease) bool { return l.report().Fleet == nil || l.expired(0) })
-	yields := func(l Lease) bool { return slices.Contains(l.Unreachable, selfreport.Yields) }
+	yields := func(l Lease) bool { return slices.Contains(l.report().Unreachable, selfreport.Yields) }
 	if others := slices.DeleteFunc(slices.Clone(leases), yields); len(others) > 0 {
 		return others, err
 	}

@@ -9,7 +9,9 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/stored/protocol"
 	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/spec"
@@ -27,9 +29,9 @@ func exits(specs ...string) []selfreport.RouteNames {
 
 // announce adds the lease of a relay with these names.
 func (w *world) announce(instance string, names []selfreport.RouteNames, unreachable ...string) {
-	ctx, leaser := w.t.Context(), w.open().(storeapi.Leaser)
-	fence := ok(leaser.Join(ctx, driver.Member{Fence: driver.Fence{Instance: instance}, Claim: spec.ClaimLanes}))(w)
-	ok(leaser.Renew(ctx, fence, selfreport.Report{Fleet: &selfreport.Announcement{Names: names}}.Attach(unreachable)))(w)
+	ctx, leaser := w.t.Context(), w.open()
+	fence := ok(leaser.Join(ctx, driver.Member{Fence: driver.Fence{Instance: instance}, Claim: spec.ClaimLanes, Protocol: protocol.Number}))(w)
+	ok(leaser.Renew(ctx, fence, selfreport.Report{Fleet: &selfreport.Announcement{Names: names}, Unreachable: unreachable}.Encode()))(w)
 }
 
 func TestNames_PreferTheRelaysInForceAndDistrustOutdatedRoutes(t *testing.T) {
@@ -62,7 +64,7 @@ func TestNames_AReplayAfterAMoveKeepsTheOrderAndLeavesNothingWaiting(t *testing.
 		branches := []string{"new", "old"}
 		w.setBranches(topic, branches...)
 		split := storeapi.Split{Topic: topic, Branches: branches, Rows: []storeapi.SplitRow{{Ref: w.fetch()[0].Ref, Key: "a", Branches: branches}}}
-		w.check(errors.Join(ok(w.open().(storeapi.Splitter).Split(w.t.Context(), split))(w)...))
+		w.check(errors.Join(ok(onetopic.Split(w.t.Context(), w.open().(storeapi.Splitter), split))(w)...))
 		w.check(w.settle(storeapi.Settlement{Delivered: append(w.waitingIn("new"), w.waitingIn("old")...)}).History)
 		w.setBranches(topic)
 		w.later()

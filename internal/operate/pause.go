@@ -92,7 +92,7 @@ func (t Target) Validate() error {
 
 // Pauses returns the controls that pause something for the current release.
 func Pauses(controls []storeapi.Control) []storeapi.Control {
-	return slices.DeleteFunc(slices.Clone(controls), storeapi.Control.IsGuard)
+	return slices.DeleteFunc(slices.Clone(controls), storeapi.Control.IsRecord)
 }
 
 // Pause makes every relay leave the events of a target waiting, from its next fetch on, which

@@ -133,7 +133,7 @@ func (c Confirmation) delivering(ctx context.Context) ([]Lease, error) {
 	})
 	// A competing relay that yields to a rival reads nothing. Without a rival, it may have taken over.
 	yields := func(l Lease) bool {
-		return slices.Contains(l.Unreachable, selfreport.Yields) && !slices.Contains(active, l.Instance)
+		return slices.Contains(l.report().Unreachable, selfreport.Yields) && !slices.Contains(active, l.Instance)
 	}
 	if rivals := slices.DeleteFunc(slices.Clone(leases), yields); len(rivals) > 0 {
 		leases = rivals

@@ -2,10 +2,12 @@ package operate_test
 
 import (
 	"fmt"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/stored/protocol"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/postgres"
@@ -37,8 +39,8 @@ func TestPause_OfATenantFindsTheRelaysInItsHub(t *testing.T) {
 		w.exec(postgres.AttachSQL(w.Names, "hub"))
 		since := ok(w.Backend.Monitor().Controls(w.t.Context()))(w)[0].Since
 		obeys := selfreport.Obey([]selfreport.Pause{{Kind: orders.Kind, Name: orders.Name, Since: since.UnixMicro()}})
-		line := selfreport.Report{Fleet: &selfreport.Announcement{Obeys: obeys}}.Attach(nil)[0]
-		w.exec("UPDATE hub.outbox_relay SET unreachable = '" + line + "'")
+		line := selfreport.Report{Fleet: &selfreport.Announcement{Obeys: obeys}}.Encode()
+		w.exec("UPDATE hub.outbox_relay SET protocol = " + strconv.Itoa(protocol.Number) + ", report = '" + line + "'")
 		w.equal("confirmed by the relay of a tenant", ok(confirmation.Await(w.t.Context(), orders))(w).Confirmed, "true")
 	})
 }

@@ -51,40 +51,23 @@ func TestPause_OfAURLHoldsEveryBroker(t *testing.T) {
 	})
 }
 
-func TestPause_WithoutEventsWarnsOfAnOlderRelay(t *testing.T) {
-	on(t, "memory", func(w *world) {
-		w.join(olderRelay)
-		for _, name := range []string{"Quiet.example", nameA} {
-			w.has(w.pause(name), "earlier release")
-			w.equal("in lower case", slices.Contains(w.pauses(), strings.ToLower(name)), "true")
-			w.resume(name)
-			w.equal("after the resume", w.pauses(), "[]")
-		}
-		w.equal("the warning for a URL", w.pause(urlA), "")
-	})
-}
-
 func TestResume_OfAHostLeavesOtherPauses(t *testing.T) {
-	for name, relay := range map[string]selfreport.Announcement{"current": currentRelay, "older": olderRelay} {
-		t.Run(name, func(t *testing.T) {
-			on(t, "memory", func(w *world) {
-				w.join(relay)
-				w.writeHooks(1)
-				w.pause(urlA)
-				w.pause("shared.example")
-				s := inspect.NewStatus("db")
-				w.check(inspect.Outbox{Backend: w.Backend}.Complete(w.t.Context(), &s))
-				w.UseRoutes(nil)
-				s.AddSurvey("", ok(w.Survey(w.t.Context()))(w))
-				w.equal("what the page resumes", s.Destinations[0].HostPause, "shared.example")
+	on(t, "memory", func(w *world) {
+		w.join(currentRelay)
+		w.writeHooks(1)
+		w.pause(urlA)
+		w.pause("shared.example")
+		s := inspect.NewStatus("db")
+		w.check(inspect.Outbox{Backend: w.Backend}.Complete(w.t.Context(), &s))
+		w.UseRoutes(nil)
+		s.AddSurvey("", ok(w.Survey(w.t.Context()))(w))
+		w.equal("what the page resumes", s.Destinations[0].HostPause, "shared.example")
 
-				w.has(w.resume("SHARED.example"), nameA)
-				w.equal("pauses", w.pauses(), "["+storedA+"]")
-				w.pause("shared.example")
-				w.has(w.resume(urlA), `"shared.example"`)
-			})
-		})
-	}
+		w.has(w.resume("SHARED.example"), nameA)
+		w.equal("pauses", w.pauses(), "["+storedA+"]")
+		w.pause("shared.example")
+		w.has(w.resume(urlA), `"shared.example"`)
+	})
 }
 
 type unsearchable struct{ operate.Backend }

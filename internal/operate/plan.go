@@ -15,7 +15,6 @@ import (
 	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/waitnote"
 )
 
 // Action is what an operation does to each of its events.
@@ -173,7 +172,7 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 	case a == Skip && !f.Named():
 		err = pl.findHead(ctx, p)
 	case a == Retry && !f.Named(): // a second call could overtake the one that runs
-		p.wanted = func(e Event) bool { return !waitnote.Runs(e.Cause) || !e.Due.After(now) }
+		p.wanted = func(e Event) bool { return !e.Failures.Running || !e.Due.After(now) }
 		err = pl.find(ctx, p, p.add)
 	case a == Cancel:
 		if err = pl.countUnsplit(ctx, p); err == nil {
@@ -218,7 +217,7 @@ func (p *Plan) validate() error {
 		return Refuse(`"postrider events --state held" lists what can be skipped`, "skip needs --key or --id")
 	case a == Erase && !f.Named():
 		return Refuse("name the event with --id", "payloads are erased one by one")
-	case a == Prune && f.Destination != "": // an earlier release that continues it would ignore the destination
+	case a == Prune && f.Destination != "":
 		return Refuse("select by --key or --topic", "prune takes no destination")
 	case a == Prune && f.Until.IsZero():
 		return Refuse("for example --until 720h for what was delivered over 30 days ago", "prune needs --until or --id")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"sync"
@@ -193,36 +192,16 @@ func (w *world) audit() (lines []string) {
 	return lines
 }
 
-func TestUpgrade_ARelayRunsOnTheSchemaBeforeAndAfter(t *testing.T) {
+func TestUpgrade_ARelayRunsOnTheNextSchema(t *testing.T) {
 	on(t, ownTables, func(w *world) {
-		files := ok(outbox.Migrations(w.Dialect, w.Names, outbox.MigrationOptions{}))(w)
-		auditUp, auditDown, _ := strings.Cut(string(ok(fs.ReadFile(files, "00004_operation.sql"))(w)), "-- +goose Down")
-		up, down, _ := strings.Cut(string(ok(fs.ReadFile(files, "00005_progress.sql"))(w)), "-- +goose Down")
-		w.exec(down)
-		w.equal("version", ok(w.newStore().Open(w.t.Context()))(w).Schema, "2")
 		stop := w.relay()
-		w.write("orders", "a1")
+		w.write("orders", "a1 a2")
 		w.awaitPending("[]")
-		w.exec(auditDown)
-		if _, err := w.Start(w.t.Context(), ok(w.Plan(w.t.Context(), operate.Replay, all))(w), ann); !strings.Contains(errclass.HintOf(err), "migrate up") {
-			w.t.Errorf("a replay without an audit: %v", err)
-		}
-		w.exec(auditUp)
-		w.exec(up)
-		stopNewer := w.relay() // beside one that knows the tables as they were
-		w.await("2", func() any {
-			relays, _, err := inspect.Outbox{Backend: w.Backend}.Relays(w.t.Context())
-			w.check(err)
-			return min(len(relays), 2)
-		})
-		w.write("orders", "a2")
-		w.awaitPending("[]")
-		stop()
 		w.exec(fmt.Sprint("ALTER TABLE outbox ADD COLUMN newer integer; ALTER TABLE outbox_delivered ADD COLUMN newer integer; UPDATE outbox_version SET version = ", outbox.SchemaVersion+1))
 		w.relay()
 		w.write("orders", "a3")
 		w.awaitPending("[]")
-		stopNewer()
+		stop()
 		w.write("orders", "a4")
 		w.awaitPending("[]")
 		w.equal("sent", w.sink.of("a"), "[a1 a2 a3 a4]")
@@ -240,7 +219,7 @@ func TestWhy_S18_NamesTheHeadInOurTablesAndInAdoptedOnes(t *testing.T) {
 			Dead:      []storeapi.Death{{Ref: rows[1].Ref, Class: "permanent"}},
 			Marks:     []storeapi.Mark{{Ref: rows[2].Ref, Held: storeapi.HeldBlocked, Error: "too large"}},
 		})
-		ok(w.open().(storeapi.Leaser).Join(ctx, driver.Member{Fence: driver.Fence{Instance: "one"}}))(w)
+		ok(w.open().Join(ctx, driver.Member{Fence: driver.Fence{Instance: "one"}}))(w)
 		for i, want := range []string{"delivered", "dead letter", "it blocks the key", "before it blocks the key", "owned by no relay"} {
 			found := ok(o.Find(ctx, fmt.Sprint(w.row(i+1))))(w)
 			w.equal("found", len(found), "1")

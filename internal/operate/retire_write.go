@@ -13,10 +13,17 @@ import (
 
 // RecordWriter is an optional interface of a [Writer] whose outbox can have branches.
 type RecordWriter interface {
-	// ReplaceRecord changes the record of a target's topic if it is still old, and then adds an audit entry.
-	ReplaceRecord(ctx context.Context, action string, t Target, old, next string, by Actor) (changed bool, err error)
-	// ChangeOverruled changes the list that relays read as ability.Conditions.Retired.
-	ChangeOverruled(ctx context.Context, topic string, change func(list string) string) error
+	// ReplaceRecord changes the record of a target's topic and adds an audit entry, in one transaction.
+	// It changes nothing unless the record still has the old list.
+	ReplaceRecord(ctx context.Context, action string, t Target, c RecordChange, by Actor) (changed bool, err error)
+}
+
+// RecordChange has the parts of a [storeapi.Record] that a retirement changes.
+type RecordChange struct {
+	// Old and Next are values of List.
+	Old, Next string
+	// Overruled returns the new value of that part.
+	Overruled func(old string) string
 }
 
 var errRecordChanged = errclass.Hint(errors.New("a relay has changed the topic's branches meanwhile"), "repeat the command")
@@ -25,8 +32,7 @@ var errRecordChanged = errclass.Hint(errors.New("a relay has changed the topic's
 // deploy or an earlier command.
 const recordTries = 5
 
-// Retire carries out a retirement. After an error, it returns what was done until then, or in a dry
-// run what it has selected.
+// Retire carries out a retirement. After an error, it returns what was done until then.
 func (o Outbox) Retire(ctx context.Context, r Retirement, by Actor) (done []Retired, _ error) {
 	writer, ok := o.Backend.Writer().(RecordWriter)
 	if !ok || o.Backend.Traits().Adopted {
@@ -43,10 +49,7 @@ func (o Outbox) Retire(ctx context.Context, r Retirement, by Actor) (done []Reti
 	if err != nil {
 		return nil, err
 	}
-	changes, refused := r.plan(controls, now)
-	if refused != nil && !r.DryRun {
-		return nil, refused
-	}
+	changes := r.plan(controls, now)
 	run := retirementRun{Retirement: r, backend: o.Backend, writer: writer, by: by, now: now}
 	for _, c := range changes {
 		if len(changedNames(c.selected)) > 0 && !r.DryRun {
@@ -56,7 +59,7 @@ func (o Outbox) Retire(ctx context.Context, r Retirement, by Actor) (done []Reti
 		}
 		done = append(done, c.selected...)
 	}
-	return done, refused
+	return done, nil
 }
 
 // retirementRun writes the changes of one [Retirement], topic by topic.
@@ -84,9 +87,8 @@ func (r *retirementRun) write(ctx context.Context, c *recordChange) error {
 		if err != nil {
 			return err
 		}
-		changes, _ := r.plan(controls, r.now) // equal effects have passed its check already
 		r.fresh = map[string]*recordChange{}
-		for _, change := range changes {
+		for _, change := range r.plan(controls, r.now) {
 			r.fresh[change.topic] = change
 		}
 	}
@@ -94,17 +96,12 @@ func (r *retirementRun) write(ctx context.Context, c *recordChange) error {
 }
 
 func (r *retirementRun) replace(ctx context.Context, c *recordChange) (changed bool, _ error) {
-	// A relay brings a branch back by itself once an undo has taken it off the list. Only the audit is then left.
-	if c.next == c.old {
+	if c.next == c.old { // another command was faster, so only the audit is left
 		return true, r.backend.Writer().Transact(ctx, func(ctx context.Context, tx Tx) error {
 			return tx.Record(ctx, r.by, r.action(), 0, c.target().String())
 		})
 	}
-	// The list comes first, because relays read it when they see the new record.
-	if err := r.writer.ChangeOverruled(ctx, c.topic, c.overruled); err != nil {
-		return false, err
-	}
-	return r.writer.ReplaceRecord(ctx, r.action(), c.target(), c.old, c.next, r.by)
+	return r.writer.ReplaceRecord(ctx, r.action(), c.target(), RecordChange{c.old, c.next, c.overruled}, r.by)
 }
 
 // rebase moves a change to the record of a later plan, if that has the same effects on the same branches.

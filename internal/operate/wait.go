@@ -102,9 +102,10 @@ func (w Waits) monitor() Monitor {
 	return w.Outbox.Backend.InSchema(w.Hub).Monitor()
 }
 
+// report is zero if it cannot be read, for which "status" has a concern.
 func (l Lease) report() selfreport.Report {
-	_, encoded := selfreport.Detach(l.Unreachable)
-	return selfreport.Decode(encoded)
+	r, _ := selfreport.Decode(l.Member)
+	return r
 }
 
 // request keeps a probe request in the table until the waits are over.

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// Archiver is implemented by a [Store] that lets relays repeat deliveries to a [driver.Locator]. With any
-// other store, a relay can only log the period that a new server may lack.
+// Archiver is the part of a [Store] that lets relays repeat deliveries to a [driver.Locator].
 type Archiver interface {
 	// Archive does no I/O.
 	Archive() Archive

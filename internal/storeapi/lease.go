@@ -2,28 +2,32 @@ package storeapi
 
 import (
 	"context"
+	"fmt"
 
+	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/relay/driver"
 )
 
-// Leaser is implemented by a [Store] whose outbox several relays may serve.
+// Leaser is the part of a [Store] with which several relays share an outbox.
 //
 // A relay's lease is a row with a number, its beat. The relay raises it; the
 // others take it as dead when it has not changed for the lease time. Which lanes a relay owns stands in the lane table, and
 // each change of it is one transaction that checks the epochs it rests on.
 type Leaser interface {
-	// Join writes the relay's lease row. claim is the claim mode that it was
-	// configured with; an error wraps errclass.ErrClaimMode if live relays use another.
+	// Join writes the relay's lease row. The error wraps errclass.ErrOtherProtocol while a relay with
+	// another Protocol lives, and errclass.ErrClaimMode while one with another Claim does.
 	Join(ctx context.Context, m driver.Member) (driver.Fence, error)
 
-	// Renew raises the beat of the caller's row if its epoch is still the one
-	// in f, writes into it which destinations the caller cannot reach, and
-	// returns all relays with the lanes they own, the caller first. The names of
-	// destinations are not empty and hold no line break; there are at most 64.
-	// One more line may follow them, which a store keeps like a name: see selfreport.CutRead.
-	// It can have 40 KB, and an empty line after it, which a store may drop.
+	// Convert follows each Join, before the relay delivers. The first call in an outbox converts what
+	// relays of a lower protocol have stored, and bars them: see package protocol. It fails with an
+	// error marked as misconfigured if relays of a higher protocol have done that.
+	Convert(ctx context.Context) error
+
+	// Renew raises the beat of the caller's row if its epoch is still the one in f, stores the
+	// relay's report in it, and returns all relays with the lanes they own, the caller first. The
+	// report is JSON in ASCII: see package selfreport.
 	// It returns errclass.ErrLeaseLost if the row is gone or has another epoch.
-	Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error)
+	Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error)
 
 	// Evict ends the lease of a relay that is taken as dead: in one transaction
 	// it locks the row, checks that epoch and beat are still as in dead, removes
@@ -59,4 +63,18 @@ type LaneRestorer interface {
 	// RestoreLanes inserts the missing lanes, and frees those whose owner has no lease. The relay
 	// calls it when it could not claim lanes that no relay owns.
 	RestoreLanes(ctx context.Context) error
+}
+
+// AreRivals reports whether two relays must not have leases of one outbox at the same time.
+func AreRivals(a, b driver.Member) bool {
+	return a.Instance != b.Instance && (a.Protocol != b.Protocol || a.Claim != b.Claim)
+}
+
+// KeptOut returns the error of Join for a relay that has a rival.
+func KeptOut(m, rival driver.Member) error {
+	if rival.Protocol != m.Protocol {
+		return errclass.Hint(fmt.Errorf("%w: version %s on %s", errclass.ErrOtherProtocol, rival.Version, rival.Host),
+			"this relay takes over when the last of them has stopped")
+	}
+	return fmt.Errorf("claim mode %q, relay %q uses %q: %w", m.Claim, rival.Instance, rival.Claim, errclass.ErrClaimMode)
 }

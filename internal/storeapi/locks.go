@@ -10,29 +10,12 @@ import (
 // as in "pid 4711 (user ann)", or is empty if the database does not tell.
 type Locks = map[RowID]string
 
-// LockFinder is the part of a store that finds locked rows.
+// LockFinder is implemented by a [Store] whose database has row locks.
 type LockFinder interface {
 	// FindLocks returns those of the rows for whose lock a settlement or a split would have to wait.
 	// It changes nothing and waits for no row. A row that is gone is not locked. If the whole table
 	// is locked, it fails.
 	FindLocks(ctx context.Context, rows []Ref) (Locks, error)
-}
-
-// RowLocks is embedded by a store whose database has row locks. Under an unexported alias, that
-// adds no name to the store's API.
-type RowLocks struct{ lockFinder LockFinder }
-
-// RowLocksBy returns what such a store embeds.
-func RowLocksBy(f LockFinder) RowLocks { return RowLocks{f} }
-
-func (r RowLocks) findsLocks() LockFinder { return r.lockFinder }
-
-// LockFinderOf returns the finder of a store, or nil.
-func LockFinderOf(store any) LockFinder {
-	if s, ok := store.(interface{ findsLocks() LockFinder }); ok {
-		return s.findsLocks()
-	}
-	return nil
 }
 
 // RowsOf lists the rows that a settlement writes.

@@ -15,19 +15,3 @@ type SpareLease interface {
 	// DropSpare frees the lock, if the caller holds it.
 	DropSpare(ctx context.Context) error
 }
-
-// Spare is embedded by such a store, as [RowLocks] is.
-type Spare struct{ spareLease SpareLease }
-
-// SpareIn returns what the store embeds.
-func SpareIn(l SpareLease) Spare { return Spare{l} }
-
-func (s Spare) hasSpare() SpareLease { return s.spareLease }
-
-// SpareLeaseOf returns the spare lease of a store, or nil.
-func SpareLeaseOf(store any) SpareLease {
-	if s, ok := store.(interface{ hasSpare() SpareLease }); ok {
-		return s.hasSpare()
-	}
-	return nil
-}

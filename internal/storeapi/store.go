@@ -17,6 +17,12 @@ import (
 // database's own clock; every time it is given is a distance from that clock's
 // now. No method holds a transaction open after it returns.
 type Store interface {
+	Leaser
+	Pauser
+	Pinger
+	Reporter
+	Archiver
+
 	// Open connects, checks that the server, the tables and the rights will do,
 	// and says who the server is. An error marked errclass.Misconfigured needs an
 	// operator; any other is an unreachable server. Open may be called again after
@@ -122,6 +128,7 @@ type Row struct {
 	Available      time.Time // zero unless scheduled
 	Attempts       int
 	LastError      string
+	Failures       Failures
 	// Unloaded is the size of the row's largest part if that exceeds [Limits].RowBytes, and
 	// otherwise 0. Such a row is incomplete, and the relay holds it.
 	Unloaded int64
@@ -244,10 +251,12 @@ type Fetched struct {
 	Exempt time.Duration
 }
 
-// Control is one thing that an operator paused.
+// Control is one thing that an operator paused, or the [Record] of a topic's branches.
 type Control struct {
 	Kind, Name, By, Reason string
 	Since                  time.Time
+	// These are the further parts of a record.
+	Conditions, Overruled string `json:"-"`
 }
 
 // KeyRead is what a closed key holds.
@@ -282,18 +291,20 @@ type Settlement struct {
 	Dead []Death
 }
 
-// Mark sets a row's held, retry_at, attempts and last_error. All are values,
+// Mark sets a row's held, retry_at, attempts, last_error and failures. All are values,
 // not increments, so that a mark can be repeated.
 type Mark struct {
 	Ref
 	Held     Held          // "" leaves held and retry_at as they are
 	After    time.Duration // retry_at = now + After, for HeldRetry
 	Attempts int
-	// Keep leaves attempts and last_error as they are (for HeldBehind, which
+	// Keep leaves attempts, last_error and failures as they are (for HeldBehind, which
 	// changes nothing at all on a row that is held already: a late mark of
 	// another relay must not un-block it).
 	Keep  bool
 	Error string // sanitised and cut by the store's caller to 1,000 bytes of UTF-8
+	// Failures are stored only with an Error.
+	Failures Failures
 }
 
 // Death moves a row to the dead letters.
@@ -330,4 +341,26 @@ type Limits struct {
 	// LongestWait is more than this relay ever asks a row to wait. A retry time that lies
 	// further ahead was written before the database's clock stepped back, and counts as due.
 	LongestWait time.Duration
+}
+
+// Pinger is the part of a [Store] that lets the relay tell the network's delay from the database's
+// work. If it returns [errors.ErrUnsupported], the relay takes its fastest fetch to be all network.
+type Pinger interface {
+	// Ping makes one round trip that costs the database next to nothing. It returns the number
+	// of round trips of an ordinary fetch. A number that is too low delays events.
+	Ping(ctx context.Context) (fetchTrips int, err error)
+}
+
+// Pauser is the part of a [Store] that writes a pause beside those of
+// operators, which Fetched.Paused then lists.
+type Pauser interface {
+	// SetPaused writes c, unless something of its kind and name is paused already.
+	SetPaused(ctx context.Context, c Control) error
+}
+
+// Reporter is the part of a [Store] that describes its outbox.
+type Reporter interface {
+	// Report counts with bounded work: no count reads more than a fixed number
+	// of rows, and a count that was cut says so. It is the oldest dead letters that are cut.
+	Report(ctx context.Context) (driver.Report, error)
 }

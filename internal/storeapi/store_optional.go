@@ -33,6 +33,13 @@ type Floorer interface {
 	Floors(ctx context.Context, q FloorQuery) (floors map[string]RowID, upTo RowID, err error)
 }
 
+// FloorAdviser is implemented by a [Floorer] that can tell what its reads pass from how busy the machine is.
+type FloorAdviser interface {
+	// NeedsFloors reports false if a fetch without floors passes too little for floors to pay. It
+	// reports true if it cannot tell.
+	NeedsFloors(ctx context.Context) (bool, error)
+}
+
 // FloorQuery says for whom floors are.
 type FloorQuery struct {
 	// Seen is the highest id that the caller has fetched. It may be that of an
@@ -46,14 +53,6 @@ type FloorQuery struct {
 	High   RowID
 }
 
-// Pinger is implemented by a [Store] that lets the relay tell the network's delay from the
-// database's work. Without it, the relay takes its fastest fetch to be all network.
-type Pinger interface {
-	// Ping makes one round trip that costs the database next to nothing. It returns the number
-	// of round trips of an ordinary fetch. A number that is too low delays events.
-	Ping(ctx context.Context) (fetchTrips int, err error)
-}
-
 // Claimer is implemented by a [Store] that offers competing claims: the
 // classical SELECT … FOR UPDATE SKIP LOCKED, publish, mark, commit.
 type Claimer interface {
@@ -63,20 +62,6 @@ type Claimer interface {
 	// It returns how many it claimed. What publish reports as delivered is
 	// settled also when ctx is done meanwhile.
 	Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []Row) Settlement) (int, error)
-}
-
-// Pauser is implemented by a [Store] that can write a pause beside those of
-// operators, which Fetched.Paused then lists.
-type Pauser interface {
-	// SetPaused writes c, unless something of its kind and name is paused already.
-	SetPaused(ctx context.Context, c Control) error
-}
-
-// Reporter is implemented by a [Store] that can describe its outbox.
-type Reporter interface {
-	// Report counts with bounded work: no count reads more than a fixed number
-	// of rows, and a count that was cut says so. It is the oldest dead letters that are cut.
-	Report(ctx context.Context) (driver.Report, error)
 }
 
 // Resolver is implemented by a [Store] that can have its database make payloads at

@@ -2,6 +2,7 @@ package storeapi
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -67,3 +68,7 @@ type Tailed struct {
 	// Waiting says that a transaction is not visible yet. Nothing rings when it is.
 	Waiting bool
 }
+
+// ErrPollingOnly is wrapped by the error of a store's Listen or Tail if its kind of server can only
+// be polled. That is no fault, unless tail mode was asked for.
+var ErrPollingOnly = errors.New("can only be polled")

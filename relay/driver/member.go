@@ -17,9 +17,14 @@ type Member struct {
 	// Claim is the claim mode the relay was started with.
 	Claim string
 	Lanes Lanes
-	// Unreachable are the destinations that the relay could not reach for some
-	// time, as it said with its last Renew; a new lease has none. Hashes, since
-	// a name may hold a key.
+	// Protocol is the number of the rules by which it shares the outbox, or 0 if it has stated none.
+	Protocol int `json:"-"`
+	// Report is what it has stored with its last renewal, as JSON. A new lease has none.
+	Report string `json:"-"`
+	// Lease is the length of its lease. The relay fills it in, not the store.
+	Lease time.Duration `json:"-"`
+	// Unreachable are the destinations that it could not reach for some time. They are hashes, since
+	// a name may hold a key. The relay fills it in, not the store.
 	Unreachable []string
 	// Silent is the time since its last renewal by the database's clock, or 0 if that is not known.
 	Silent time.Duration

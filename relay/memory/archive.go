@@ -10,8 +10,6 @@ import (
 	"github.com/postrider/postrider/internal/storeapi"
 )
 
-var _ storeapi.Archiver = (*Store)(nil)
-
 // Archive implements [storeapi.Archiver].
 func (s *Store) Archive() storeapi.Archive { return archive{s} }
 

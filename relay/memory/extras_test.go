@@ -31,19 +31,19 @@ func TestLease_IsTakenOverOnlyAsSeen(t *testing.T) {
 	if took, _ := s.Claim(ctx, b, storeapi.AllLanes); took.Len() != 0 {
 		t.Errorf("claimed %d owned lanes", took.Len())
 	}
-	members, _ := s.Renew(ctx, b, nil)
+	members, _ := s.Renew(ctx, b, "")
 	if len(members) != 2 || members[0].Instance != "b" || members[1].Lanes.Len() != 256 {
 		t.Errorf("members %+v", members)
 	}
-	_, _ = s.Renew(ctx, a, nil)
+	_, _ = s.Renew(ctx, a, "")
 	if did, _ := s.Evict(ctx, b, members[1]); did {
 		t.Error("evicted a relay that had renewed")
 	}
-	members, _ = s.Renew(ctx, b, nil)
+	members, _ = s.Renew(ctx, b, "")
 	if did, err := s.Evict(ctx, b, members[1]); !did || err != nil {
 		t.Errorf("not evicted: %v", err)
 	}
-	if _, err := s.Renew(ctx, a, nil); !errors.Is(err, errclass.ErrLeaseLost) {
+	if _, err := s.Renew(ctx, a, ""); !errors.Is(err, errclass.ErrLeaseLost) {
 		t.Errorf("renewal of a lost lease: %v", err)
 	}
 	if took, err := s.Claim(ctx, a, storeapi.AllLanes); !errors.Is(err, errclass.ErrLeaseLost) || took.Len() != 0 {

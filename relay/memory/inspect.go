@@ -133,7 +133,7 @@ func (t *tables) clone() tables {
 		c.claimed = false
 		out.rows[i] = &c
 	}
-	out.members, out.conditions = maps.Clone(t.members), maps.Clone(t.conditions)
+	out.members = maps.Clone(t.members)
 	for k, m := range out.members {
 		c := *m
 		out.members[k] = &c

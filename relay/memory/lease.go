@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 )
 
@@ -57,20 +58,28 @@ func (s *Store) Join(ctx context.Context, m driver.Member) (driver.Fence, error)
 	return call(ctx, s, "Join", func() (driver.Fence, error) {
 		t := &s.tables
 		for _, other := range t.members {
-			if other.Instance != m.Instance && other.Claim != m.Claim {
-				return driver.Fence{}, fmt.Errorf("claim %q, relay %q has %q: %w", m.Claim, other.Instance, other.Claim, errclass.ErrClaimMode)
+			if other.Protocol != m.Protocol && time.Since(other.beatAt) >= m.Lease {
+				t.end(other.Instance)
+			} else if storeapi.AreRivals(m, other.Member) {
+				return driver.Fence{}, storeapi.KeptOut(m, other.Member)
 			}
 		}
 		t.end(m.Instance)
 		t.epochs++
-		m.Epoch, m.Beat, m.Lanes, m.Unreachable = t.epochs, 0, driver.Lanes{}, nil
+		m.Epoch, m.Beat, m.Lanes, m.Lease, m.Report = t.epochs, 0, driver.Lanes{}, 0, ""
 		t.members[m.Instance] = &member{Member: m, joinedAt: time.Now(), beatAt: time.Now()}
 		return m.Fence, nil
 	})
 }
 
+// Convert implements [storeapi.Leaser]. No other release has written to this database.
+func (s *Store) Convert(ctx context.Context) error {
+	_, err := call(ctx, s, "Convert", func() (none, error) { return none{}, nil })
+	return err
+}
+
 // Renew implements [storeapi.Leaser].
-func (s *Store) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
+func (s *Store) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
 	return call(ctx, s, "Renew", func() ([]driver.Member, error) {
 		t := &s.tables
 		if err := t.check(f); err != nil {
@@ -78,7 +87,7 @@ func (s *Store) Renew(ctx context.Context, f driver.Fence, unreachable []string)
 		}
 		m := t.members[f.Instance]
 		m.Beat++
-		m.Unreachable, m.Attends, m.beatAt = slices.Clone(unreachable), m.session != nil, time.Now()
+		m.Report, m.Attends, m.beatAt = report, m.session != nil, time.Now()
 		return t.list(f.Instance), nil
 	})
 }

@@ -50,7 +50,7 @@ func (t *tables) settle(b storeapi.Settlement, now time.Time) (out storeapi.Sett
 
 func (r *record) mark(m storeapi.Mark, now time.Time) {
 	if !m.Keep {
-		r.Attempts, r.LastError = m.Attempts, m.Error
+		r.Attempts, r.LastError, r.Failures = m.Attempts, m.Error, storeapi.DecodeFailures(m.Error, m.Failures.Encode())
 	}
 	switch m.Held {
 	case storeapi.HeldRetry:
@@ -84,7 +84,7 @@ func (t *tables) promote(limit int, now time.Time) int {
 
 // requeue makes a delivered or dead row pending, in its next generation.
 func (t *tables) requeue(row storeapi.Row, now time.Time) {
-	row.ID, row.Queued, row.Attempts, row.LastError = t.draw(), now, 0, ""
+	row.ID, row.Queued, row.Attempts, row.LastError, row.Failures = t.draw(), now, 0, "", storeapi.Failures{}
 	row.Generation++
 	t.add(&record{Row: row})
 }

@@ -26,8 +26,7 @@ type tables struct {
 	erased    []storeapi.Ref // the delivered and dead rows that have lost their content
 	journal   journal
 
-	conditions  map[string]storeapi.Conditions // of branches, by topic
-	checkpoints map[string]string              // by broker; replaced, never changed
+	checkpoints map[string]string // by broker; replaced, never changed
 }
 
 // record is a row of the outbox.

@@ -142,7 +142,7 @@ func (st *stream) next(ctx context.Context, rows int, bytes int64) (out storeapi
 		case heads[r.Key] != nil:
 			out.Closed = append(out.Closed, storeapi.Row{Ref: e.Ref, Key: e.Key})
 		default:
-			e.Attempts, e.LastError = r.Attempts, r.LastError
+			e.Attempts, e.LastError, e.Failures = r.Attempts, r.LastError, r.Failures
 			out.Rows = append(out.Rows, e.Row)
 		}
 		return true

@@ -37,7 +37,7 @@ func (tx *Tx) Insert(rows ...storeapi.Row) []storeapi.Row {
 	for i, row := range rows {
 		row.ID = d.tables.draw()
 		row.Created, row.Queued = now, now
-		row.Generation, row.Attempts, row.LastError = 0, 0, ""
+		row.Generation, row.Attempts, row.LastError, row.Failures = 0, 0, "", storeapi.Failures{}
 		if row.EventID == ([16]byte{}) {
 			row.EventID = d.eventID()
 		}

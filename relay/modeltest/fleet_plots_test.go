@@ -31,9 +31,8 @@ type fleet struct {
 	RetryAfter time.Duration
 }
 
-// setup is the version, the configuration and the network of one relay.
+// setup is the configuration and the network of one relay.
 type setup struct {
-	Released bool // it shares the lanes as releasedStore says
 	Active   int
 	Read     string
 	Lease    time.Duration
@@ -125,7 +124,7 @@ func (f *fleet) drawRelays(r *rand.Rand) {
 
 func drawSetup(r *rand.Rand) setup {
 	return setup{
-		Released: r.IntN(4) == 0, Active: oneOf(r, 0, 0, 0, 1, 1, 2), Read: oneOf(r, "", "", "", relay.ReadTail),
+		Active: oneOf(r, 0, 0, 0, 1, 1, 2), Read: oneOf(r, "", "", "", relay.ReadTail),
 		Lease: oneOf(r, 0, 0, 0, 0, 4*time.Second, 30*time.Second), MaxRate: oneOf(r, 0, 0, 0, 0, 500),
 		Unrouted: r.IntN(10) == 0, CutOff: r.IntN(8) == 0,
 	}
@@ -148,14 +147,10 @@ func rollout(n int, to setup) (changes []change) {
 
 func TestFleet_Typical(t *testing.T) {
 	t.Parallel()
-	released := setup{Released: true}
 	for name, f := range map[string]fleet{
 		"one key is over its quota":        {Relays: []setup{{}}, Concurrency: 4, RetryAfter: 10 * time.Second},
 		"mixed active":                     {Concurrency: 4, Relays: []setup{{}, {Active: 1}}},
-		"active beside a released relay":   {Relays: []setup{released, {Active: 1}}},
 		"a slow tenant's import":           {Relays: []setup{{}}, Concurrency: 4, Import: burst{Events: 1200, Keys: 1000, Takes: 100 * time.Millisecond, Tenant: true}},
-		"mixed active of released relays":  {Relays: []setup{released, {Released: true, Active: 1}}},
-		"an upgrade and its rollback":      {Relays: []setup{released, released}, Changes: slices.Concat(rollout(2, setup{}), rollout(2, released))},
 		"a rollout that lacks a route":     {Relays: []setup{{}, {}}, Changes: rollout(2, setup{Unrouted: true})},
 		"the first relay loses the broker": {Relays: []setup{{}, {}}, WholeBroker: true, Checks: true, Changes: []change{{After: time.Second, Op: cutOff}}},
 		"the only standby lacks a route":   {Relays: []setup{{}, {Unrouted: true}}, Changes: []change{{After: 15 * time.Second, Op: cutOff}}},
@@ -168,28 +163,28 @@ func TestFleet_Typical(t *testing.T) {
 	}
 }
 
-// These fleets mix releases in ways that few seeds draw.
-func TestFleet_BesideReleasedRelays(t *testing.T) {
+// Few seeds draw these fleets.
+func TestFleet_Rare(t *testing.T) {
 	t.Parallel()
 	for name, f := range map[string]fleet{
 		"a relay that is cut off returns the lanes that it has adopted": {
-			Relays: []setup{{Released: true}, {Active: 1}}, Changes: []change{{After: 15 * time.Second, Op: cutOff, Slot: 1}},
+			Relays: []setup{{}, {Active: 1}}, Changes: []change{{After: 15 * time.Second, Op: cutOff, Slot: 1}},
 		},
 		"a rollout does not put off the adoption of free lanes": {
 			Relays: []setup{{}, {}},
 			Changes: []change{
-				{6 * time.Second, scaleUp, 2, setup{Released: true, Active: 1, Lease: 4 * time.Second}},
+				{6 * time.Second, scaleUp, 2, setup{Active: 1, Lease: 4 * time.Second}},
 				{6300 * time.Millisecond, surge, 0, setup{}},
 				{5600 * time.Millisecond, surge, 1, setup{}},
 				{4100 * time.Millisecond, surge, 2, setup{}},
 			},
 		},
 		"an outage holds events although a standby reaches the broker": {
-			Relays:      []setup{{Released: true, CutOff: true}, {Released: true, Active: 1, CutOff: true}, {}},
-			Changes:     []change{{5608 * time.Millisecond, recreate, 0, setup{Released: true, Active: 1, Lease: 30 * time.Second}}},
+			Relays:      []setup{{CutOff: true}, {Active: 1, CutOff: true}, {}},
+			Changes:     []change{{5608 * time.Millisecond, recreate, 0, setup{Active: 1, Lease: 30 * time.Second}}},
 			WholeBroker: true, Import: burst{Events: 600, Keys: 1000, Takes: 200 * time.Millisecond, Tenant: true},
 		},
-		"a relay that polls reports a missing route": {Relays: []setup{{Unrouted: true}, {Released: true, Read: relay.ReadTail}}},
+		"a relay that polls reports a missing route": {Relays: []setup{{Unrouted: true}, {Read: relay.ReadTail}}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -91,7 +91,8 @@ func (w *watch) look() {
 	var owners [256]*pod
 	for _, m := range w.db.Members() {
 		p := w.pods[m.Host]
-		w.yields[p] = slices.Contains(m.Unreachable, selfreport.Yields)
+		report, _ := selfreport.Decode(m)
+		w.yields[p] = slices.Contains(report.Unreachable, selfreport.Yields)
 		for _, lane := range m.Lanes.List() {
 			owners[lane] = p
 		}
@@ -122,9 +123,7 @@ func (w *watch) checkWaits() {
 		case w.allowed(e, owner):
 			continue
 		case w.undeliverable(e, owner):
-			if e.stranded += fleetTick; w.keepsQuiet(owner) {
-				e.stranded = 0
-			}
+			e.stranded += fleetTick
 		case time.Now().Before(w.heldUntil[e.key]):
 		default:
 			if e.waited += fleetTick; e.waited > healthyBound {
@@ -190,8 +189,8 @@ func (w *watch) checkStatus(overdue *healthyWait) {
 // allowed reports whether an event waits for a takeover, a drain, a handoff or a pause that is still within its bound.
 func (w *watch) allowed(e *healthyWait, owner *pod) bool {
 	switch {
-	case owner == nil: // a released relay does not say which lanes it leaves to the others
-		return w.anyLive(func(p *pod) bool { return p.Released }) && time.Since(w.since[e.lane]) < w.longestLease()
+	case owner == nil:
+		return false
 	case !owner.crashed.IsZero(): // a peer sees the last heartbeat up to a fifth of a lease later
 		return !w.Sessions && time.Since(owner.crashed) < w.longestLease()*6/5
 	case !owner.stopped.IsZero(): // it keeps its lanes until its calls have returned
@@ -206,15 +205,15 @@ func (w *watch) allowed(e *healthyWait, owner *pod) bool {
 	return w.broker.obeysFirstAnswer(owner, e.destination)
 }
 
-// undeliverable reports whether an event needs an operator, or a relay of today's release.
+// undeliverable reports whether an event needs an operator.
 func (w *watch) undeliverable(e *healthyWait, owner *pod) bool {
 	switch {
 	case owner == nil:
-		return w.anyLive(func(p *pod) bool { return p.Released }) // released relays may never agree, and the others stand by
+		return false
 	case owner.Unrouted && e.key.Topic == "audit":
 		return true
 	case !w.broker.reachedBy(owner, e.destination):
-		return owner.Released || !w.canTakeOver(e)
+		return !w.canTakeOver(e)
 	}
 	return false
 }
@@ -224,24 +223,12 @@ func (w *watch) canTakeOver(e *healthyWait) bool {
 	return w.anyLive(func(p *pod) bool { return w.broker.reachedBy(p, e.destination) && !w.mustStandBy(p) })
 }
 
-// mustStandBy reports whether a relay stands by with a good reason. Either it lacks a route, so that the
-// events of that topic would wait in its lanes, or it cannot share the outbox with a released relay.
-func (w *watch) mustStandBy(p *pod) bool {
-	return w.yields[p] && (p.Unrouted || !p.Released && w.anyLive(func(o *pod) bool { return o.Released }))
-}
-
-// keepsQuiet reports whether a relay is a released one that polls beside one that tails. It then
-// writes no report, so the status has only the age of the events.
-func (w *watch) keepsQuiet(p *pod) bool {
-	tails := func(p *pod) bool { return p.Read == relay.ReadTail }
-	return p != nil && p.Released && !tails(p) && w.anyLive(tails)
-}
+// mustStandBy reports whether a relay stands by because it lacks a route, so that the events of that
+// topic would wait in its lanes.
+func (w *watch) mustStandBy(p *pod) bool { return w.yields[p] && p.Unrouted }
 
 // expectCalm is told that the fleet has had the time to settle.
 func (w *watch) expectCalm() {
-	if w.anyLive(func(p *pod) bool { return p.Released }) { // released relays may never agree
-		return
-	}
 	w.settled = new(w.owners)
 	sound := w.RetryAfter == 0 && !w.anyLive(func(p *pod) bool { return p.Unrouted || p.cut.Load() })
 	if v := verdictOn(w.t, w.db); !saysHealthy(v) && !w.t.Failed() && sound {

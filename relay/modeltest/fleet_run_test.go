@@ -134,18 +134,14 @@ func (s *site) start(setup setup) *pod {
 	p.cut.Store(setup.CutOff)
 	s.pods[p.host] = p
 	session := s.db.Connect()
-	var store relay.Store = session
-	if setup.Released {
-		store = &releasedStore{Store: session, setup: setup}
-	}
 	in := fault.New(func(fault.Call) fault.Fault { return fault.Fault{Before: time.Millisecond} }) // the time passes if a relay spins
 	client := podClient{s.broker, p, in}
 	var broker relay.Broker = client
-	if s.Checks && !setup.Released { // the release draws no conclusion from a check
+	if s.Checks {
 		broker = checkingClient{client}
 	}
 	cfg := relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: fault.NewStore(store, in), Read: setup.Read, Batch: fleetBatch}},
+		Databases: []relay.Database{{Name: "db", Store: fault.NewStore(session, in), Read: setup.Read, Batch: fleetBatch}},
 		Brokers:   map[string]relay.Broker{"default": broker},
 		Routes: []relay.Route{
 			{Topic: "orders", Format: "raw"}, {Topic: "import", Format: "raw"}, {Topic: "tenants", Format: "raw", Destination: "{type}"},

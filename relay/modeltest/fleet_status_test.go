@@ -72,7 +72,7 @@ type leaseMonitor struct {
 
 func (m leaseMonitor) Leases(context.Context) (leases []operate.Lease, _ error) {
 	for _, member := range m.db.Members() {
-		leases = append(leases, operate.Lease{Member: member, SilenceKnown: true})
+		leases = append(leases, operate.Lease{Member: member})
 	}
 	return leases, nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
+	"github.com/postrider/postrider/internal/test/onetopic"
 )
 
 // # Rollouts
@@ -73,7 +74,7 @@ func (d *deployer) nextVersion() *version {
 	records := d.world.db.(inMemory).Controls()
 	for _, b := range d.latest().routes()[0].Branches { // its record may be yet to come
 		if !b.Retired {
-			records = append(records, storeapi.BranchRecord("", []string{b.Name}))
+			records = append(records, onetopic.Record("", []string{b.Name}))
 		}
 	}
 	for range 100 {

@@ -9,21 +9,23 @@ import (
 
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/internal/test/fault"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
 
-// recordOfA is what a relay records for a branch a without conditions.
-var recordOfA = []string{"a", branchrecord.Seal("a", []byte("{}"))}
+// recordA records what a relay does for a branch a without conditions.
+func (w *world) recordA(topic string) {
+	_, err := w.db.SetBranches(w.t.Context(), map[string]storeapi.Record{topic: {List: "a", Conditions: `{"a":{}}`}})
+	testutil.Must(w.t, err)
+}
 
 // silentTopics records the branch a for ten times as many topics as a fetch carries.
 func (w *world) silentTopics() {
 	for _, name := range keys(320) {
-		_, err := w.db.SetBranches(w.t.Context(), "silent."+name, recordOfA)
-		testutil.Must(w.t, err)
+		w.recordA("silent." + name)
 	}
 }
 
@@ -31,12 +33,6 @@ func (w *world) silentTopics() {
 type listCounter struct {
 	*memory.Store
 	listed *atomic.Int64
-}
-
-func (s listCounter) Bulk() any {
-	b := storeapi.BulkOf[storeapi.Split, storeapi.Control](s.Store)
-	b.Of = s
-	return b
 }
 
 func (s listCounter) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
@@ -81,7 +77,7 @@ func TestBranches_APlainRouteFindsANewRecordAmongMany(t *testing.T) {
 				})
 				time.Sleep(10 * time.Second)
 				n.in.Pause()
-				_, err := w.db.SetBranches(t.Context(), "orders", []string{"a"})
+				_, err := onetopic.SetBranches(t.Context(), w.db, "orders", []string{"a"})
 				testutil.Must(t, err)
 				w.put(copies, "k", "1")
 				second := w.put("orders", "k", "2")
@@ -103,8 +99,7 @@ func TestBranches_RecordsThatNothingNeedsExpire(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		for _, topic := range []string{"used", "dead", "gone"} {
-			_, err := w.db.SetBranches(t.Context(), topic, recordOfA)
-			testutil.Must(t, err)
+			w.recordA(topic)
 		}
 		_, err := w.db.Settle(t.Context(), relay.Settlement{Dead: []storeapi.Death{{Ref: w.put(naming.CopyTopic("dead", "a"), "k", "0").Ref}}})
 		testutil.Must(t, err)
@@ -132,7 +127,7 @@ func TestBranches_RecordsThatNothingNeedsExpire(t *testing.T) {
 	})
 }
 
-// An earlier release renews no record, and neither does a relay that runs only briefly.
+// A relay that runs only briefly renews no record.
 func TestBranches_AnOldRecordStaysWhileTheHistoryMayNeedIt(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -146,12 +141,11 @@ func TestBranches_AnOldRecordStaysWhileTheHistoryMayNeedIt(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				w := newWorld(t, memory.ServerConfig{})
 				w.db = memory.New(memory.Config{Name: "db", Retention: 24 * time.Hour})
-				_, err := w.db.SetBranches(t.Context(), "used", recordOfA)
-				testutil.Must(t, err)
+				w.recordA("used")
 				time.Sleep(time.Hour)
 				w.silentTopics()
 				time.Sleep(30 * 24 * time.Hour)
-				_, err = w.db.Settle(t.Context(), relay.Settlement{Delivered: []storeapi.Ref{w.put(naming.CopyTopic("used", "a"), "k", "0").Ref}})
+				_, err := w.db.Settle(t.Context(), relay.Settlement{Delivered: []storeapi.Ref{w.put(naming.CopyTopic("used", "a"), "k", "0").Ref}})
 				testutil.Must(t, err)
 				w.node(c.faults.Plan(), branched(branchTo("a")))
 				time.Sleep(2 * time.Minute)
@@ -167,30 +161,20 @@ func TestBranches_AnOldRecordStaysWhileTheHistoryMayNeedIt(t *testing.T) {
 // lockedTopic fails every call of Split that has the topic "locked".
 type lockedTopic struct{ *memory.Store }
 
-func (s lockedTopic) Bulk() any {
-	b := storeapi.BulkOf[storeapi.Split, storeapi.Control](s.Store)
-	b.Of = s
-	split := b.Split
-	b.Split = func(ctx context.Context, all []storeapi.Split) []storeapi.SplitResult {
-		if slices.ContainsFunc(all, func(s storeapi.Split) bool { return s.Topic == "locked" }) {
-			time.Sleep(2 * time.Second)
-			return slices.Repeat([]storeapi.SplitResult{{Err: errDown}}, len(all))
-		}
-		return split(ctx, all)
+func (s lockedTopic) Split(ctx context.Context, all []storeapi.Split) []storeapi.SplitResult {
+	if slices.ContainsFunc(all, func(s storeapi.Split) bool { return s.Topic == "locked" }) {
+		time.Sleep(2 * time.Second)
+		return slices.Repeat([]storeapi.SplitResult{{Err: errDown}}, len(all))
 	}
-	return b
+	return s.Store.Split(ctx, all)
 }
-
-// topicByTopic is a Splitter of another author.
-type topicByTopic struct{ *memory.Store }
 
 func TestBranches_ManyTopicsAreDelivered(t *testing.T) {
 	t.Parallel()
 	slow := fault.Script{{Method: "Split", Fault: fault.Fault{Before: 2 * time.Second}}}
 	for name, wrap := range map[string]func(*memory.Store) relay.Store{
-		"beside one whose splits fail":  func(s *memory.Store) relay.Store { return lockedTopic{s} },
-		"by a store without bulk calls": func(s *memory.Store) relay.Store { return topicByTopic{s} },
-		"by a slow database":            func(s *memory.Store) relay.Store { return fault.NewStore(s, fault.New(slow.Plan())) },
+		"beside one whose splits fail": func(s *memory.Store) relay.Store { return lockedTopic{s} },
+		"by a slow database":           func(s *memory.Store) relay.Store { return fault.NewStore(s, fault.New(slow.Plan())) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -205,33 +189,4 @@ func TestBranches_ManyTopicsAreDelivered(t *testing.T) {
 			})
 		})
 	}
-}
-
-// splitCounter overrides methods of the store that it embeds, as a user's instrumented store does.
-type splitCounter struct {
-	*memory.Store
-	rows, records atomic.Int64
-}
-
-func (s *splitCounter) Split(ctx context.Context, split storeapi.Split) ([]error, error) {
-	s.rows.Add(int64(len(split.Rows)))
-	return s.Store.Split(ctx, split)
-}
-
-func (s *splitCounter) SetBranches(ctx context.Context, topic string, branches []string) ([]string, error) {
-	s.records.Add(1)
-	return s.Store.SetBranches(ctx, topic, branches)
-}
-
-func TestBranches_AStoreThatEmbedsAnotherGetsItsCalls(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		w := newWorld(t, memory.ServerConfig{})
-		store := &splitCounter{Store: w.db.Connect()}
-		w.write("orders", keys(3), 5)
-		w.node(nil, branched(branchTo("a")), func(c *relay.Config) { c.Databases[0].Store = store })
-		w.drained(10 * time.Second)
-		if store.rows.Load() != 15 || store.records.Load() == 0 {
-			t.Errorf("it has split %d of 15 rows and written %d records", store.rows.Load(), store.records.Load())
-		}
-	})
 }

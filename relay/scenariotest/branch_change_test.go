@@ -14,8 +14,8 @@ import (
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
-	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/test/fault"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -34,20 +34,14 @@ func copiesWait(t *testing.T) *world {
 	return w
 }
 
-// retire records that some branches of "orders" are retired, as a relay with such routes would.
+// retire records that some branches of "orders" are retired, as an operator would.
 func (w *world) retire(names ...string) {
 	w.t.Helper()
-	var entries []string
-	for _, c := range w.db.Controls() {
-		if c.Kind == storeapi.ControlBranches && c.Name == "orders" {
-			entries = strings.Split(c.Reason, ",")
-		}
-	}
+	record := storeapi.RecordsOf(w.db.Controls())["orders"]
 	for _, name := range names {
-		entries = append(entries, branchrecord.Retired(name))
+		record.List = branchrecord.With(record.List, branchrecord.Retired(name), true)
 	}
-	slices.Sort(entries)
-	_, err := w.db.SetBranches(w.t.Context(), "orders", entries)
+	_, err := w.db.SetBranches(w.t.Context(), map[string]storeapi.Record{"orders": record})
 	testutil.Must(w.t, err)
 }
 
@@ -167,12 +161,12 @@ func TestBranches_CopiesOfAMissingBranchWaitAndAreReported(t *testing.T) {
 	}
 }
 
-// The record "a,c" is also what an earlier release has stored for a retired branch c. When c
+// The record "a,c" can also be an old one of a retired branch c. When c
 // returns, it may send to the place of b, as a new branch may.
 func TestBranches_OnlyTheEndOfARetirementWaitsForARemovedBranch(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
-		w.db.Pause(storeapi.BranchRecord("orders", []string{"a", "c"}))
+		w.db.Pause(onetopic.Record("orders", []string{"a", "c"}))
 		w.db.Insert(relay.Row{Key: relay.Key{Topic: naming.CopyTopic("orders", "b"), Key: "k"}})
 		for i, c := range []relay.Branch{retired("c"), branchTo("c")} {
 			routes := branched(branchTo("a"), c)
@@ -238,8 +232,7 @@ func TestBranches_ARefusedRecordIsAnnouncedUntilItIsWritten(t *testing.T) {
 			return fault.Fault{}
 		}, branched(branchTo("a")))
 		announced := func() bool {
-			_, encoded := selfreport.Detach(w.db.Members()[0].Unreachable)
-			report := selfreport.Decode(encoded)
+			report := w.report()
 			return report.Fleet.Branches.Refused && strings.Contains(report.Error, "lacks INSERT")
 		}
 		w.put("orders", "k", "1")
@@ -298,7 +291,7 @@ func TestBranches_AFailoverThatLosesSplitsReordersNothing(t *testing.T) {
 			w, topics := newWorld(t, memory.ServerConfig{}), keys(2)
 			for _, topic := range topics {
 				w.write(topic, []string{topic}, 50)
-				_, err := w.db.SetBranches(t.Context(), topic, []string{"a"})
+				_, err := onetopic.SetBranches(t.Context(), w.db, topic, []string{"a"})
 				testutil.Must(t, err)
 			}
 			standby := w.db.Backup()

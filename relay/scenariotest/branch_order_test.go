@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/test/fault"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
@@ -20,7 +21,7 @@ func TestBranches_ASilentRestoreReordersNothing(t *testing.T) {
 				w := newWorld(t, memory.ServerConfig{})
 				server, err := w.db.Open(t.Context())
 				testutil.Must(t, err)
-				_, err = w.db.SetBranches(t.Context(), "t", []string{"a"})
+				_, err = onetopic.SetBranches(t.Context(), w.db, "t", []string{"a"})
 				testutil.Must(t, err)
 				var backup memory.Backup
 				n := w.node(func(c fault.Call) fault.Fault {

@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/internal/test/fault"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
@@ -468,7 +469,7 @@ func TestBranches_PreviewListsEachCopy(t *testing.T) {
 		for _, e := range [][2]string{{"orders", "paid"}, {"orders", "other"}, {"debug", ""}, {naming.CopyTopic("plain", "gone"), ""}, {"plain", ""}} {
 			w.db.Insert(relay.Row{Key: relay.Key{Topic: e[0], Key: "k"}, Type: e[1]})
 		}
-		w.db.Pause(storeapi.BranchRecord("plain", []string{"gone", branchrecord.Retired("gone")}))
+		w.db.Pause(onetopic.Record("plain", []string{"gone", branchrecord.Retired("gone")}))
 		w.db.Pause(storeapi.Control{Kind: storeapi.ControlBranch, Name: naming.CopyTopic("", "b")})
 		controls := w.db.Controls()
 		messages := w.preview(relay.PreviewOptions{Limit: 5}, routed(relay.Route{Topic: "debug", Drop: true}, relay.Route{Topic: "plain"},

@@ -70,7 +70,6 @@ func TestKeep_AFindingIsLoggedOnceAndShownWhileItLasts(t *testing.T) {
 // laneless is a store whose table of lanes is empty for a while.
 type laneless struct {
 	hindered
-	storeapi.Leaser
 	storeapi.Claimer
 }
 
@@ -78,7 +77,7 @@ func (l laneless) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes)
 	if time.Now().Before(l.until) {
 		return driver.Lanes{}, nil
 	}
-	return l.Leaser.Claim(ctx, f, lanes)
+	return l.hindered.Claim(ctx, f, lanes)
 }
 
 func TestKeep_IsDoneByOneRelayWhileNoneCanOwnALane(t *testing.T) {
@@ -89,7 +88,7 @@ func TestKeep_IsDoneByOneRelayWhileNoneCanOwnALane(t *testing.T) {
 			until := time.Now().Add(90 * time.Second)
 			change := func(c *relay.Config) {
 				db := &c.Databases[0]
-				db.Store, db.Claim = laneless{hindered{db.Store, until}, db.Store.(storeapi.Leaser), db.Store.(storeapi.Claimer)}, claim
+				db.Store, db.Claim = laneless{hindered{db.Store, until}, db.Store.(storeapi.Claimer)}, claim
 			}
 			a, b := w.node(nil, change), w.node(nil, change)
 			for _, want := range []string{"in the way", ""} {

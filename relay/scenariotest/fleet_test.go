@@ -11,9 +11,9 @@ import (
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/test/fault"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -48,27 +48,12 @@ func moved(nodes ...*node) (lanes int64) {
 	return lanes
 }
 
-// older is the store of a relay whose renewals have no announcement, and which stands by for no other.
-type older struct{ *memory.Store }
-
-func (s older) Renew(ctx context.Context, f driver.Fence, lines []string) ([]relay.Member, error) {
-	lines = announcing(lines, func(r *selfreport.Report) { r.Fleet = nil })
-	members, err := s.Store.Renew(ctx, f, slices.DeleteFunc(lines, selfreport.IsBroker))
-	for i, m := range members {
-		members[i].Unreachable = announcing(m.Unreachable, func(r *selfreport.Report) { r.Fleet = &selfreport.Announcement{} })
-	}
-	return members, err
+// report returns what the first relay's lease says.
+func (w *world) report() selfreport.Report {
+	report, err := selfreport.Decode(w.db.Members()[0])
+	testutil.Must(w.t, err)
+	return report
 }
-
-// announcing returns the lines of a renewal with a changed report.
-func announcing(lines []string, change func(*selfreport.Report)) []string {
-	lines, encoded := selfreport.Detach(slices.Clone(lines))
-	report := selfreport.Decode(encoded)
-	change(&report)
-	return report.Attach(slices.DeleteFunc(lines, func(line string) bool { return line == "=poll" }))
-}
-
-func (w *world) older(c *relay.Config) { c.Databases[0].Store = older{w.db.Connect()} }
 
 func TestFleet_OneRelayDeliversUntilABacklogNeedsMore(t *testing.T) {
 	t.Parallel()

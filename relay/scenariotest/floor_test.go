@@ -296,8 +296,10 @@ func TestFloors_DoNotBeginForWorkThatTheyCannotSave(t *testing.T) {
 // advising has slow fetches, and says whether floors would help.
 type advising struct {
 	editedFetch
-	storeapi.NeedsFloors
+	needed *atomic.Bool
 }
+
+func (a advising) NeedsFloors(context.Context) (bool, error) { return a.needed.Load(), nil }
 
 func TestFloors_BeginForAnOldSnapshotAndNotForABusyMachine(t *testing.T) {
 	t.Parallel()
@@ -310,7 +312,7 @@ func TestFloors_BeginForAnOldSnapshotAndNotForABusyMachine(t *testing.T) {
 			if q.Floors != nil {
 				given.Add(1)
 			}
-		}}, func(context.Context) (bool, error) { return advice.Load(), nil }}
+		}}, &advice}
 		stop := w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store = store }))
 		for _, needed := range []bool{false, true} {
 			advice.Store(needed)

@@ -236,7 +236,7 @@ func TestHandlerCrash_SuspectsRunOneAtATimeBesideOtherEvents(t *testing.T) {
 		var marks []storeapi.Mark
 		for i := range 80 {
 			row := w.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: fmt.Sprint("report", i)}, Type: "report"})[0]
-			marks = append(marks, storeapi.Mark{Ref: row.Ref, Error: "sent alone after a crash, time 2"})
+			marks = append(marks, storeapi.Mark{Ref: row.Ref, Error: "sent alone", Failures: storeapi.Failures{Crashes: storeapi.Crashes{Sends: 2}}})
 		}
 		_, err := w.db.Connect().Settle(t.Context(), relay.Settlement{Marks: marks})
 		testutil.Must(t, err)

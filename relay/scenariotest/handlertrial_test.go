@@ -16,7 +16,7 @@ func TestHandlerCrash_TheLastTrialRunsAlone(t *testing.T) {
 		w, jobs := newWorld(t, memory.ServerConfig{}), longJobs{results: make(chan error)}
 		w.writeType("report", []string{"suspect"}, 0)
 		// Trials begin at the second crash, so one of the route's two trials is left.
-		marker := storeapi.Mark{Ref: w.db.Pending()[0].Ref, Error: "sent alone after a crash, time 3"}
+		marker := storeapi.Mark{Ref: w.db.Pending()[0].Ref, Error: "sent alone", Failures: storeapi.Failures{Crashes: storeapi.Crashes{Sends: 3}}}
 		_, err := w.db.Settle(t.Context(), relay.Settlement{Marks: []storeapi.Mark{marker}})
 		testutil.Must(t, err)
 		w.instance(jobs.in(w), handlerRoute(2), forAnHour)

@@ -147,8 +147,7 @@ func TestHandlerTypes_InstancesThatLackEachOthersTypeLoseNothing(t *testing.T) {
 				t.Fatalf("the lanes do not rest: %d, and then %d", before, lanes)
 			}
 		}
-		_, report := selfreport.Detach(w.db.Members()[0].Unreachable)
-		if said := fmt.Sprint(selfreport.Decode(report).Remarks); !strings.Contains(said, "instances have different handlers") {
+		if said := fmt.Sprint(w.report().Remarks); !strings.Contains(said, "instances have different handlers") {
 			t.Errorf("status would not name the cause: %s", said)
 		}
 		w.instance(w.version("placed", "paid"))

@@ -332,7 +332,6 @@ func TestRebalance_ReleasedLanesAreClaimedSoon(t *testing.T) {
 // pooledStore has leases but is no [storeapi.Attender], like a store behind a connection pooler.
 type pooledStore struct {
 	relay.Store
-	storeapi.Leaser
 }
 
 func TestRebalance_ALongLeaseDoesNotDelayTheSuccessorOfAStoppedRelay(t *testing.T) {
@@ -341,7 +340,7 @@ func TestRebalance_ALongLeaseDoesNotDelayTheSuccessorOfAStoppedRelay(t *testing.
 		w := newWorld(t, memory.ServerConfig{})
 		pooled := func(c *relay.Config) {
 			store := w.db.Connect()
-			c.Databases[0].Store, c.Lease = pooledStore{store, store}, 2*time.Minute
+			c.Databases[0].Store, c.Lease = pooledStore{store}, 2*time.Minute
 		}
 		a, b := w.node(nil, pooled), w.node(nil, pooled)
 		time.Sleep(73 * time.Second)

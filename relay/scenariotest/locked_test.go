@@ -166,7 +166,7 @@ func TestLockedRow_ThatNoBranchTakesIsNotOvertaken(t *testing.T) {
 // oneLockedLane is a store with row locks whose lanes move only together.
 type oneLockedLane struct {
 	oneLane
-	storeapi.RowLocks
+	storeapi.LockFinder
 
 	locked relay.Store
 }
@@ -180,7 +180,7 @@ func TestLockedRow_KeepsTheOneLaneWithItsRelay(t *testing.T) {
 		w, locks := newWorld(t, memory.ServerConfig{}), &lockstore.Locks{}
 		one := func(c *relay.Config) {
 			s := w.db.Connect()
-			c.Databases[0].Store = oneLockedLane{oneLane{s}, storeapi.RowLocksBy(locks), locks.On(s)}
+			c.Databases[0].Store = oneLockedLane{oneLane{s}, locks, locks.On(s)}
 		}
 		locks.Lock(2*time.Minute, w.put("orders", "k", "locked"))
 		var down atomic.Bool

@@ -127,8 +127,7 @@ func TestPartial_StatusAndLeaseGiveTheShareAndTheVerdict(t *testing.T) {
 		if s := r.Status(t.Context()).Databases[0]; len(s.Destinations) > 0 || len(s.Failing) != 1 || s.Failing[0] != want {
 			t.Errorf("down: %+v; failing: %+v", s.Destinations, s.Failing)
 		}
-		_, encoded := selfreport.Detach(w.db.Members()[0].Unreachable)
-		if got := selfreport.Decode(encoded).Failing; len(got) != 1 || got[0] != selfreport.Failing(want) {
+		if got := w.report().Failing; len(got) != 1 || got[0] != selfreport.Failing(want) {
 			t.Errorf("the lease has %+v", got)
 		}
 		w.failWith(nil, isPoison)

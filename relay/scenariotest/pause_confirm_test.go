@@ -197,7 +197,7 @@ func TestPause_IsNotConfirmedByARelayThatAnnouncesNothing(t *testing.T) {
 		}
 		fence, err := store.Join(t.Context(), relay.Member{Fence: driver.Fence{Instance: "old"}, Host: "h", Claim: relay.ClaimLanes})
 		testutil.Must(t, err)
-		_, err = store.Renew(t.Context(), fence, nil)
+		_, err = store.Renew(t.Context(), fence, "")
 		testutil.Must(t, err)
 		_, err = store.Claim(t.Context(), fence, storeapi.AllLanes)
 		testutil.Must(t, err)

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -33,12 +33,12 @@ func newContested(t *testing.T) *contested {
 }
 
 func (c *contested) record(topic string, entries ...string) {
-	c.db.Pause(storeapi.BranchRecord(topic, entries))
+	c.db.Pause(onetopic.Record(topic, entries))
 }
 
 func (c *contested) wantRecord(topic string, entries ...string) {
 	c.t.Helper()
-	want := storeapi.BranchRecord(topic, entries).Reason
+	want := onetopic.Record(topic, entries).Reason
 	if !slices.ContainsFunc(c.db.Controls(), func(r storeapi.Control) bool { return r.Name == topic && r.Reason == want }) {
 		c.t.Errorf("the records are %v, want %q for %s", c.db.Controls(), want, topic)
 	}
@@ -96,7 +96,7 @@ func TestRetire_FailsIfADeployChangesItsSelectionMeanwhile(t *testing.T) {
 					c.meanwhile = func() {}
 				}
 				done, err := c.tryRetire(operate.Retirement{Stances: func(_, branch string) []operate.Stance {
-					return []operate.Stance{{Has: branch != "c", Lacks: branch == "c", KeepsRetired: true}}
+					return []operate.Stance{{Has: branch != "c", Lacks: branch == "c"}}
 				}})
 				if relay.HintOf(err) != "repeat the command" || len(done) > 0 {
 					t.Errorf("%v, %v", done, err)
@@ -118,8 +118,8 @@ func TestRetire_FailsIfOnlyItsEffectChangesMeanwhile(t *testing.T) {
 		}
 		done, err := c.tryRetire(operate.Retirement{Stances: func(_, branch string) []operate.Stance {
 			return []operate.Stance{
-				{Has: true, KeepsRetired: true, KeepsPermitted: true},
-				{Has: branch != "b", Lacks: branch == "b", KeepsRetired: true, KeepsPermitted: true},
+				{Has: true},
+				{Has: branch != "b", Lacks: branch == "b"},
 			}
 		}})
 		if relay.HintOf(err) != "repeat the command" || len(done) > 0 {
@@ -128,25 +128,6 @@ func TestRetire_FailsIfOnlyItsEffectChangesMeanwhile(t *testing.T) {
 	})
 }
 
-// A relay that starts between the command's two writes brings the branch back by itself.
-func TestRetire_AnUndoCountsIfARelayCompletesIt(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		c := newContested(t)
-		c.putTypes("1")
-		c.drainWith(toAAndB)
-		c.retireByCommand(operate.Retirement{Branches: []string{"b"}, Stances: besideARelayThatHasIt})
-		c.meanwhile = func() {
-			c.putTypes("2")
-			c.drainWith(toAAndB)
-			time.Sleep(time.Second)
-		}
-		done, err := c.tryRetire(operate.Retirement{Branches: []string{"b"}, Undo: true})
-		if audited := c.audited("retire --undo"); err != nil || len(done) != 1 || !done[0].Changed || audited != 1 {
-			t.Errorf("%+v, %v, and %d entries in the audit", done, err, audited)
-		}
-		c.wantAt("b", "1", "2")
-	})
-}
 
 func TestRetire_FailsIfTheRecordKeepsChanging(t *testing.T) {
 	inBubble(t, func(t *testing.T) {

@@ -28,7 +28,7 @@ func (w *world) retireByCommand(r operate.Retirement) {
 }
 
 func besideARelayThatHasIt(_, _ string) []operate.Stance {
-	return []operate.Stance{{Has: true, KeepsRetired: true}}
+	return []operate.Stance{{Has: true}}
 }
 
 var ofB = operate.Retirement{Branches: []string{"b"}}
@@ -101,23 +101,6 @@ func TestRetire_InARollbackOfManyTopicsSparesTheOthers(t *testing.T) {
 		time.Sleep(2 * handover)
 		if !slices.Contains(w.at("a"), "2") || !slices.Contains(w.at("b"), "2") || !old.ready() {
 			t.Error("the rollback has taken a branch that every relay has")
-		}
-	})
-}
-
-func TestRetire_IsRefusedIfARelayWouldUndoIt(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		w := newWorld(t, memory.ServerConfig{})
-		w.putTypes("1")
-		w.drainWith(toAAndB)
-		before := w.db.Controls()
-		for _, stances := range [][]operate.Stance{{{Has: true}}, {{Has: true, KeepsRetired: true}, {Lacks: true}}} {
-			for _, dry := range []bool{true, false} {
-				listed, err := w.tryRetire(operate.Retirement{DryRun: dry, Stances: func(_, _ string) []operate.Stance { return stances }})
-				if err == nil || !slices.Equal(before, w.db.Controls()) || (len(listed) > 0) != dry {
-					t.Errorf("beside %+v: %v, %v, %v", stances, listed, err, w.db.Controls())
-				}
-			}
 		}
 	})
 }

@@ -1,21 +1,17 @@
 package scenariotest
 
 import (
-	"context"
-	"errors"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/test/fault"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -72,63 +68,30 @@ func (w *world) putTypes(types ...string) {
 	}
 }
 
-// recordAsSeventh does what a relay of the seventh release does before it splits, whatever its conditions are.
-func (w *world) recordAsSeventh() { w.db.Pause(storeapi.BranchRecord("orders", []string{"a", "b"})) }
-
-// failingConditions gives the world a database whose calls for conditions fail while the result is set.
-func (w *world) failingConditions() *atomic.Bool {
-	var failing atomic.Bool
-	w.db = memory.New(memory.Config{Hook: func(_ context.Context, method string, _ bool) error {
-		if failing.Load() && strings.HasSuffix(method, "Conditions") {
-			return errors.New("timeout")
-		}
-		return nil
-	}})
-	return &failing
-}
-
-func TestRollback_OutdatedConditionsAreNotUsed(t *testing.T) {
+// A converted record has no conditions until a relay that has its branches has split an event.
+func TestRollback_UnknownConditionsAreNotGuessed(t *testing.T) {
 	t.Parallel()
-	for _, cause := range []string{"an earlier release", "a failed write"} {
-		for _, before := range []string{"", "old"} {
-			t.Run(cause+", from type "+before, func(t *testing.T) {
-				inBubble(t, func(t *testing.T) {
-					w := newWorld(t, memory.ServerConfig{})
-					failing := w.failingConditions()
-					w.putTypes("old")
-					w.drainWith(withTypeAtB(before))
-					if cause == "an earlier release" {
-						w.recordAsSeventh()
-					} else {
-						failing.Store(true)
-						w.drainWith(withTypeAtB("new"))
-						failing.Store(false)
-					}
-					w.putTypes("new", "old")
-					if report := w.drainWith(onlyToA); len(report.Left) != 1 || !strings.Contains(report.Left[0].Why, "the topic's events wait") {
-						t.Errorf("%+v", report)
-					}
-					w.drainWith(withTypeAtB("new"))
-					w.wantAt("a", "old", "new", "old")
-					w.wantAt("b", "old", "new")
-				})
-			})
-		}
-	}
-}
+	for _, before := range []string{"", "old"} {
+		t.Run("from type "+before, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				w := newWorld(t, memory.ServerConfig{})
+				w.putTypes("old")
+				w.drainWith(withTypeAtB(before))
+				w.db.Pause(onetopic.Record("orders", []string{"a", "b"}))
+				w.putTypes("new", "old")
+				if report := w.drainWith(onlyToA); len(report.Left) != 1 || !strings.Contains(report.Left[0].Why, "the topic's events wait") {
+					t.Errorf("%+v", report)
+				}
+				w.drainWith(withTypeAtB("new"))
+				w.wantAt("a", "old", "new", "old")
+				w.wantAt("b", "old", "new")
 
-func TestRollback_ABranchWithoutConditionsNeedsNoneStored(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		w := newWorld(t, memory.ServerConfig{})
-		w.failingConditions().Store(true)
-		w.putTypes("1")
-		w.drainWith(toAAndB)
-		w.putTypes("2")
-		w.drainWith(onlyToA)
-		w.wantAt("a", "1", "2")
-		w.drainWith(toAAndB)
-		w.wantAt("b", "1", "2")
-	})
+				w.putTypes("new")
+				w.drainWith(onlyToA)
+				w.wantAt("a", "old", "new", "old", "new")
+			})
+		})
+	}
 }
 
 func TestRollback_MayAlsoChangeTheConditionsOfAnotherBranch(t *testing.T) {
@@ -144,35 +107,6 @@ func TestRollback_MayAlsoChangeTheConditionsOfAnotherBranch(t *testing.T) {
 		w.wantAt("a", "b1", "a2", "a3")
 		w.drainWith(withTypeAtB("b*"))
 		w.wantAt("b", "b1", "b2", "b3")
-	})
-}
-
-// seventh is the store of a relay that does not announce that it keeps seals.
-type seventh struct{ *memory.Store }
-
-func (s seventh) Renew(ctx context.Context, f driver.Fence, lines []string) ([]relay.Member, error) {
-	return s.Store.Renew(ctx, f, announcing(lines, func(r *selfreport.Report) { r.Fleet.Seals = false }))
-}
-
-func TestRollback_ARecordIsSealedOnceTheEarlierReleaseHasLeft(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		w, routes := newWorld(t, memory.ServerConfig{}), withTypeAtB("b*")
-		current := w.node(nil, routes, active(1))
-		time.Sleep(handover)
-		earlier := w.node(nil, routes, active(1), func(c *relay.Config) { c.Databases[0].Store = seventh{w.db.Connect()} })
-		time.Sleep(handover)
-		w.recordAsSeventh()
-		w.putTypes("b1")
-		w.drained(time.Second)
-		if calls := current.in.Calls("SetBranches"); calls > 0 || current.lanes() == 0 {
-			t.Errorf("%d changes of the earlier relay's record, with %d lanes", calls, current.lanes())
-		}
-		earlier.stop()
-		time.Sleep(handover)
-		current.stop()
-		w.putTypes("b2")
-		w.drainWith(onlyToA)
-		w.wantAt("a", "b1", "b2")
 	})
 }
 
@@ -242,17 +176,13 @@ func TestRollback_ARetirementOutlastsARestartUntilItIsUndone(t *testing.T) {
 	})
 }
 
-func TestRollback_ARetirementHoldsWhileItCannotBeRead(t *testing.T) {
+func TestRollback_ARetirementHoldsUntilTheRoutesAgree(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
-		failing := w.failingConditions()
 		w.putTypes("1")
 		w.drainWith(toAAndB)
 		w.retireByCommand(operate.Retirement{Branches: []string{"b"}, Stances: besideARelayThatHasIt})
-		failing.Store(true)
 		w.putTypes("2")
-		w.drainWith(toAAndB)
-		failing.Store(false)
 		w.drainWith(toAAndB)
 
 		w.drainWith(branched(branchTo("a"), retired("b"))) // from here on, the routes decide again

@@ -1,17 +1,15 @@
 package scenariotest
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/test/fault"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -117,7 +115,7 @@ func TestRollout_AStandbyReadsTheRecordBeforeItChangesIt(t *testing.T) {
 		time.Sleep(defaultLease)
 		other.kill()
 		time.Sleep(time.Second)
-		if _, err := w.db.SetBranches(t.Context(), "orders", []string{"a", "c"}); err != nil {
+		if _, err := onetopic.SetBranches(t.Context(), w.db, "orders", []string{"a", "c"}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(3 * defaultLease)
@@ -161,15 +159,6 @@ func TestRollout_AnUnfitRelayStaysSoWithoutItsWitness(t *testing.T) {
 	}
 }
 
-// sixth is the store of a relay whose announcements lack what the sixth release does not know.
-type sixth struct{ *memory.Store }
-
-func (s sixth) Renew(ctx context.Context, f driver.Fence, lines []string) ([]relay.Member, error) {
-	return s.Store.Renew(ctx, f, announcing(lines, func(r *selfreport.Report) { r.Fleet.Proven, r.Fleet.Suspected, r.Fleet.Refused = nil, nil, nil }))
-}
-
-func (w *world) sixth(c *relay.Config) { c.Databases[0].Store = sixth{w.db.Connect()} }
-
 func TestRollout_ARefusalOnTrialCountsAgainstTheRelay(t *testing.T) {
 	t.Parallel()
 	faults := map[string]struct {
@@ -180,7 +169,7 @@ func TestRollout_ARefusalOnTrialCountsAgainstTheRelay(t *testing.T) {
 		"a destination": {nil, relay.Route{Destination: "{header.tenant}"}},
 	}
 	for name, c := range faults {
-		for _, peer := range []string{"by default", "sharing", "sixth", "competing"} {
+		for _, peer := range []string{"by default", "sharing", "competing"} {
 			t.Run(name+", "+peer, func(t *testing.T) {
 				inBubble(t, func(t *testing.T) {
 					w, both := newWorld(t, memory.ServerConfig{}), active(256)
@@ -190,11 +179,7 @@ func TestRollout_ARefusalOnTrialCountsAgainstTheRelay(t *testing.T) {
 					case "competing":
 						both = claiming(relay.ClaimCompeting)
 					}
-					old := w.node(nil, both, func(c *relay.Config) {
-						if peer == "sixth" {
-							w.sixth(c)
-						}
-					})
+					old := w.node(nil, both)
 					written := w.steady(keys(20), time.Second)
 					time.Sleep(defaultLease)
 					added := w.node(c.plan, both, routed(c.route))
@@ -318,10 +303,10 @@ func TestRollout_ABurstOfPoisonKeepsNoGoodRelayOut(t *testing.T) {
 	})
 }
 
-// failFirst starts a relay beside one of some release, and lets it fail with its first events, which
+// failFirst starts a relay beside another, and lets it fail with its first events, which
 // are of the topic "audit". After that, "orders" flow.
-func (w *world) failFirst(release func(*relay.Config), audit relay.Route, payload string, events int) (old, added *node) {
-	old = w.node(nil, release, routed(relay.Route{Topic: "audit"}, relay.Route{Topic: "orders"}))
+func (w *world) failFirst(audit relay.Route, payload string, events int) (old, added *node) {
+	old = w.node(nil, routed(relay.Route{Topic: "audit"}, relay.Route{Topic: "orders"}))
 	w.put("orders", "first", "healthy")
 	time.Sleep(time.Second)
 	added = w.node(nil, routed(audit, relay.Route{Topic: "orders"}))
@@ -339,24 +324,19 @@ func TestRollout_PoisonOfARareRouteKeepsNoGoodRelayOut(t *testing.T) {
 	t.Parallel()
 	rejected, permanent := relay.Rejected(errRefused), relay.Permanent(errRefused)
 	for name, c := range map[string]struct {
-		sixth       bool
 		refusal     error
 		destination string // by default, it is that of "orders" too
 		events      int
 	}{
-		"this release":                           {false, permanent, "", 4},
-		"the sixth, rejected":                    {true, rejected, "", 4},
-		"the sixth, permanent":                   {true, permanent, "", 4},
-		"the sixth, a burst":                     {true, permanent, "", 160},
-		"the sixth, at a destination of its own": {true, permanent, "audit", 4},
+		"rejected":                    {rejected, "", 4},
+		"permanent":                   {permanent, "", 4},
+		"a burst":                     {permanent, "", 160},
+		"at a destination of its own": {permanent, "audit", 4},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				w, release := newWorld(t, refusingPoison(c.refusal)), func(*relay.Config) {}
-				if c.sixth {
-					release = w.sixth
-				}
-				old, added := w.failFirst(release, relay.Route{Topic: "audit", Destination: c.destination}, "poison", c.events)
+				w := newWorld(t, refusingPoison(c.refusal))
+				old, added := w.failFirst(relay.Route{Topic: "audit", Destination: c.destination}, "poison", c.events)
 				w.until(10*defaultLease, "readiness", added.ready)
 				added.staysReady()
 				old.stop()
@@ -368,13 +348,13 @@ func TestRollout_PoisonOfARareRouteKeepsNoGoodRelayOut(t *testing.T) {
 	}
 }
 
-func TestRollout_AGoodRouteDoesNotExcuseAWrongOneInAnUpgrade(t *testing.T) {
+func TestRollout_AGoodRouteDoesNotExcuseAWrongOne(t *testing.T) {
 	t.Parallel()
 	for name, lull := range map[string]time.Duration{"at once": 0, "after a lull": 12 * defaultLease} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				w := newWorld(t, memory.ServerConfig{})
-				_, added := w.failFirst(w.sixth, relay.Route{Topic: "audit", Destination: "{header.tenant}"}, "healthy", 4)
+				_, added := w.failFirst(relay.Route{Topic: "audit", Destination: "{header.tenant}"}, "healthy", 4)
 				time.Sleep(lull)
 				for round := range 40 {
 					for _, key := range keys(8) {

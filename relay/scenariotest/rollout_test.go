@@ -55,7 +55,7 @@ func (n *node) neverReady(watch time.Duration) {
 func TestRollout_ARelayThatNeverReachedTheBrokerIsNotReady(t *testing.T) {
 	t.Parallel()
 	for _, outage := range []string{"refused", "silent"} {
-		for _, peer := range []string{"by default", "sharing", "older", "competing"} {
+		for _, peer := range []string{"by default", "sharing", "competing"} {
 			t.Run(outage+", "+peer, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
@@ -65,9 +65,6 @@ func TestRollout_ARelayThatNeverReachedTheBrokerIsNotReady(t *testing.T) {
 						both = active(256)
 					}
 					old := []func(*relay.Config){both, func(c *relay.Config) { c.Host = "old" }}
-					if peer == "older" {
-						old = append(old, w.older)
-					}
 					healthy := w.node(nil, old...)
 					time.Sleep(time.Second)
 					down := switchedOn()
@@ -160,17 +157,13 @@ func TestRollout_ABrokerThatIsDownForAllBlocksNothing(t *testing.T) {
 	tier.CI(t)
 	t.Parallel()
 	for name, cut := range outages {
-		for _, peer := range []string{"idle", "busy", "busy and older"} {
+		for _, peer := range []string{"idle", "busy"} {
 			t.Run(name+", "+peer, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
 					w := newWorld(t, memory.ServerConfig{})
 					var down atomic.Bool
-					settings := []func(*relay.Config){byDefault}
-					if peer == "busy and older" {
-						settings = append(settings, w.older)
-					}
-					running := []*node{w.node(cut(&down), settings...), w.node(cut(&down), settings...)}
+					running := []*node{w.node(cut(&down), byDefault), w.node(cut(&down), byDefault)}
 					if peer != "idle" {
 						w.steady(keys(20), time.Second)
 					}

@@ -1,7 +1,6 @@
 package scenariotest
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -107,46 +106,42 @@ func TestStandby_ALoneRelayKeepsItsLanesThroughAReload(t *testing.T) {
 	})
 }
 
-func TestStandby_BesideAnOlderRelease(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		w := newWorld(t, memory.ServerConfig{})
-		var log testutil.Buffer
-		current := w.node(nil, func(c *relay.Config) { c.Logger = log.Logger() })
-		written := w.steady(keys(10), time.Second)
-		time.Sleep(time.Second)
-		old := w.node(nil, w.older, func(c *relay.Config) { c.Host = "old" })
-		time.Sleep(defaultLease)
-		if old.lanes() != 256 || !current.ready() || strings.Count(log.String(), "the relay on old is of an earlier release") != 1 {
-			t.Errorf("lanes %v, readiness %v, and the log:\n%s", lanesOf(w.db), current.relay.Ready(), &log)
+func TestStandby_BesideAnotherProtocol(t *testing.T) {
+	t.Parallel()
+	for _, end := range []string{"stops", "is killed"} {
+		for _, claim := range []string{relay.ClaimLanes, relay.ClaimCompeting} {
+			t.Run(end+", "+claim, func(t *testing.T) {
+				inBubble(t, func(t *testing.T) {
+					w := newWorld(t, memory.ServerConfig{})
+					old := w.db.Connect()
+					fence, err := old.Join(t.Context(), relay.Member{Fence: driver.Fence{Instance: "old"}, Claim: claim, Host: "old"})
+					testutil.Must(t, err)
+					_, err = old.Claim(t.Context(), fence, storeapi.AllLanes)
+					testutil.Must(t, err)
+					var log testutil.Buffer
+					n := w.node(nil, claiming(claim), func(c *relay.Config) { c.Logger = log.Logger() })
+					w.write("orders", keys(10), 3)
+					for range 120 {
+						_, err = old.Renew(t.Context(), fence, "")
+						testutil.Must(t, err)
+						if time.Sleep(time.Second); !n.ready() || len(w.db.Members()) != 1 || n.in.Calls("Publish")+n.in.Calls("Convert") > 0 {
+							t.Fatalf("readiness %v, and the leases %+v", n.relay.Ready(), w.db.Members())
+						}
+					}
+					if strings.Count(log.String(), "standing by") != 1 || strings.Contains(log.String(), "lease not written") {
+						t.Error(log.String())
+					}
+					within := defaultLease + handover
+					if end == "stops" {
+						testutil.Must(t, old.Leave(t.Context(), fence))
+						within = handover
+					}
+					w.drained(within)
+					w.check(keys(10), 3)
+				})
+			})
 		}
-		old.stop()
-		w.until(handover, "a takeover", func() bool { return current.lanes() == 256 })
-		rounds := written()
-		w.drained(time.Second)
-		w.check(keys(10), rounds)
-	})
-}
-
-// fifth is the store of a relay whose announcements lack what the fifth release does not know.
-type fifth struct{ *memory.Store }
-
-func (s fifth) Renew(ctx context.Context, f driver.Fence, lines []string) ([]relay.Member, error) {
-	return s.Store.Renew(ctx, f, announcing(lines, func(r *selfreport.Report) {
-		r.Fleet.Branches = selfreport.Branches{Digest: "003df12805e2bdd1"} // its digest of toAAndB
-	}))
-}
-
-func TestStandby_TheFifthReleaseIsComparedByTheNamesOfItsBranches(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		w := newWorld(t, memory.ServerConfig{})
-		w.node(nil, toAAndB, func(c *relay.Config) { c.Databases[0].Store = fifth{w.db.Connect()} })
-		time.Sleep(time.Second)
-		same, other := w.node(nil, toAAndB), w.node(nil, plainToA)
-		time.Sleep(defaultLease)
-		if same.lanes() != 128 || moved(other) > 0 {
-			t.Errorf("%d lanes with the same branches, and %d with others", same.lanes(), moved(other))
-		}
-	})
+	}
 }
 
 func TestStandby_ARelayThatLacksARouteIsNotReady(t *testing.T) {
@@ -342,33 +337,28 @@ func TestStandby_ARelayThatCannotOpenADatabaseIsNotReady(t *testing.T) {
 }
 
 func TestStandby_RoutesThatLackAPrivilegeDoNotComeIntoForce(t *testing.T) {
-	t.Parallel()
-	for method, routes := range map[string]func(*relay.Config){"CheckBranches": toAAndB, "Resolve": routed(relay.Route{Resolve: "query"})} {
-		t.Run(method, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
-				w, denied := newWorld(t, memory.ServerConfig{}), switchedOn()
-				role := failsWhile(denied, method, errDenied)
-				old := w.reloading(role)
-				time.Sleep(time.Second)
-				next := old.cfg
-				routes(&next)
-				_, err := old.relay.Reload(func() (relay.Config, error) { return next, nil })
-				if !errors.Is(err, errDenied) {
-					t.Fatalf("the reload returns %v", err)
-				}
-				added := w.node(role, routes)
-				added.neverReady(3 * defaultLease)
-				added.wantUnfit("permission denied")
-				denied.Store(false)
-				w.until(defaultLease, "readiness", added.ready)
-				old.reload(routes)
+	inBubble(t, func(t *testing.T) {
+		w, denied := newWorld(t, memory.ServerConfig{}), switchedOn()
+		role, routes := failsWhile(denied, "Resolve", errDenied), routed(relay.Route{Resolve: "query"})
+		old := w.reloading(role)
+		time.Sleep(time.Second)
+		next := old.cfg
+		routes(&next)
+		_, err := old.relay.Reload(func() (relay.Config, error) { return next, nil })
+		if !errors.Is(err, errDenied) {
+			t.Fatalf("the reload returns %v", err)
+		}
+		added := w.node(role, routes)
+		added.neverReady(3 * defaultLease)
+		added.wantUnfit("permission denied")
+		denied.Store(false)
+		w.until(defaultLease, "readiness", added.ready)
+		old.reload(routes)
 
-				denied.Store(true) // now for all
-				third := w.node(role, routes)
-				synctest.Wait()
-				w.until(defaultLease, "readiness without the privilege", third.ready)
-				old.reload(func(c *relay.Config) { c.Memory = 64 << 20 })
-			})
-		})
-	}
+		denied.Store(true) // now for all
+		third := w.node(role, routes)
+		synctest.Wait()
+		w.until(defaultLease, "readiness without the privilege", third.ready)
+		old.reload(func(c *relay.Config) { c.Memory = 64 << 20 })
+	})
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
@@ -184,8 +183,7 @@ func TestOutage_IsInTheLeaseUntilItsEventsAreCancelled(t *testing.T) {
 			})
 			defer w.start(r)()
 			time.Sleep(5 * time.Second)
-			_, encoded := selfreport.Detach(w.db.Members()[0].Unreachable)
-			report := fmt.Sprintf("%+v", selfreport.Decode(encoded))
+			report := fmt.Sprintf("%+v", w.report())
 			for _, want := range []string{errDown.Error(), "Topics:[fixed]", "varied:[" + naming.HashKey("ann"), "NoRoute:[typo]"} {
 				if !strings.Contains(report, want) || strings.Contains(report, "ann") {
 					t.Errorf("claim %q: want %q and no plain key in %s", claim, want, report)

@@ -220,8 +220,8 @@ func (m misleading) Attend(ctx context.Context, f driver.Fence, others []relay.M
 	return absent, err
 }
 
-func (m misleading) Renew(ctx context.Context, f driver.Fence, lines []string) ([]relay.Member, error) {
-	members, err := m.Store.Renew(ctx, f, lines)
+func (m misleading) Renew(ctx context.Context, f driver.Fence, report string) ([]relay.Member, error) {
+	members, err := m.Store.Renew(ctx, f, report)
 	for i := range members {
 		members[i].Silent += m.step
 	}
@@ -312,7 +312,7 @@ func TestSuspect_ManyTrialsCostNoLease(t *testing.T) {
 		var crashed relay.Settlement
 		for i := range 150 {
 			row := w.put(fmt.Sprint("topic", i), "k", "marked")
-			crashed.Marks = append(crashed.Marks, storeapi.Mark{Ref: row.Ref, Error: "sent alone after a crash, time 1"})
+			crashed.Marks = append(crashed.Marks, storeapi.Mark{Ref: row.Ref, Error: "sent alone", Failures: storeapi.Failures{Crashes: storeapi.Crashes{Sends: 1}}})
 		}
 		if _, err := w.db.Settle(t.Context(), crashed); err != nil {
 			t.Fatal(err)

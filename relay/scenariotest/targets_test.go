@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/stored/protocol"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/driver"
@@ -162,25 +163,25 @@ func TestTargets_AnotherDestinationIsOnlyReported(t *testing.T) {
 	})
 }
 
-// With competing claims, an older relay delivers although it gets no lane.
-func TestTargets_AHandlerDoesNotCompeteWithAnOlderRelay(t *testing.T) {
+// With competing claims, a relay delivers although it gets no lane.
+func TestTargets_AHandlerDoesNotCompeteWithAnUnknownRelay(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})
 		handler := w.node(nil, to(shopHandler), claiming(relay.ClaimCompeting))
 		time.Sleep(time.Second)
 		store := w.db.Connect()
-		fence, err := store.Join(t.Context(), relay.Member{Fence: driver.Fence{Instance: "older"}, Claim: relay.ClaimCompeting})
+		fence, err := store.Join(t.Context(), relay.Member{Fence: driver.Fence{Instance: "unknown"}, Claim: relay.ClaimCompeting, Protocol: protocol.Number})
 		testutil.Must(t, err)
 		for second := range 20 {
-			_, err = store.Renew(t.Context(), fence, nil)
+			_, err = store.Renew(t.Context(), fence, "")
 			testutil.Must(t, err)
 			if time.Sleep(time.Second); second == 10 {
 				w.write("orders", keys(20), 1)
 			}
 		}
 		if n := handler.in.Calls("Publish"); n > 0 {
-			t.Errorf("the handler got %d calls beside the older relay", n)
+			t.Errorf("the handler got %d calls beside a relay whose report cannot be read", n)
 		}
 		testutil.Must(t, store.Leave(t.Context(), fence))
 		w.drained(2 * defaultLease)

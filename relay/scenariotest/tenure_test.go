@@ -38,11 +38,11 @@ type unrenewable struct {
 	cut atomic.Bool
 }
 
-func (u *unrenewable) Renew(ctx context.Context, f driver.Fence, lines []string) ([]relay.Member, error) {
+func (u *unrenewable) Renew(ctx context.Context, f driver.Fence, report string) ([]relay.Member, error) {
 	if u.cut.Load() {
 		return nil, errors.New("no route to the database")
 	}
-	return u.Store.Renew(ctx, f, lines)
+	return u.Store.Renew(ctx, f, report)
 }
 
 func TestLease_APublishMayOutlastIt(t *testing.T) {
@@ -102,7 +102,7 @@ func TestLease_ItsExpiryEndsAPublishBeforeTheTakeover(t *testing.T) {
 	}
 }
 
-// The third release's consume raised its lease, and renews it rarely while it is alone.
+// A relay with a long lease renews it rarely while it is alone.
 func TestLease_APeerWithTwiceTheTimeoutIsNotEvicted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

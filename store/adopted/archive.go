@@ -12,8 +12,6 @@ import (
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
-var _ storeapi.Archiver = (*Store)(nil)
-
 // Archive implements storeapi.Archiver. The history is the sent rows of the table, or their copies if
 // sent rows are deleted.
 func (s *Store) Archive() storeapi.Archive {

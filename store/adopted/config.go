@@ -15,13 +15,8 @@ import (
 	"github.com/postrider/postrider/store/adopted/internal/query"
 )
 
-// Own is the store of our tables in the same database: *postgres.Store or
-// *sqlite.Store.
-type Own interface {
-	storeapi.Store
-	storeapi.Leaser
-	storeapi.Reporter
-}
+// Own is the store of our tables in the same database: *postgres.Store, *mysql.Store or *sqlite.Store.
+type Own = storeapi.Store
 
 // poolChecker is an [Own] that can tell whether a second pool is safe beside its connections.
 type poolChecker interface {

@@ -59,8 +59,8 @@ func (s *Store) fingerprint() string {
 }
 
 // Renew implements storeapi.Leaser.
-func (s *Store) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
-	members, err := s.cfg.Own.Renew(ctx, f, unreachable)
+func (s *Store) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
+	members, err := s.cfg.Own.Renew(ctx, f, report)
 	if s.pool.TimedOut(err) {
 		s.pool.Reconnect()
 	}
@@ -113,3 +113,6 @@ func (s *Store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes)
 
 // Leave implements storeapi.Leaser.
 func (s *Store) Leave(ctx context.Context, f driver.Fence) error { return s.cfg.Own.Leave(ctx, f) }
+
+// Convert implements storeapi.Leaser.
+func (s *Store) Convert(ctx context.Context) error { return s.cfg.Own.Convert(ctx) }

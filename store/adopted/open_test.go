@@ -153,16 +153,16 @@ func TestUpgrade_AMappingKeepsItsDigest(t *testing.T) {
 	expect(t, "digest", s.fingerprint(), "67b837de")
 }
 
-func TestUpgrade_HeldRowsOutliveTheMigrationToSchema3(t *testing.T) {
+func TestUpgrade_HeldRowsOutliveTheMigrationsOfTheirTable(t *testing.T) {
 	t.Parallel()
 	everyKindWith(t, "postgres mariadb", func(t *testing.T, d *database) {
 		files, err := outbox.Migrations(d.dialect, d.names, outbox.MigrationOptions{})
 		must(t, err)
-		migration, err := fs.ReadFile(files, "00005_progress.sql")
-		must(t, err)
-		up, down, _ := strings.Cut(string(migration), "-- +goose Down")
-		if d.exec(t, down); d.dialect == outbox.MySQL {
-			d.exec(t, "ALTER TABLE "+d.table("postrider_hold")+" MODIFY id VARBINARY(64) NOT NULL")
+		sections := func(name string) (up, down string) {
+			migration, err := fs.ReadFile(files, name)
+			must(t, err)
+			up, down, _ = strings.Cut(string(migration), "-- +goose Down")
+			return up, down
 		}
 		d.create(t, "events", plain, "SELECT, UPDATE")
 		d.insert(t, "events", 2)
@@ -170,16 +170,21 @@ func TestUpgrade_HeldRowsOutliveTheMigrationToSchema3(t *testing.T) {
 		s := d.open(t, c)
 		rows := fetch(t, s, storeapi.FetchQuery{}).Rows
 		settle(t, s, storeapi.Settlement{Marks: []storeapi.Mark{{Ref: rows[0].Ref, Held: storeapi.HeldBlocked, Attempts: 4}}})
-		readOnly := c
-		readOnly.Mapping.Sent, readOnly.Mapping.Start = Sent{As: SentCursor}, Start{From: StartNow}
-		if _, err := d.store(t, readOnly).Open(t.Context()); !strings.Contains(errclass.HintOf(err), "migrate up") {
-			t.Errorf("a read-only mapping on schema 2: %v", err)
-		}
 
-		d.exec(t, up)
-		for _, s := range []*Store{s, d.open(t, c)} {
-			f, r := fetch(t, s, storeapi.FetchQuery{}), report(t, s)
-			expect(t, "fetched, behind, blocked keys", []int{len(f.Rows), len(f.Closed), int(r.BlockedKeys)}, "[0 1 1]")
+		up3, _ := sections("00005_progress.sql")
+		up8, down8 := sections("00014_version8.sql")
+		d.exec(t, down8)
+		d.exec(t, "UPDATE "+d.table("postrider_version")+" SET version = 2")
+		if d.dialect == outbox.MySQL {
+			d.exec(t, "ALTER TABLE "+d.table("postrider_hold")+" MODIFY id VARBINARY(64) NOT NULL")
 		}
+		if _, err := d.store(t, c).Open(t.Context()); !strings.Contains(errclass.HintOf(err), "migrate up") {
+			t.Errorf("on schema 2: %v", err)
+		}
+		d.exec(t, up3)
+		d.exec(t, up8)
+		s = d.open(t, c)
+		f, r := fetch(t, s, storeapi.FetchQuery{}), report(t, s)
+		expect(t, "fetched, behind, blocked keys", []int{len(f.Rows), len(f.Closed), int(r.BlockedKeys)}, "[0 1 1]")
 	})
 }

@@ -220,7 +220,7 @@ func (o *operated) events(ctx context.Context, q sqldialect.Querier, st *dialect
 			f.Identity = f.EventID.String()
 		}
 		e.Row, e.Identity, e.Created, e.At, e.Place = f.RawID, f.Identity, f.Created, o.table.Zone.Read(o.table.Column(o.timeColumn(state)), at), f.Place
-		e.Held, e.Attempts, e.Generation, e.Cause = storeapi.Held(held.String), f.Attempts, f.Generation, f.LastError
+		e.Held, e.Attempts, e.Generation, e.Cause, e.Failures = storeapi.Held(held.String), f.Attempts, f.Generation, f.LastError, f.Failures
 		switch due := o.table.Zone.Read(o.table.Column(o.table.Mapping.AvailableAt), available); {
 		case ended(state):
 			e.State = operate.Delivered

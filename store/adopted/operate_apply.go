@@ -113,7 +113,7 @@ func (o *operated) release(ctx context.Context, tx *sql.Tx, op operate.Operation
 	}
 	for _, ref := range refs {
 		r := w.named(ref)
-		if r == nil || r.Generation != ref.Generation || !op.Takes(operate.Event{Held: r.Held, Attempts: r.Attempts, Cause: r.LastError}) {
+		if r == nil || r.Generation != ref.Generation || !op.Takes(operate.Event{Held: r.Held, Attempts: r.Attempts, Cause: r.LastError, Failures: r.Failures}) {
 			continue
 		}
 		if op.Action == operate.Retry {

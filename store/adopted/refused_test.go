@@ -170,7 +170,7 @@ func TestJoin_AnotherMappingStandsBy(t *testing.T) {
 			s := d.open(t, c)
 			fence, err := s.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: name}, Claim: spec.ClaimLanes})
 			if err == nil {
-				members, err := s.Renew(t.Context(), fence, nil)
+				members, err := s.Renew(t.Context(), fence, "")
 				if err != nil || members[0].Claim != spec.ClaimLanes {
 					t.Errorf("%+v, %v", members, err)
 				}

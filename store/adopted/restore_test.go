@@ -107,7 +107,7 @@ func TestRestore_OptimizeTableIsNoRestore(t *testing.T) {
 	s := n.open(t, n.config)
 	fence, err := s.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "first"}, Claim: spec.ClaimLanes})
 	must(t, err)
-	_, err = s.Renew(t.Context(), fence, nil)
+	_, err = s.Renew(t.Context(), fence, "")
 	must(t, err)
 	n.write(1, "a")
 	n.deliver(s, "a")
@@ -118,7 +118,7 @@ func TestRestore_OptimizeTableIsNoRestore(t *testing.T) {
 	expect(t, "findings", housekeep(t, n.database, s), "[]")
 
 	n.relay() // it may publish later rows, so the first relay has to wait for its check
-	_, err = s.Renew(t.Context(), fence, nil)
+	_, err = s.Renew(t.Context(), fence, "")
 	must(t, err)
 	optimize()
 	n.write(3, "c")
@@ -154,7 +154,7 @@ func TestRestore_IsNotTakenForOptimizeTable(t *testing.T) {
 				case "compete":
 					fence, err = s.Join(t.Context(), driver.Member{Fence: fence, Claim: spec.ClaimCompeting})
 				case "renew":
-					_, err = s.Renew(t.Context(), fence, nil)
+					_, err = s.Renew(t.Context(), fence, "")
 				case "publish":
 					n.deliver(s, "a")
 				case "other":

@@ -66,7 +66,7 @@ func TestRival_IsNotAnotherRelay(t *testing.T) {
 	must(t, err)
 	other := d.open(t, config)
 	join(t, other)
-	_, err = s.Renew(t.Context(), fence, nil)
+	_, err = s.Renew(t.Context(), fence, "")
 	must(t, err)
 	fetch(t, s, storeapi.FetchQuery{Lanes: &driver.Lanes{}})
 	expect(t, "before", warnsOfRival(t, s), "false")

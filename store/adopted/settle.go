@@ -289,6 +289,7 @@ func (w *settlement) mark(ctx context.Context) error {
 		}
 		if !m.Keep {
 			r.Attempts, r.LastError = query.Saturate(m.Attempts, math.MaxInt32), w.table.CleanText(m.Error, 1000)
+			r.Failures = m.Failures
 		}
 		changed = append(changed, r)
 		if m.Held == storeapi.HeldBehind {
@@ -328,7 +329,7 @@ func (w *settlement) writeFailure(ctx context.Context, r *settledRow, again time
 
 var (
 	holdKey     = []string{"source", "id"}
-	holdColumns = []string{"guard", "topic", "key", "lane", "place", "held", "retry_at", "attempts", "last_error", "generation"}
+	holdColumns = []string{"guard", "topic", "key", "lane", "place", "held", "retry_at", "attempts", "last_error", "failures", "generation"}
 )
 
 // saveHolds writes rows into the table of held rows.
@@ -348,7 +349,7 @@ func (w *settlement) saveHolds(ctx context.Context, rows []*settledRow) error {
 			st.Add("(", w.table.Dialect.Literal(w.table.Source))
 			for _, v := range []any{
 				r.RawID, r.Guard, r.Topic, r.Key.Key, int(storeapi.LaneOf(r.Key.Key, r.EventID)), r.Place,
-				orNull(string(r.Held)), orNull(r.RetryAt), r.Attempts, orNull(r.LastError), r.Generation,
+				orNull(string(r.Held)), orNull(r.RetryAt), r.Attempts, orNull(r.LastError), orNull(r.Failures.Encode()), r.Generation,
 			} {
 				st.Add(", ", st.Arg(v))
 			}

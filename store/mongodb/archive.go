@@ -9,8 +9,6 @@ import (
 	"github.com/postrider/postrider/store/internal/archive"
 )
 
-var _ storeapi.Archiver = (*Store)(nil)
-
 // Archive implements storeapi.Archiver.
 func (s *Store) Archive() storeapi.Archive {
 	return archive.Archive{

@@ -30,7 +30,7 @@ func (s *setup) markBehind(t testing.TB, rows []storeapi.Row) (rollback func()) 
 	testutil.Must(t, session.StartTransaction())
 	_, err = s.Outbox.UpdateMany(mongo.NewSessionContext(t.Context(), session),
 		bson.M{"seq": bson.M{"$gte": mongobase.SeqOf(rows[0].ID), "$lte": mongobase.SeqOf(rows[len(rows)-1].ID)}},
-		bson.A{bson.M{"$set": bson.M{"held": storeapi.HeldBehind, "lane": mongobase.LaneWhenHeld()}}})
+		bson.A{bson.M{"$set": bson.M{"held": storeapi.HeldBehind}}})
 	testutil.Must(t, err)
 	return func() { session.EndSession(t.Context()) }
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -274,7 +275,7 @@ func TestFloors_OnAServerOfTheirOwn(t *testing.T) {
 		wantFetched(t, store, storetest.RaiseFloors(t, store, q, row.ID))
 		_, err = store.Report(t.Context())
 		testutil.Must(t, err)
-		_, err = store.Split(t.Context(), split)
+		_, err = onetopic.Split(t.Context(), store, split)
 		testutil.Must(t, err)
 		with := skipped() - start
 		if t.Logf("%d entries skipped without floors, %d with", without, with); without < deleted || with > deleted/10 {

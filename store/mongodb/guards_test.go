@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/store/internal/branches"
@@ -44,11 +45,11 @@ func TestSetBranches_ChangesNoRecordThatLacksItsAnnouncement(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t)
 	store := s.open(t)
-	_, err := store.SetBranches(t.Context(), "t", []string{"a", "b"})
+	_, err := onetopic.SetBranches(t.Context(), store, "t", []string{"a", "b"})
 	testutil.Must(t, err)
 	err = store.db.run(t.Context(), "change", func(ctx context.Context, db *mongobase.DB) error {
 		return db.Into(ctx, db.Control, func(control mongobase.Existing) error {
-			_, err := splitter{db: db}.setBranches(ctx, control, branches.Wanted{"t": {"a"}}, bson.NewObjectID())
+			_, err := splitter{db: db}.setBranches(ctx, control, branches.Wanted{"t": {List: "a"}}, bson.NewObjectID())
 			return err
 		})
 	})

@@ -72,7 +72,8 @@ func (p *pool) take(t *testing.T) *setup {
 			_, err := c.DeleteMany(p.owner.Context(), bson.M{})
 			testutil.Must(t, err)
 		}
-		s.removeFence(p.owner)
+		_, err := s.Version.UpdateOne(p.owner.Context(), bson.M{}, bson.M{"$unset": bson.M{"lowest_release": ""}})
+		testutil.Must(t, err)
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.idle = append(p.idle, s)
@@ -116,7 +117,7 @@ func (s *setup) harness() storetest.Harness {
 		},
 		Caps: storetest.Caps{
 			Lanes: true, Writers: true, AnyKey: true, WithoutKeys: true, Probes: true, Floors: true, RefuseCopies: s.refuseCopies,
-			LockRow: s.lockRow, Fenced: s.fenced, RemoveFence: s.removeFence,
+			LockRow:        s.lockRow,
 			ShortRetention: with(func(c *Config) { c.Retention, c.DeadRetention = time.Second, time.Second }),
 			NoRetention:    with(func(c *Config) { c.Retention = NoRetention }),
 		},

@@ -8,7 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/internal/stored/sourcereport"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
 )
@@ -98,7 +98,7 @@ func insertLease(ctx context.Context, db *mongobase.DB, m driver.Member) (epoch 
 	err = db.Upsert(ctx, db.Relay, m.Instance, bson.M{
 		"$set": bson.M{
 			"epoch": m.Epoch, "beat": int64(0), "host": m.Host, "version": m.Version, "claim": m.Claim,
-			"lanes": bson.A{}, "unreachable": bson.A{},
+			"lanes": bson.A{}, "protocol": m.Protocol, "report": "",
 		},
 		"$currentDate": bson.M{"started_at": true, "renewed_at": true},
 	})
@@ -107,7 +107,7 @@ func insertLease(ctx context.Context, db *mongobase.DB, m driver.Member) (epoch 
 	}
 	all, err := leases(ctx, db)
 	for _, l := range all {
-		if l.Claim != m.Claim && l.Instance != m.Instance {
+		if storeapi.AreRivals(m, l.Member()) {
 			rivals = append(rivals, l.Member())
 		}
 	}
@@ -118,11 +118,10 @@ func insertLease(ctx context.Context, db *mongobase.DB, m driver.Member) (epoch 
 }
 
 // Renew implements storeapi.Leaser.
-func (s *Store) Renew(ctx context.Context, f driver.Fence, unreachable []string) (all []driver.Member, err error) {
-	unreachable = sourcereport.Attach(ctx, unreachable)
+func (s *Store) Renew(ctx context.Context, f driver.Fence, report string) (all []driver.Member, err error) {
 	err = s.db.runLease(ctx, "renew the lease", func(ctx context.Context, db *mongobase.DB) error {
 		err := updateLease(ctx, db, f, bson.M{
-			"$inc": bson.M{"beat": int64(1)}, "$set": bson.M{"unreachable": append([]string{}, unreachable...)}, "$currentDate": bson.M{"renewed_at": true},
+			"$inc": bson.M{"beat": int64(1)}, "$set": bson.M{"report": report}, "$currentDate": bson.M{"renewed_at": true},
 		})
 		if err == nil {
 			all, err = members(ctx, db, f)

@@ -4,10 +4,7 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/internal/storeapi"
 )
-
-var _ storeapi.Pinger = (*Store)(nil)
 
 // Ping implements storeapi.Pinger. An ordinary fetch reads the overview and the rows. The check of the
 // floors runs beside them. Through a router, a snapshot takes one more trip.

@@ -41,12 +41,6 @@ type withoutWakeUps struct{ *Store }
 
 func (withoutWakeUps) Listen() {}
 
-func (s withoutWakeUps) Bulk() any {
-	b := storeapi.BulkOf[storeapi.Split, storeapi.Control](s.Store)
-	b.Of = s
-	return b
-}
-
 func TestShardedCluster(t *testing.T) {
 	tier.Soak(t)
 	cluster := testenv.StartMongoDBCluster(t, 1)

@@ -70,7 +70,7 @@ func TestEvict_EndsTheTransactionOfASilentRelay(t *testing.T) {
 	<-paused
 
 	ctx := beforeExpiry(t)
-	all, err := successor.Renew(ctx, own, nil)
+	all, err := successor.Renew(ctx, own, "")
 	testutil.Must(t, err)
 	if evicted, err := successor.Evict(ctx, own, all[1]); !evicted || err != nil {
 		t.Fatalf("evicted %v, %v", evicted, err)
@@ -103,7 +103,7 @@ func TestRenew_EndsTheTransactionThatTheStoreHasGivenUp(t *testing.T) {
 	ctx := beforeExpiry(t)
 	_, err = store.Open(ctx)
 	testutil.Must(t, err)
-	_, err = store.Renew(ctx, f, nil)
+	_, err = store.Renew(ctx, f, "")
 	testutil.Must(t, err)
 	proxy.Refuse()
 }

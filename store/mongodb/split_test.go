@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/store/internal/branches"
@@ -53,9 +54,9 @@ func TestSplit_ACopyOfAPlainInsertKeepsItsTimes(t *testing.T) {
 	_, err := s.Outbox.InsertOne(t.Context(), doc)
 	testutil.Must(t, err)
 	row, names := s.look(t).Pending[0], []string{"a"}
-	_, err = store.SetBranches(t.Context(), "t", names)
+	_, err = onetopic.SetBranches(t.Context(), store, "t", names)
 	testutil.Must(t, err)
-	_, err = store.Split(t.Context(), storeapi.Split{Topic: "t", Branches: names, Rows: []storeapi.SplitRow{{Ref: row.Ref, Branches: names}}})
+	_, err = onetopic.Split(t.Context(), store, storeapi.Split{Topic: "t", Branches: names, Rows: []storeapi.SplitRow{{Ref: row.Ref, Branches: names}}})
 	testutil.Must(t, err)
 	f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10, Bytes: 1 << 20})
 	if err != nil || len(f.Rows) != 1 || len(f.Paused) != 1 {
@@ -70,7 +71,7 @@ func TestSplit_ACopyOfAPlainInsertKeepsItsTimes(t *testing.T) {
 func splitForA(t testing.TB, store *Store, row storeapi.Row) storeapi.Split {
 	t.Helper()
 	names := []string{"a"}
-	_, err := store.SetBranches(t.Context(), row.Topic, names)
+	_, err := onetopic.SetBranches(t.Context(), store, row.Topic, names)
 	testutil.Must(t, err)
 	return storeapi.Split{Topic: row.Topic, Branches: names, Rows: []storeapi.SplitRow{{Ref: row.Ref, Key: row.Key.Key, Branches: names}}}
 }
@@ -149,7 +150,7 @@ func TestSplit_OtherKeysOfTheTopicAreSplitMeanwhile(t *testing.T) {
 	r := newCancelRace(t)
 	other := splitForA(t, r.store, r.write(t, event("l", "2"))[0])
 	r.splitBetween(t, func() {}, func() {
-		refused, err := r.open(t).Split(t.Context(), other)
+		refused, err := onetopic.Split(t.Context(), r.open(t), other)
 		testutil.Must(t, errors.Join(append(refused, err)...))
 	})
 	if n := r.count(t, bson.M{"topic": naming.CopyTopic(other.Topic, "a")}); n != 2 {
@@ -162,11 +163,11 @@ func TestSetBranches_WaitsForASplitThatHasNotSeenItsAnnouncement(t *testing.T) {
 	r.splitBetween(t, func() {}, func() {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
-		if _, err := r.open(t).SetBranches(ctx, r.split.Topic, nil); err == nil {
+		if _, err := onetopic.SetBranches(ctx, r.open(t), r.split.Topic, nil); err == nil {
 			t.Error("the record was removed under a split")
 		}
 	})
-	if waiting, err := r.store.SetBranches(t.Context(), r.split.Topic, nil); err != nil || !slices.Equal(waiting, []string{"a"}) {
+	if waiting, err := onetopic.SetBranches(t.Context(), r.store, r.split.Topic, nil); err != nil || !slices.Equal(waiting, []string{"a"}) {
 		t.Errorf("waits for %v, %v", waiting, err)
 	}
 }
@@ -175,7 +176,7 @@ func TestSplit_WritesTheRecordOnlyIfItMayChange(t *testing.T) {
 	r := newCancelRace(t)
 	writes := func(ctx context.Context, want int64) {
 		t.Helper()
-		_, err := r.store.Split(ctx, r.split)
+		_, err := onetopic.Split(ctx, r.store, r.split)
 		testutil.Must(t, err)
 		doc, err := r.Control.FindOne(ctx, recordsOf([]string{r.split.Topic})).Raw()
 		if n, _ := doc.Lookup("transactions").AsInt64OK(); err != nil || n != want {
@@ -183,9 +184,8 @@ func TestSplit_WritesTheRecordOnlyIfItMayChange(t *testing.T) {
 		}
 	}
 	writes(t.Context(), 0)
-	writes(storeapi.WithEarlierRelay(t.Context()), 1)
-	testutil.Must(t, splitter{r.DB}.announce(t.Context(), branches.Wanted{r.split.Topic: nil}, bson.NewObjectID()))
-	writes(t.Context(), 2)
+	testutil.Must(t, splitter{r.DB}.announce(t.Context(), branches.Wanted{r.split.Topic: {}}, bson.NewObjectID()))
+	writes(t.Context(), 1)
 }
 
 func TestSplit_BesideTheTailWaitsForFloorsOnlyIfItsBudgetIsSpent(t *testing.T) {
@@ -197,7 +197,7 @@ func TestSplit_BesideTheTailWaitsForFloorsOnlyIfItsBudgetIsSpent(t *testing.T) {
 	waits := func(want error) (n int) {
 		t.Helper()
 		s.profile(t, func() {
-			refused, err := x.store.Split(t.Context(), split)
+			refused, err := onetopic.Split(t.Context(), x.store, split)
 			if err = errors.Join(append(refused, err)...); !errors.Is(err, want) {
 				t.Errorf("%v, want %v", err, want)
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -255,12 +256,12 @@ func tailLeavesAWithdrawnRow(t *testing.T, x *tailing) {
 // A split writes the topic's record and deletes its rows.
 func tailHasTheCopiesOfASplit(t *testing.T, x *tailing) {
 	names := []string{"a", "b"}
-	_, err := x.store.SetBranches(t.Context(), "t", names)
+	_, err := onetopic.SetBranches(t.Context(), x.store, "t", names)
 	testutil.Must(t, err)
 	x.fetch(t, storeapi.FetchQuery{})
 	row := x.setup.write(t, event("k", "split"))[0]
 	x.wantRows(t, "split")
-	_, err = x.store.Split(t.Context(), storeapi.Split{Topic: "t", Branches: names, Rows: []storeapi.SplitRow{{Ref: row.Ref, Key: "k", Branches: names}}})
+	_, err = onetopic.Split(t.Context(), x.store, storeapi.Split{Topic: "t", Branches: names, Rows: []storeapi.SplitRow{{Ref: row.Ref, Key: "k", Branches: names}}})
 	testutil.Must(t, err)
 	x.wantRows(t, "split", "split")
 }

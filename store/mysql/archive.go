@@ -11,8 +11,6 @@ import (
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
-var _ storeapi.Archiver = (*Store)(nil)
-
 // Archive implements storeapi.Archiver. Each call of the archive opens one connection, within the
 // limit of the store.
 func (s *Store) Archive() storeapi.Archive {

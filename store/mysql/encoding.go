@@ -134,7 +134,8 @@ func (d *decoder) row(v row, r *storeapi.Row) error {
 	r.Headers, r.Flaw = limits.Headers(headers, limits.NullAsWord)
 	r.Created, r.Queued, r.Available = moment(v[11]), moment(v[12]), moment(v[13])
 	r.Attempts, r.LastError = int(integer(v[14])), text(v[15])
-	limits.Unload(r, integer(v[16]), d.rowBytes)
+	r.Failures = storeapi.DecodeFailures(r.LastError, text(v[16]))
+	limits.Unload(r, integer(v[17]), d.rowBytes)
 	return nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
@@ -54,7 +53,7 @@ func TestNeedsFloors_ScansNothingWithSeveralPrimaries(t *testing.T) {
 	must(t, err)
 	defer store.Close()
 	store.db.opened.Store(&facts{variables: map[string]string{"wsrep_on": "ON"}})
-	if needed, err := storeapi.NeedsFloorsOf(store)(t.Context()); !needed || err != nil {
+	if needed, err := store.NeedsFloors(t.Context()); !needed || err != nil {
 		t.Errorf("needed: %t, %v", needed, err)
 	}
 }
@@ -70,7 +69,7 @@ func TestNeedsFloors_LabelsItsScan(t *testing.T) {
 		must(t, err)
 		scanned := make(chan error, 1)
 		go func() {
-			_, err := storeapi.NeedsFloorsOf(store)(t.Context())
+			_, err := store.NeedsFloors(t.Context())
 			scanned <- err
 		}()
 		eventually(t, "a scan that says that it opens the outbox three times", func() bool {

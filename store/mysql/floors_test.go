@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -266,7 +267,7 @@ func (s *setup) readsSkipDeletedRows(t *testing.T) {
 	pending := s.Look(t).Pending
 	second, names := pending[len(pending)-1], []string{"a"}
 	behind := storeapi.Split{Topic: second.Topic, Branches: names, Rows: []storeapi.SplitRow{{Ref: second.Ref, Key: "two", Branches: names}}}
-	_, err = store.SetBranches(t.Context(), behind.Topic, names)
+	_, err = onetopic.SetBranches(t.Context(), store, behind.Topic, names)
 	must(t, err)
 	pages := func(q storeapi.FetchQuery) map[string]int {
 		due := fetchRows(t, store, q).Due
@@ -274,7 +275,7 @@ func (s *setup) readsSkipDeletedRows(t *testing.T) {
 			"fetch":          s.pagesRead(t, func() (any, error) { return store.Fetch(t.Context(), q) }),
 			"fetch by topic": s.pagesRead(t, func() (any, error) { return store.fetch(t.Context(), q, horizon.FloorsOf(q), nil) }),
 			"retry":          s.pagesRead(t, func() (any, error) { return store.ReadKeys(t.Context(), due, 10) }),
-			"split":          s.pagesRead(t, func() (any, error) { return store.Split(t.Context(), behind) }),
+			"split":          s.pagesRead(t, func() (any, error) { return onetopic.Split(t.Context(), store, behind) }),
 			"report":         s.pagesRead(t, func() (any, error) { return store.Report(t.Context()) }),
 			"floors":         s.pagesRead(t, func() (any, error) { return storetest.RaiseFloors(t, store, q, q.High), nil }),
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -54,12 +55,12 @@ func TestSplit_KeepsARowWhoseCopyIsRefusedInAnEarlyRoundTrip(t *testing.T) {
 		s.write(t, slices.Repeat([]outbox.Event{{Topic: "t", Key: "k", Payload: payload}}, rows)...)
 		s.RefuseCopies(t)
 		split := storeapi.Split{Topic: "t", Branches: []string{"b"}}
-		_, err := store.SetBranches(t.Context(), split.Topic, split.Branches)
+		_, err := onetopic.SetBranches(t.Context(), store, split.Topic, split.Branches)
 		must(t, err)
 		for _, r := range s.Look(t).Pending {
 			split.Rows = append(split.Rows, storeapi.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
 		}
-		_, err = store.Split(t.Context(), split)
+		_, err = onetopic.Split(t.Context(), store, split)
 		must(t, err)
 		originals, copies := s.Count(t, "SELECT COUNT(*) FROM {{outbox}} WHERE topic = 't'"), s.Count(t, "SELECT COUNT(*) FROM {{outbox}} WHERE topic <> 't'")
 		if originals != 1 || copies != rows {

@@ -15,7 +15,6 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
-	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/storetest"
@@ -169,7 +168,7 @@ func (s *setup) leave(t testing.TB) {
 	}
 	for _, statement := range []string{
 		"DELETE FROM {{outbox}}", "DELETE FROM {{delivered}}", "DELETE FROM {{dead}}", "DELETE FROM {{relay}}", "DELETE FROM {{control}}",
-		"UPDATE {{lane}} SET owner = NULL, epoch = 0", schema.KeepVersion, schema.DeleteFence,
+		"UPDATE {{lane}} SET owner = NULL, epoch = 0", "DELETE FROM {{outbox_release}}", "DELETE FROM {{outbox_condition}}",
 	} {
 		if _, err := s.DB.ExecContext(context.Background(), s.names.Expand(outbox.MySQL, statement)); err != nil {
 			t.Errorf("%s: %v", statement, err)
@@ -216,7 +215,6 @@ func (s *setup) harness() storetest.Harness {
 		Caps: storetest.Caps{
 			Lanes: true, Writers: true, AnyKey: true, WithoutKeys: true, Probes: true, Floors: true, LockDead: s.LockDead, LockRow: s.LockRow,
 			TellsCopies: true, RefuseCopies: s.RefuseCopies,
-			Fenced: s.Fenced, RemoveFence: s.RemoveFence,
 			Resolve: s.names.Expand(outbox.MySQL, "SELECT id, payload FROM {{outbox}} WHERE id IN "+askedIDs),
 			NoRetention: func(t testing.TB) storeapi.Store {
 				return s.open(t, func(c *Config) { c.Retention = NoRetention })

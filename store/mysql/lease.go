@@ -10,8 +10,9 @@ import (
 	"sync"
 
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/internal/stored/sourcereport"
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
 )
@@ -51,8 +52,7 @@ func (le *leaser) transact(ctx context.Context, what string, f func(context.Cont
 	}
 }
 
-// Join implements storeapi.Leaser. A row of another claim mode keeps the caller out until it has
-// not been renewed for a minute.
+// Join implements storeapi.Leaser.
 func (s *Store) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	return s.leaser.join(ctx, m)
 }
@@ -68,7 +68,7 @@ func (le *leaser) insertLease(ctx context.Context, m driver.Member) (epoch int64
 	err = le.transact(ctx, "join", func(ctx context.Context, c *conn) error {
 		epoch, rivals = 0, nil
 		name := textValue(m.Instance)
-		begin := beginWrite + bind(le.db.sql.lockRelays, texts(m.Instance)) + ";" + le.db.sql.lockMutex + ";" + bind(le.db.sql.rivals, name, textValue(m.Claim))
+		begin := beginWrite + bind(le.db.sql.lockRelays, texts(m.Instance)) + ";" + le.db.sql.lockMutex + ";" + bind(le.db.sql.rivals, name, textValue(m.Claim), int64(m.Protocol))
 		err := c.query(ctx, begin,
 			func(v row) error { epoch = integer(v[1]) + 1; return nil },
 			func(row) error { return nil },
@@ -79,36 +79,35 @@ func (le *leaser) insertLease(ctx context.Context, m driver.Member) (epoch int64
 			return err
 		}
 		return c.query(ctx, bind(le.db.sql.freeLanes, name, rawSQL("TRUE"), name)+";"+
-			bind(le.db.sql.join, name, epoch, textValue(m.Host), textValue(m.Version), textValue(m.Claim)))
+			bind(le.db.sql.join, name, epoch, textValue(m.Host), textValue(m.Version), textValue(m.Claim), int64(m.Protocol)))
 	})
 	return epoch, rivals, err
 }
 
 // Renew implements storeapi.Leaser.
-func (s *Store) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
-	unreachable = sourcereport.Attach(ctx, unreachable)
-	return s.leaser.renew(ctx, f, unreachable)
+func (s *Store) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
+	return s.leaser.renew(ctx, f, report)
 }
 
-func (le *leaser) renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
-	return le.attendance.Renew(f, func(attends int64) ([]driver.Member, error) { return le.heartbeat(ctx, f, unreachable, attends) })
+func (le *leaser) renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
+	return le.attendance.Renew(f, func(attends int64) ([]driver.Member, error) { return le.heartbeat(ctx, f, report, attends) })
 }
 
-func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, unreachable []string, attends int64) ([]driver.Member, error) {
+func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, report string, attends int64) ([]driver.Member, error) {
 	var renewed int64
 	var members []driver.Member
 	err := le.transact(ctx, "renew", func(ctx context.Context, c *conn) error {
 		members = nil
 		name := textValue(f.Instance)
-		return c.query(ctx, beginWrite+bind(le.db.sql.renew, attends, textValue(lease.EncodeLines(unreachable)), name, f.Epoch)+";"+bind(le.db.sql.members, name),
+		return c.query(ctx, beginWrite+bind(le.db.sql.renew, attends, textValue(report), name, f.Epoch)+";"+bind(le.db.sql.members, name),
 			func(v row) error { renewed = integer(v[0]); return nil },
 			func(v row) error {
 				instance := text(v[0])
 				if n := len(members); n == 0 || members[n-1].Instance != instance {
 					members = append(members, leaseRow(v))
 				}
-				if v[9] != nil {
-					members[len(members)-1].Lanes.Add(uint8(integer(v[9])))
+				if v[10] != nil {
+					members[len(members)-1].Lanes.Add(uint8(integer(v[10])))
 				}
 				return nil
 			})
@@ -243,7 +242,7 @@ func (le *leaser) removeGone(ctx context.Context) error {
 func leaseRow(v row) driver.Member {
 	return lease.Row{
 		Instance: text(v[0]), Epoch: integer(v[1]), Beat: integer(v[2]), Started: integer(v[3]), Now: integer(v[4]),
-		Host: text(v[5]), Version: text(v[6]), Claim: text(v[7]), Lines: text(v[8]),
+		Host: text(v[5]), Version: text(v[6]), Claim: text(v[7]), Protocol: int(integer(v[8])), Report: text(v[9]),
 	}.Member()
 }
 
@@ -378,4 +377,15 @@ func (le *leaser) refuseGalera(ctx context.Context, c *conn) error {
 // lockName stays well below the limit of 64 characters.
 func lockName(f driver.Fence) textValue {
 	return textValue(fmt.Sprintf("postrider.relay.%016x", lease.Key(f)))
+}
+
+// Convert implements storeapi.Leaser.
+func (s *Store) Convert(ctx context.Context) error {
+	recorded := func() (number int, err error) {
+		err = s.db.run(ctx, work, s.db.cfg.expand(schema.RecordedProtocol), func(v row) error { number = int(integer(v[0])); return nil })
+		return number, err
+	}
+	return wrap("convert the outbox", schema.Convert(outbox.MySQL, recorded, func(texts []string) error {
+		return s.db.run(ctx, work, beginWrite+s.db.cfg.expand(strings.Join(texts, ";\n"))+commit)
+	}))
 }

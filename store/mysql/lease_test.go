@@ -20,7 +20,7 @@ func TestJoin_IsTriedAgainAfterADeadlock(t *testing.T) {
 		store := s.open(t)
 		fence, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "a"}, Claim: spec.ClaimLanes})
 		must(t, err)
-		if members, err := store.Renew(t.Context(), fence, nil); err != nil || len(members) != 1 {
+		if members, err := store.Renew(t.Context(), fence, ""); err != nil || len(members) != 1 {
 			t.Errorf("members %+v, %v", members, err)
 		}
 	})

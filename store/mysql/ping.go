@@ -1,12 +1,6 @@
 package mysql
 
-import (
-	"context"
-
-	"github.com/postrider/postrider/internal/storeapi"
-)
-
-var _ storeapi.Pinger = (*Store)(nil)
+import "context"
 
 // Ping implements storeapi.Pinger. It sends a query, because a proxy answers the protocol's ping itself.
 func (s *Store) Ping(ctx context.Context) (fetchTrips int, err error) {

@@ -12,7 +12,7 @@ const nowMillis = `TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DI
 
 // leaseColumns are what leaseRow reads of the lease row r.
 const leaseColumns = `r.instance, r.epoch, r.beat, TIMESTAMPDIFF(MICROSECOND, '1970-01-01', r.started_at) DIV 1000, ` + nowMillis + `,
-	r.host, r.version, r.claim, r.unreachable`
+	r.host, r.version, r.claim, r.protocol, r.report`
 
 // queryLockRelays locks lease rows, in order, and reads them.
 // Index: the lease's key. Locks: the rows.
@@ -25,26 +25,26 @@ SELECT r.instance, r.epoch, r.beat FROM {{relay}} r FORCE INDEX (PRIMARY) WHERE 
 const queryLockMutex = `
 SELECT lane FROM {{lane}} WHERE lane = 0 FOR UPDATE`
 
-// queryRivals are the other relays that use another claim mode, behind the server's
+// queryRivals are the other relays that use another claim mode or protocol, behind the server's
 // clock. Index: none, the table has one row per relay.
 //
-// instance, claim mode.
+// instance, claim mode, protocol.
 const queryRivals = `
 SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6));
-SELECT ` + leaseColumns + ` FROM {{relay}} r WHERE instance <> ? AND claim <> ?`
+SELECT ` + leaseColumns + ` FROM {{relay}} r WHERE instance <> ? AND (claim <> ? OR protocol <> ?)`
 
 // queryJoin writes a new lease row in place of one of the same name.
 //
-// instance, epoch, host, version, claim mode.
+// instance, epoch, host, version, claim mode, protocol.
 const queryJoin = `
-REPLACE INTO {{relay}} (instance, epoch, beat, host, version, claim) VALUES (?, ?, 0, ?, ?, ?)`
+REPLACE INTO {{relay}} (instance, epoch, beat, host, version, claim, protocol) VALUES (?, ?, 0, ?, ?, ?, ?)`
 
-// queryRenew raises the beat, as package heartbeat describes, and says which destinations are unreachable.
+// queryRenew raises the beat, as package heartbeat describes, and stores the report.
 // Index: the lease's key. Locks: one lease row.
 //
-// 1 if the relay attends or else 0, unreachable, instance, epoch.
+// 1 if the relay attends or else 0, report, instance, epoch.
 const queryRenew = `
-UPDATE {{relay}} SET beat = GREATEST(beat DIV 2 + 1, ` + nowMillis + `) * 2 + ?, unreachable = ? WHERE instance = ? AND epoch = ?;
+UPDATE {{relay}} SET beat = GREATEST(beat DIV 2 + 1, ` + nowMillis + `) * 2 + ?, report = ? WHERE instance = ? AND epoch = ?;
 SELECT ROW_COUNT()`
 
 // queryMembers lists the relays with their lanes, one a row, the caller first.

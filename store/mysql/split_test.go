@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -15,7 +16,7 @@ import (
 func splitOfAll(t *testing.T, store *Store) storeapi.Split {
 	t.Helper()
 	split := storeapi.Split{Topic: "t", Branches: []string{"a", "b"}}
-	_, err := store.SetBranches(t.Context(), "t", split.Branches)
+	_, err := onetopic.SetBranches(t.Context(), store, "t", split.Branches)
 	must(t, err)
 	for _, r := range fetchRows(t, store, storeapi.FetchQuery{}).Rows {
 		split.Rows = append(split.Rows, storeapi.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
@@ -38,7 +39,7 @@ func TestSplit_BlocksNoWriter(t *testing.T) {
 			t.Fatal(err)
 		}
 		done := make(chan error, 1)
-		go func() { _, err := store.Split(t.Context(), split); done <- err }()
+		go func() { _, err := onetopic.Split(t.Context(), store, split); done <- err }()
 		eventually(t, "the split waits", func() bool {
 			return s.Count(t, "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE DB = DATABASE() AND STATE = 'User lock'") == 1
 		})
@@ -60,7 +61,7 @@ func TestSplit_InsertsInBulkAndCostsAPeekNoRoundTrip(t *testing.T) {
 		s.Exec(t, insertRows("'t'", 100))
 		split := splitOfAll(t, store)
 		inserts := counted(t, store, "Com_insert", func() {
-			_, err := store.Split(t.Context(), split)
+			_, err := onetopic.Split(t.Context(), store, split)
 			must(t, err)
 		})
 		f := fetchRows(t, store, storeapi.FetchQuery{Peek: true})
@@ -76,7 +77,7 @@ func TestSplit_AUniqueEventIDRefusesEachRowAndQuotesNothing(t *testing.T) {
 		store := s.open(t)
 		s.Exec(t, "ALTER TABLE {{outbox}} ADD UNIQUE (event_id); INSERT INTO {{outbox}} (topic) VALUES ('t'), ('t')")
 		split := splitOfAll(t, store)
-		refused, err := store.Split(t.Context(), split)
+		refused, err := onetopic.Split(t.Context(), store, split)
 		if err != nil || len(refused) != 2 || s.Count(t, "SELECT COUNT(*) FROM {{outbox}}") != 2 {
 			t.Fatalf("refused %v, %v", refused, err)
 		}
@@ -104,7 +105,7 @@ func TestSplit_DeletesConsecutiveRowsByRanges(t *testing.T) {
 		_, err = writer.ExecContext(t.Context(), store.db.cfg.expand("INSERT INTO {{outbox}} (topic) VALUES ('t')"))
 		must(t, err)
 		scanned := counted(t, store, "Handler_read_next", func() {
-			refused, err := store.Split(t.Context(), split)
+			refused, err := onetopic.Split(t.Context(), store, split)
 			must(t, errors.Join(append(refused, err)...))
 		})
 		left, lowest := s.Count(t, "SELECT COUNT(*) FROM {{outbox}} WHERE topic = 't'"), s.Count(t, "SELECT MIN(id) FROM {{outbox}}")
@@ -122,7 +123,7 @@ func TestSplit_SendsLittleBesideTheCopies(t *testing.T) {
 		s.Exec(t, insertRows("'t'", rows))
 		split := splitOfAll(t, store)
 		sent := counted(t, store, "Bytes_received", func() {
-			_, err := store.Split(t.Context(), split)
+			_, err := onetopic.Split(t.Context(), store, split)
 			must(t, err)
 		})
 		if sent > 2*rows*bytesPerCopy {

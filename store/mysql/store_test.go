@@ -41,7 +41,7 @@ func TestStore_NamesAReadOnlyServer(t *testing.T) {
 			_, err := store.Settle(t.Context(), storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}})
 			return err
 		},
-		"renew": func() error { _, err := store.Renew(t.Context(), f, nil); return err },
+		"renew": func() error { _, err := store.Renew(t.Context(), f, ""); return err },
 		"open":  func() error { _, err := store.Open(t.Context()); return err },
 	} {
 		before := int64(0)

@@ -176,8 +176,8 @@ func testLogins(t *testing.T, s *setup, p product) {
 	for _, plugin := range plugins {
 		for query, requires := range map[string]string{
 			"ssl-mode=DISABLED": "NONE", "socket=" + socket: "NONE", "": "SSL",
-			"ssl-mode=VERIFY_IDENTITY&ssl-ca=" + s.server.CAFile(): "SSL",
-			"ssl-cert=" + cert + "&ssl-key=" + key:                 "X509",
+			"ssl-mode=VERIFY_IDENTITY&ssl-ca=" + s.server.CAFile():   "SSL",
+			"ssl-mode=REQUIRED&ssl-cert=" + cert + "&ssl-key=" + key: "X509",
 		} {
 			// This also empties MySQL's cache of passwords, so the whole exchange takes place.
 			s.Exec(t, fmt.Sprintf("ALTER USER "+s.relayUser+" IDENTIFIED WITH "+plugin+" REQUIRE "+requires, testenv.Password))

@@ -17,10 +17,7 @@ import (
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
-var (
-	_ storeapi.Archiver = (*Store)(nil)
-	_ storeapi.Archiver = (*Schemas)(nil)
-)
+var ()
 
 // Archive implements storeapi.Archiver. Each call of the archive opens one connection, within the
 // limit of the store.

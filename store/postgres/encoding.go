@@ -137,7 +137,7 @@ var errResult = errors.New("result not as expected")
 
 // row decodes the columns of rowColumns, and the one that sentColumns has behind them.
 func (d *decoder) row(v [][]byte, r *storeapi.Row) error {
-	if len(v) < 16 || len(v[0]) != 8 || len(v[1]) != 16 || len(v[2]) != 4 {
+	if len(v) < 17 || len(v[0]) != 8 || len(v[1]) != 16 || len(v[2]) != 4 {
 		return fmt.Errorf("event row: %w", errResult)
 	}
 	r.ID = storeapi.IntID(int64(binary.BigEndian.Uint64(v[0])))
@@ -166,8 +166,9 @@ func (d *decoder) row(v [][]byte, r *storeapi.Row) error {
 		r.Attempts = int(int32(binary.BigEndian.Uint32(v[14])))
 	}
 	r.LastError = string(v[15])
-	if len(v) > 16 {
-		r.Unloaded = int64(int4Value(v[16]))
+	r.Failures = storeapi.DecodeFailures(r.LastError, string(v[16]))
+	if len(v) > 17 {
+		r.Unloaded = int64(int4Value(v[17]))
 	}
 	return nil
 }

@@ -33,7 +33,7 @@ func shortOthers(p fetchParts) string {
 UNION ALL
 SELECT ROW(o.id, o.event_id) FROM {{outbox}} o WHERE o.id = ANY ($4::bigint[])
 UNION ALL
-SELECT ROW(c.kind, c.name, c.by, c.reason, c.since) FROM ` + p.controls + `
+SELECT ROW(c.kind, c.name, c.by, c.reason, c.since, ` + conditionsOfControl + `) FROM ` + p.controls + `
 UNION ALL
 SELECT `
 }
@@ -65,7 +65,7 @@ const shortRows = 256
 const (
 	probeRecord   = 2
 	statusRecord  = 4
-	controlRecord = 5
+	controlRecord = 6
 	outlookRecord = 3 + statusRecord
 	eventRecord   = len(rowTypes) + 1
 )
@@ -109,9 +109,7 @@ func controlOf(v [][]byte) storeapi.Control {
 	if string(v[0]) != storeapi.ControlBranches {
 		return storeapi.Control{Kind: string(v[0]), Name: string(v[1]), By: string(v[2]), Reason: string(v[3]), Since: timestamp(v[4])}
 	}
-	record := storeapi.BranchRecord(string(v[1]), nil)
-	record.Reason = string(v[3])
-	return record
+	return recordOf(string(v[1]), string(v[3]), v[5])
 }
 
 // readStatus returns the time at which the statement began.

@@ -38,7 +38,7 @@ func TestFetch_AQuietRelayLearnsWhatTheGeneralStatementTells(t *testing.T) {
 		{"a few rows", ready + `VALUES ('t', 'k', 'x'), ('u', '', ''), ('t', 'k', NULL), ('t', 'ü', repeat('x', 3000)::bytea)`, true},
 		{"a blocked key", held + `('t', 'k', 'blocked', NULL), ('t', 'k', NULL, NULL), ('t', 'other', NULL, NULL)`, true},
 		{"branches and a pause", `INSERT INTO {{control}} (kind, name, by, reason)
-			VALUES ('` + storeapi.ControlBranches + `', 't', '` + storeapi.GuardAuthor + `', 'a b'), ('topic', 'u', 'ann', ''), ('topic', 'v', '` + storeapi.GuardAuthor + `', '')`, true},
+			VALUES ('` + storeapi.ControlBranches + `', 't', '` + storeapi.RecordAuthor + `', 'a b'), ('topic', 'u', 'ann', ''), ('topic', 'v', '` + storeapi.RecordAuthor + `', '')`, true},
 		{"a scheduled row", scheduled + `now() + interval '1 hour'`, true},
 		{"a row for a distant time", scheduled + `'200000-01-01'`, true},
 		{"a row that never falls due", scheduled + `'infinity'`, true},

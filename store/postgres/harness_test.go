@@ -166,7 +166,6 @@ func (s *setup) harness(t testing.TB) storetest.Harness {
 		Caps: storetest.Caps{
 			Lanes: utf8, Writers: true, AnyKey: utf8, WithoutKeys: true, Probes: true, Floors: true, LockDead: s.LockDead, LockRow: s.LockRow,
 			TellsCopies: true, RefuseCopies: s.RefuseCopies,
-			Fenced: s.Fenced, RemoveFence: s.RemoveFence,
 			Resolve: `SELECT id, payload FROM ` + s.names.Expand(outbox.Postgres, "{{name:outbox}}") + ` WHERE id = ANY($1)`,
 			NoRetention: func(t testing.TB) storeapi.Store {
 				return s.open(t, func(c *Config) { c.Retention = NoRetention })

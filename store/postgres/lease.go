@@ -14,7 +14,6 @@ import (
 	"github.com/postrider/postrider/internal/conn/connpool"
 	"github.com/postrider/postrider/internal/sql/seeds"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/internal/stored/sourcereport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
 )
@@ -32,8 +31,7 @@ type leaser struct {
 	attendance lease.Attendance
 }
 
-// Join implements storeapi.Leaser. A row of another claim mode keeps the caller out until it has
-// not been renewed for a minute.
+// Join implements storeapi.Leaser.
 func (s *Store) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	return s.leaser.join(ctx, m)
 }
@@ -47,14 +45,14 @@ func (le *leaser) join(ctx context.Context, m driver.Member) (driver.Fence, erro
 
 func (le *leaser) insertLease(ctx context.Context, m driver.Member) (epoch int64, rivals []driver.Member, err error) {
 	read := func(v [][]byte) error { rivals = append(rivals, leaseRow(v)); return nil }
-	name, claim := textParam(m.Instance), textParam(m.Claim)
+	name, claim, number := textParam(m.Instance), textParam(m.Claim), int4Param(int32(m.Protocol))
 	join := []statement{
 		{sql: le.db.sql.pair, params: []param{name, name}},
 		{sql: le.db.sql.lockLanes},
 		{sql: le.db.sql.evictLanes, params: []param{name, boolParam(true)}},
-		{sql: le.db.sql.rivals, params: []param{name, claim}, row: read},
+		{sql: le.db.sql.rivals, params: []param{name, claim, number}, row: read},
 		{
-			sql: le.db.sql.join, params: []param{name, textParam(m.Host), textParam(m.Version), claim},
+			sql: le.db.sql.join, params: []param{name, textParam(m.Host), textParam(m.Version), claim, number},
 			row: func(v [][]byte) error { epoch = int8Value(v[0]); return nil },
 		},
 	}
@@ -64,20 +62,19 @@ func (le *leaser) insertLease(ctx context.Context, m driver.Member) (epoch int64
 }
 
 // Renew implements storeapi.Leaser.
-func (s *Store) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
-	unreachable = sourcereport.Attach(ctx, unreachable)
-	return s.leaser.renew(ctx, f, unreachable)
+func (s *Store) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
+	return s.leaser.renew(ctx, f, report)
 }
 
-func (le *leaser) renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
-	return le.attendance.Renew(f, func(attends int64) ([]driver.Member, error) { return le.heartbeat(ctx, f, unreachable, attends) })
+func (le *leaser) renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
+	return le.attendance.Renew(f, func(attends int64) ([]driver.Member, error) { return le.heartbeat(ctx, f, report, attends) })
 }
 
-func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, unreachable []string, attends int64) ([]driver.Member, error) {
+func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, report string, attends int64) ([]driver.Member, error) {
 	var renewed int
 	var members []driver.Member
 	err := le.db.runLease(ctx,
-		statement{sql: le.db.sql.renew, params: append(fenceParams(f), textParam(lease.EncodeLines(unreachable)), int8Param(attends)), affected: &renewed},
+		statement{sql: le.db.sql.renew, params: append(fenceParams(f), textParam(report), int8Param(attends)), affected: &renewed},
 		le.listMembers(f.Instance, &members))
 	if err != nil {
 		return nil, wrap("renew", err)
@@ -92,7 +89,7 @@ func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, unreachable []s
 func (le *leaser) listMembers(first string, members *[]driver.Member) statement {
 	return statement{sql: le.db.sql.members, params: []param{textParam(first)}, row: func(v [][]byte) error {
 		m := leaseRow(v)
-		m.Lanes = laneList(string(v[9]))
+		m.Lanes = laneList(string(v[10]))
 		*members = append(*members, m)
 		return nil
 	}}
@@ -189,7 +186,7 @@ func (le *leaser) end(ctx context.Context, m driver.Member) error {
 func leaseRow(v [][]byte) driver.Member {
 	return lease.Row{
 		Instance: string(v[0]), Epoch: int8Value(v[1]), Beat: int8Value(v[2]), Started: int8Value(v[3]), Now: int8Value(v[4]),
-		Host: string(v[5]), Version: string(v[6]), Claim: string(v[7]), Lines: string(v[8]),
+		Host: string(v[5]), Version: string(v[6]), Claim: string(v[7]), Protocol: int(int4Value(v[8])), Report: string(v[9]),
 	}.Member()
 }
 

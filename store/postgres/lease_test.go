@@ -45,7 +45,7 @@ func TestLease_IsRenewedWhileTheOutboxIsLocked(t *testing.T) {
 		return s.Count(t, `SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = '{{outbox}}'::regclass
 			AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`) >= 2
 	})
-	if _, err := store.Renew(t.Context(), fence, nil); err != nil {
+	if _, err := store.Renew(t.Context(), fence, ""); err != nil {
 		t.Errorf("renew: %v", err)
 	}
 	cancel()
@@ -76,10 +76,10 @@ func TestLease_IsRenewedWhileItsOldConnectionIsGivenUp(t *testing.T) {
 	moved.Store(true)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if _, err := store.Renew(ctx, fence, nil); err == nil {
+	if _, err := store.Renew(ctx, fence, ""); err == nil {
 		t.Error("renewed over a connection that is dead")
 	}
-	if _, err := store.Renew(t.Context(), fence, nil); err != nil {
+	if _, err := store.Renew(t.Context(), fence, ""); err != nil {
 		t.Errorf("renew: %v", err)
 	}
 }

@@ -76,7 +76,7 @@ func TestLocks_ARowDoesNotTakeItsSchemaDown(t *testing.T) {
 	if _, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refsOf(rows)}); !errors.Is(err, errLockedRow) {
 		t.Fatal(err)
 	}
-	if locks, err := storeapi.LockFinderOf(s).FindLocks(t.Context(), refsOf(rows)); err != nil || len(locks) != 1 || locks[rows[0].ID] == "" {
+	if locks, err := s.FindLocks(t.Context(), refsOf(rows)); err != nil || len(locks) != 1 || locks[rows[0].ID] == "" {
 		t.Errorf("%v, %v", locks, err)
 	}
 	if deliver(t, s, rows[1:]); len(a.Look(t).Delivered) != 1 || troubleOf(s, a).Problem != "" {

@@ -1,12 +1,6 @@
 package postgres
 
-import (
-	"context"
-
-	"github.com/postrider/postrider/internal/storeapi"
-)
-
-var _ storeapi.Pinger = (*Store)(nil)
+import "context"
 
 // Ping implements storeapi.Pinger.
 func (s *Store) Ping(ctx context.Context) (fetchTrips int, err error) {

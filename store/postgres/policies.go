@@ -22,6 +22,9 @@ type policyChecker struct {
 // restricts reports whether row-level security limits one of the commands that n needs.
 // restricted is the value of pgpolicy.Restricted.
 func (n need) restricts(restricted string) bool {
+	if n.token == "version" { // a row that the conversion cannot delete there does no harm
+		n.rights = "SELECT"
+	}
 	return slices.ContainsFunc(strings.Split(n.rights, ","), func(right string) bool {
 		return slices.Contains(strings.Split(restricted, ","), right)
 	})

@@ -22,7 +22,7 @@ func TestPrepared_AFirstCallTakesTwoRoundTrips(t *testing.T) {
 	fence, err := store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "a"}, Claim: spec.ClaimLanes})
 	must(t, err)
 	for name, call := range map[string]func() error{
-		"renew": func() error { _, err := store.Renew(t.Context(), fence, nil); return err },
+		"renew": func() error { _, err := store.Renew(t.Context(), fence, ""); return err },
 		"claim": func() error { _, err := store.Claim(t.Context(), fence, storeapi.AllLanes); return err },
 		"evict": func() error {
 			_, err := store.Evict(t.Context(), fence, driver.Member{Fence: driver.Fence{Instance: "b"}})

@@ -70,12 +70,12 @@ loose AS MATERIALIZED (
 ),
 rows AS (
 	SELECT place, id, event_id, generation, topic, key, type, schema_version, subject_version,
-		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error
+		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, failures
 	FROM held h JOIN stops s USING (place)
 	WHERE h.n <= $3 AND h.id < coalesce(s.waiting, 9223372036854775807) AND h.id < coalesce(s.front, 9223372036854775807)
 	UNION ALL
 	SELECT place, id, event_id, generation, topic, key, type, schema_version, subject_version,
-		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error
+		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, failures
 	FROM (SELECT *, row_number() OVER (PARTITION BY place ORDER BY id) AS n FROM loose) l WHERE n <= $3
 ),
 sized AS (
@@ -101,7 +101,7 @@ SELECT 2, k.place::int,
 		SELECT bool_or(h.n > $3 OR h.id > s.front) FROM held h JOIN stops s USING (place)
 		WHERE h.place = k.place AND h.id < coalesce(s.waiting, 9223372036854775807)), false)
 		ELSE (SELECT count(*) > $3 FROM loose l WHERE l.place = k.place) END,
-	NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL
+	NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL
 FROM keys k`
 
 // queryHeldKeys pages through the closed keys whose head may be sent, by a loose

@@ -12,33 +12,33 @@ const nowMillis = `floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint`
 
 // leaseColumns are what leaseRow reads of the lease row r.
 const leaseColumns = `r.instance, r.epoch, r.beat, floor(extract(epoch FROM r.started_at) * 1000)::bigint, ` + nowMillis + `,
-	r.host, r.version, r.claim, r.unreachable`
+	r.host, r.version, r.claim, r.protocol, coalesce(r.report, '')`
 
 // queryLockLanes serialises what must look at all relays at once. Lane 0 is the
 // mutex: an advisory lock would be lost or kept by a pooler.
 // Locks: FOR UPDATE on lane 0.
 const queryLockLanes = `SELECT lane FROM {{lane}} WHERE lane = 0 FOR UPDATE`
 
-// queryRivals are the other relays that use another claim mode.
+// queryRivals are the other relays that use another claim mode or protocol.
 // Index: none, the table has one row per relay.
-const queryRivals = `SELECT ` + leaseColumns + ` FROM {{relay}} r WHERE instance <> $1::text AND claim <> $2::text`
+const queryRivals = `SELECT ` + leaseColumns + ` FROM {{relay}} r WHERE instance <> $1::text AND (claim <> $2::text OR protocol <> $3::int)`
 
 // queryJoin writes the lease row, unless a rival is there. A relay that joins
 // again under its name has a new epoch; evictLanes freed its lanes before. The
 // epoch begins at the clock, so that an epoch of a row that was removed does not
 // come back. Locks: one lease row.
 const queryJoin = `
-INSERT INTO {{relay}} AS r (instance, epoch, beat, host, version, claim)
-SELECT $1::text, (extract(epoch FROM clock_timestamp()) * 1000000)::bigint, 0, $2::text, $3::text, $4::text
-WHERE NOT EXISTS (SELECT FROM {{relay}} WHERE instance <> $1 AND claim <> $4)
+INSERT INTO {{relay}} AS r (instance, epoch, beat, host, version, claim, protocol)
+SELECT $1::text, (extract(epoch FROM clock_timestamp()) * 1000000)::bigint, 0, $2::text, $3::text, $4::text, $5::int
+WHERE NOT EXISTS (SELECT FROM {{relay}} WHERE instance <> $1 AND (claim <> $4 OR protocol <> $5))
 ON CONFLICT (instance) DO UPDATE SET epoch = greatest(r.epoch + 1, EXCLUDED.epoch), beat = 0, host = $2, version = $3, claim = $4,
-	unreachable = '', started_at = DEFAULT
+	protocol = $5, report = NULL, started_at = DEFAULT
 RETURNING epoch`
 
-// queryRenew raises the beat, as package heartbeat describes, and says which destinations are unreachable.
+// queryRenew raises the beat, as package heartbeat describes, and stores the report.
 // Index: the lease's key. Locks: one lease row.
 const queryRenew = `
-UPDATE {{relay}} SET beat = greatest(beat / 2 + 1, ` + nowMillis + `) * 2 + $4::bigint, unreachable = $3::text
+UPDATE {{relay}} SET beat = greatest(beat / 2 + 1, ` + nowMillis + `) * 2 + $4::bigint, report = $3::text
 WHERE instance = $1::text AND epoch = $2::bigint`
 
 // queryMembers lists the relays with their lanes, the caller first.

@@ -70,7 +70,7 @@ func queryTidy(notes string) string {
 	return `
 WITH truth AS MATERIALIZED (
 	SELECT CASE WHEN (SELECT max(id) FROM {{outbox}}) IS NOT NULL
-		OR EXISTS (SELECT FROM {{control}} WHERE by <> '` + storeapi.GuardAuthor + `') THEN true
+		OR EXISTS (SELECT FROM {{control}} WHERE by <> '` + storeapi.RecordAuthor + `') THEN true
 		WHEN (SELECT max(id) FROM {{dead}}) IS NOT NULL THEN false END AS pending
 ),
 seen AS MATERIALIZED (

@@ -179,7 +179,7 @@ func (s *Schemas) glance(ctx context.Context, r *round) error {
 	}
 	r.server, _, _ = strings.Cut(reader.status.Server, "@")
 	r.out = reader.out
-	r.out.Paused = qualifyPauses(naming.EverySchema, slices.DeleteFunc(r.out.Paused, isBranchRecord))
+	r.out.Paused = qualifyPauses(naming.EverySchema, slices.DeleteFunc(r.out.Paused, storeapi.Control.IsRecord))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.tenants {
@@ -287,7 +287,7 @@ func (s *Schemas) fetchFrom(ctx context.Context, r *round, t *tenant, store *Sto
 	t.paused = t.ownControls(s.cfg.Hub, f.Paused)
 	s.locked(func() {
 		t.untold = false
-		t.records = slices.DeleteFunc(slices.Clone(t.paused), func(c storeapi.Control) bool { return !isBranchRecord(c) })
+		t.records = slices.DeleteFunc(slices.Clone(t.paused), func(c storeapi.Control) bool { return !c.IsRecord() })
 	})
 	if !f.More && !f.Scheduled && len(f.Due)+len(f.Closed)+len(keys) == 0 {
 		for i := range f.Rows {
@@ -320,10 +320,11 @@ func (s *Schemas) sumUp(r *round) {
 	}
 }
 
-// ownControls names the controls of a tenant's table as a fetch does. The glance has the hub's pauses.
+// ownControls names the controls of a tenant's table as a fetch does. The glance has the hub's pauses,
+// which are about all schemas, while its records are about its own outbox.
 func (t *tenant) ownControls(hub string, all []storeapi.Control) []storeapi.Control {
 	if t.schema == hub {
-		all = slices.DeleteFunc(all, func(c storeapi.Control) bool { return !isBranchRecord(c) })
+		all = slices.DeleteFunc(all, func(c storeapi.Control) bool { return !c.IsRecord() })
 	}
 	return qualifyPauses(t.prefix, all)
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 )
 
 // A fetch visits only some of the busy tenants, so a relay can read held keys of the others first.
@@ -21,12 +22,10 @@ func TestSchemas_HeldRowsWaitUntilAFetchHasToldTheirTenantsControls(t *testing.T
 		}
 	}
 	read("without controls", 1)
-	for _, c := range []storeapi.Control{{Kind: "topic", Name: "t"}, {Kind: "destination", Name: "d"}, storeapi.BranchRecord("t", []string{"b"})} {
+	for _, c := range []storeapi.Control{{Kind: "topic", Name: "t"}, {Kind: "destination", Name: "d"}, onetopic.Record("t", []string{"b"})} {
 		a.Pause(t, c)
 		read("before a fetch with the "+c.Kind, 0)
 		ask(t, s, storeapi.FetchQuery{})
 		read("after a fetch with the "+c.Kind, 1)
 	}
-	a.Pause(t, storeapi.BranchGuards("u", nil)[0])
-	read("beside a guard, which no fetch tells", 1)
 }

@@ -7,13 +7,13 @@ import (
 
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
 	"github.com/postrider/postrider/relay/spec"
 )
 
-// Otherwise an idle schema would keep its fence, and an earlier release would refuse it after a rollback.
 func TestSchemas_APlainRouteRemovesTheRecordOfAnIdleSchema(t *testing.T) {
 	t.Parallel()
 	e := newEstate(t, newDatabase(t, databaseOption{}))
@@ -21,7 +21,7 @@ func TestSchemas_APlainRouteRemovesTheRecordOfAnIdleSchema(t *testing.T) {
 	topic := naming.SchemaPrefix(a.names.Schema) + "t"
 	record := func(names ...string) {
 		t.Helper()
-		_, err := s.SetBranches(t.Context(), topic, names)
+		_, err := onetopic.SetBranches(t.Context(), s, topic, names)
 		must(t, err)
 	}
 	lists := func(s *Schemas, want ...string) {
@@ -29,7 +29,7 @@ func TestSchemas_APlainRouteRemovesTheRecordOfAnIdleSchema(t *testing.T) {
 		e.rest(t, s)
 		var got []string
 		for _, c := range ask(t, s, storeapi.FetchQuery{}).Paused {
-			if isBranchRecord(c) {
+			if c.IsRecord() {
 				got = append(got, c.Name, c.Reason)
 			}
 		}
@@ -45,9 +45,7 @@ func TestSchemas_APlainRouteRemovesTheRecordOfAnIdleSchema(t *testing.T) {
 	lists(s, topic, "a,b")
 
 	_, err := relayOver(t, e.open(t), memory.NewBroker(memory.ServerConfig{}), "a", "b").Drain(t.Context())
-	if err != nil || a.Fenced(t) {
-		t.Fatalf("fenced %v, %v", a.Fenced(t), err)
-	}
+	must(t, err)
 	e.rest(t, other)
 	record() // s has missed the removal, so its relay would repeat it
 	e.rest(t, other)
@@ -64,7 +62,7 @@ func TestSchemas_ARetirementReachesIdleSchemas(t *testing.T) {
 	}
 	s := e.open(t)
 	for _, tenant := range tenants {
-		_, err := s.SetBranches(t.Context(), naming.SchemaPrefix(tenant.names.Schema)+"t", []string{"a", "b"})
+		_, err := onetopic.SetBranches(t.Context(), s, naming.SchemaPrefix(tenant.names.Schema)+"t", []string{"a", "b"})
 		must(t, err)
 	}
 	e.rest(t, s)

@@ -27,13 +27,11 @@ func TestSchemas_Suite_S51(t *testing.T) {
 		keeping := func(delivered, dead time.Duration) func(testing.TB) storeapi.Store {
 			return func(t testing.TB) storeapi.Store {
 				s := e.open(t, func(c *SchemasConfig) { c.Retention, c.DeadRetention = delivered, dead })
-				one := oneOf{Schemas: s, schema: a.names.Schema}
-				one.branchConditions = storeapi.BranchConditionsIn(one)
-				return one
+				return oneOf{Schemas: s, schema: a.names.Schema}
 			}
 		}
 		pause := e.hub.Pause
-		if strings.Contains(t.Name(), "/Branches/") { // these pauses meet the guards, which are the tenant's
+		if strings.Contains(t.Name(), "/Branches/") { // these pauses meet the records, which are the tenant's
 			pause = a.Pause
 		}
 		return storetest.Harness{
@@ -41,7 +39,6 @@ func TestSchemas_Suite_S51(t *testing.T) {
 			Caps: storetest.Caps{
 				Lanes: true, Writers: true, AnyKey: true, WithoutKeys: true, Probes: true,
 				TellsCopies: true, RefuseCopies: a.RefuseCopies,
-				Fenced: a.Fenced, RemoveFence: a.RemoveFence,
 				NoRetention: keeping(NoRetention, 0), ShortRetention: keeping(time.Second, time.Second),
 			},
 		}
@@ -52,7 +49,6 @@ func TestSchemas_Suite_S51(t *testing.T) {
 // suite writes and expects.
 type oneOf struct {
 	*Schemas
-	branchConditions
 	schema string
 }
 
@@ -69,20 +65,6 @@ func (o oneOf) topicIn(t *string)       { *t = naming.SchemaPrefix(o.schema) + *
 func (o oneOf) topicOut(t *string)      { _, *t = naming.SplitTopic(*t) }
 func (o oneOf) keyIn(k *storeapi.Key)   { o.topicIn(&k.Topic) }
 func (o oneOf) keyOut(k *storeapi.Key)  { o.topicOut(&k.Topic) }
-
-func (o oneOf) Conditions(ctx context.Context, topics []string) (map[string]storeapi.Conditions, error) {
-	found, err := storeapi.ConditionStoreOf(o.Schemas).Conditions(ctx, changed(topics, o.topicIn))
-	own := map[string]storeapi.Conditions{}
-	for topic, c := range found {
-		o.topicOut(&topic)
-		own[topic] = c
-	}
-	return own, err
-}
-
-func (o oneOf) SetConditions(ctx context.Context, topics []string, c storeapi.Conditions) error {
-	return storeapi.ConditionStoreOf(o.Schemas).SetConditions(ctx, changed(topics, o.topicIn), c)
-}
 
 func (o oneOf) Archive() storeapi.Archive { return archiveOfOne{o.Schemas.Archive(), o} }
 
@@ -154,20 +136,25 @@ func (o oneOf) Settle(ctx context.Context, s storeapi.Settlement) (storeapi.Sett
 	return o.Schemas.Settle(ctx, s)
 }
 
-func (o oneOf) Split(ctx context.Context, s storeapi.Split) ([]error, error) {
-	o.topicIn(&s.Topic)
-	s.Rows = changed(s.Rows, func(r *storeapi.SplitRow) { o.idIn(&r.ID) })
-	return o.Schemas.Split(ctx, s)
+func (o oneOf) Split(ctx context.Context, splits []storeapi.Split) []storeapi.SplitResult {
+	return o.Schemas.Split(ctx, changed(splits, func(s *storeapi.Split) {
+		o.topicIn(&s.Topic)
+		s.Rows = changed(s.Rows, func(r *storeapi.SplitRow) { o.idIn(&r.ID) })
+	}))
 }
 
-func (o oneOf) SetBranches(ctx context.Context, topic string, names []string) ([]string, error) {
-	o.topicIn(&topic)
-	return o.Schemas.SetBranches(ctx, topic, names)
+func (o oneOf) SetBranches(ctx context.Context, records map[string]storeapi.Record) (map[string]storeapi.RecordResult, error) {
+	results, err := o.Schemas.SetBranches(ctx, renamed(records, o.topicIn))
+	return renamed(results, o.topicOut), err
 }
 
-func (o oneOf) WaitingBranches(ctx context.Context, topic string) ([]string, error) {
-	o.topicIn(&topic)
-	return o.Schemas.WaitingBranches(ctx, topic)
+func renamed[T any](byTopic map[string]T, change func(*string)) map[string]T {
+	all := map[string]T{}
+	for topic, value := range byTopic {
+		change(&topic)
+		all[topic] = value
+	}
+	return all
 }
 
 // Promote comes after a fetch, as it does in a relay.
@@ -178,8 +165,8 @@ func (o oneOf) Promote(ctx context.Context, limit int) (int, error) {
 	return o.Schemas.Promote(ctx, limit)
 }
 
-func (o oneOf) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
-	members, err := o.Schemas.Renew(ctx, f, unreachable)
+func (o oneOf) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
+	members, err := o.Schemas.Renew(ctx, f, report)
 	return changed(members, func(m *driver.Member) { m.Claim, _, _ = strings.Cut(m.Claim, " of ") }), err
 }
 

@@ -136,7 +136,11 @@ func (s *Schemas) storeOf(ctx context.Context, t *tenant) (*Store, error) {
 	if t.schema != s.cfg.Hub {
 		store.splitter.ofTenant = true
 	}
+	converts := s.converts.Load()
 	server, err := store.Open(ctx)
+	if err == nil && converts {
+		err = store.Convert(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +152,10 @@ func (s *Schemas) storeOf(ctx context.Context, t *tenant) (*Store, error) {
 	open.fetch = &fetchTexts{cfg: c, identity: identity, ofTenant: true}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	t.store, t.sequence = store, open.sequence
+	if converts == s.converts.Load() { // otherwise the next call must convert it
+		t.store = store
+	}
+	t.sequence = open.sequence
 	t.findings = slices.DeleteFunc(server.Findings, func(f driver.Finding) bool {
 		return slices.Contains(s.findings, f) || slices.Contains(t.sequence, f)
 	})

@@ -175,7 +175,8 @@ func (se *settler) statements(batch storeapi.Settlement, history, utf8 bool) (li
 			int8Array(n, func(i int) int64 { return max(rows[i].After.Microseconds(), 0) }),
 			int4Array(n, func(i int) int32 { return rules.Saturate(rows[i].Attempts) }),
 			boolArray(n, func(i int) bool { return rows[i].Keep }),
-			textArray(n, func(i int) string { return sanitise(rows[i].Error, 1000, utf8) }))...)
+			textArray(n, func(i int) string { return sanitise(rows[i].Error, 1000, utf8) }),
+			textArray(n, func(i int) string { return rows[i].Failures.Encode() }))...)
 	}
 	if rows := rules.LockOrder(batch.Dead, func(d *storeapi.Death) *storeapi.Ref { return &d.Ref }); len(rows) > 0 {
 		n := len(rows)

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/store/internal/branches"
 )
@@ -19,9 +20,9 @@ import (
 func splitAll(t *testing.T, store storeapi.Splitter, rows []storeapi.Row) (refused []error) {
 	t.Helper()
 	split := splitOf(rows)
-	_, err := store.SetBranches(t.Context(), split.Topic, split.Branches)
+	_, err := onetopic.SetBranches(t.Context(), store, split.Topic, split.Branches)
 	must(t, err)
-	refused, err = store.Split(t.Context(), split)
+	refused, err = onetopic.Split(t.Context(), store, split)
 	must(t, err)
 	return refused
 }
@@ -68,7 +69,7 @@ func TestSplit_BlocksNoWriterButAChangeOfTheBranches(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t, option{})
 	store, rows := s.open(t), s.write(t, "k")
-	_, err := store.SetBranches(t.Context(), rows[0].Topic, []string{"a", "b"})
+	_, err := onetopic.SetBranches(t.Context(), store, rows[0].Topic, []string{"a", "b"})
 	must(t, err)
 	s.asOwner(t, `CREATE FUNCTION {{outbox_gate}}() RETURNS trigger LANGUAGE plpgsql SET lock_timeout = 0 AS
 			'BEGIN PERFORM pg_advisory_xact_lock(64); RETURN NULL; END';
@@ -79,14 +80,14 @@ func TestSplit_BlocksNoWriterButAChangeOfTheBranches(t *testing.T) {
 	_, err = gate.Exec(`SELECT pg_advisory_xact_lock(64)`)
 	must(t, err)
 	done := make(chan error, 1)
-	go func() { _, err := store.Split(t.Context(), splitOf(rows)); done <- err }()
+	go func() { _, err := onetopic.Split(t.Context(), store, splitOf(rows)); done <- err }()
 	eventually(t, "the split waits", func() bool {
 		return s.Count(t, `SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'`) == 1
 	})
 	s.put(t, "meanwhile")
 	other := s.open(t)
 	other.db.always = []setting{{"lock_timeout", "1"}}
-	if waiting, err := other.SetBranches(t.Context(), rows[0].Topic, nil); errclass.TroubleOf(err) != "database: locked" {
+	if waiting, err := onetopic.SetBranches(t.Context(), other, rows[0].Topic, nil); errclass.TroubleOf(err) != "database: locked" {
 		t.Errorf("the record was changed during a split: waiting %v, %v", waiting, err)
 	}
 	must(t, gate.Rollback())
@@ -125,7 +126,7 @@ func TestSchemas_BranchesBelongToOneSchemaAndLeaveItIdle(t *testing.T) {
 	rows := await(t, s, "a", "a", "b", "hub", "hub")
 	inA := naming.SchemaPrefix(a.names.Schema) + "t"
 	want := describeControls([]storeapi.Control{
-		storeapi.BranchRecord(inA, nil), storeapi.BranchRecord(naming.SchemaPrefix(e.hub.names.Schema)+"t", nil),
+		onetopic.Record(inA, nil), onetopic.Record(naming.SchemaPrefix(e.hub.names.Schema)+"t", nil),
 		{Kind: storeapi.ControlBranch, Name: naming.CopyTopic(inA, "a")},
 		{Kind: storeapi.ControlBranch, Name: naming.CopyTopic(naming.EverySchema+"t", "b")},
 	})
@@ -136,7 +137,7 @@ func TestSchemas_BranchesBelongToOneSchemaAndLeaveItIdle(t *testing.T) {
 	a.RemovePause(t, storeapi.ControlBranch, naming.CopyTopic("t", "a"))
 	e.hub.RemovePause(t, storeapi.ControlBranch, naming.CopyTopic("t", "b"))
 	e.rest(t, s)
-	_, err := s.SetBranches(t.Context(), inA, []string{"a", "b"})
+	_, err := onetopic.SetBranches(t.Context(), s, inA, []string{"a", "b"})
 	must(t, err)
 	if n := e.hub.Count(t, `SELECT count(*) FROM {{outbox_note}}`); n != 0 {
 		t.Errorf("%d notes after a call that changes nothing", n)
@@ -148,11 +149,14 @@ func TestSchemas_ASplitFailsOnlyItself(t *testing.T) {
 	s := e.open(t, impatient)
 	a.put(t, "a")
 	split := splitOf(await(t, s, "a"))
-	eventually(t, "branches", func() bool { _, err := s.SetBranches(t.Context(), split.Topic, split.Branches); return err == nil })
+	eventually(t, "branches", func() bool {
+		_, err := onetopic.SetBranches(t.Context(), s, split.Topic, split.Branches)
+		return err == nil
+	})
 
 	unlock := a.lockOutbox(t)
 	defer unlock()
-	if _, err := s.Split(t.Context(), split); err == nil {
+	if _, err := onetopic.Split(t.Context(), s, split); err == nil {
 		t.Error("a split in a locked schema has succeeded")
 	}
 	b.put(t, "b")
@@ -160,7 +164,7 @@ func TestSchemas_ASplitFailsOnlyItself(t *testing.T) {
 	unlock()
 	eventually(t, "the split", func() bool {
 		ask(t, s, storeapi.FetchQuery{})
-		_, err := s.Split(t.Context(), split)
+		_, err := onetopic.Split(t.Context(), s, split)
 		return err == nil
 	})
 	await(t, s, "a", "a", "b")
@@ -182,13 +186,13 @@ func TestSchemas_ASchemaThatIsGoneNeedsNoRecord(t *testing.T) {
 		return s.tenant(a.names.Schema) == nil
 	})
 	for _, names := range [][]string{split.Branches, nil} {
-		if waiting, err := s.SetBranches(t.Context(), split.Topic, names); err != nil || len(waiting) > 0 {
+		if waiting, err := onetopic.SetBranches(t.Context(), s, split.Topic, names); err != nil || len(waiting) > 0 {
 			t.Errorf("branches %q: waiting %q, error %v", names, waiting, err)
 		}
 	}
 
 	e.tenant(t, "a").put(t, "new")
-	if _, err := s.Split(t.Context(), splitOf(await(t, s, "new"))); !errors.Is(err, storeapi.ErrOtherBranches) {
+	if _, err := onetopic.Split(t.Context(), s, splitOf(await(t, s, "new"))); !errors.Is(err, storeapi.ErrOtherBranches) {
 		t.Errorf("a split in a new schema of that name, without a record: %v", err)
 	}
 }

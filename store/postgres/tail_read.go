@@ -150,6 +150,7 @@ func (r *logReader) change(data []byte) error {
 var rowTypes = [...]uint32{
 	pgtype.Int8OID, pgtype.UUIDOID, pgtype.Int4OID, pgtype.TextOID, pgtype.TextOID, pgtype.TextOID, pgtype.Int4OID, pgtype.Int8OID,
 	pgtype.ByteaOID, pgtype.TextOID, pgtype.JSONBOID, pgtype.TimestamptzOID, pgtype.TimestamptzOID, pgtype.TimestamptzOID, pgtype.Int4OID, pgtype.TextOID,
+	pgtype.TextOID,
 }
 
 // describe finds our columns by name; others may come and go.

@@ -63,7 +63,7 @@ func TestTail_ACommitWaitsForItsSynchronousStandby(t *testing.T) {
 		r := serveTail(t, s.store(t))
 		awaitOld()
 		eventually(t, "the reason", func() bool {
-			return s.Count(t, `SELECT count(*) FROM {{relay}} WHERE unreachable LIKE '%old transaction%'`) == 1
+			return s.Count(t, `SELECT count(*) FROM {{relay}} WHERE report LIKE '%old transaction%'`) == 1
 		})
 		awaitNext, endNext := s.openTransaction(t)
 		endOld()

@@ -152,7 +152,7 @@ func (st *stream) Next(ctx context.Context, rows int, bytes int64) (out storeapi
 		case state.closed:
 			out.Closed = append(out.Closed, storeapi.Row{Ref: e.Ref, Key: e.Key})
 		default:
-			e.Attempts, e.LastError = state.attempts, state.lastError
+			e.Attempts, e.LastError, e.Failures = state.attempts, state.lastError, state.failures
 			out.Rows = append(out.Rows, e.Row)
 		}
 	}
@@ -200,6 +200,7 @@ type rowState struct {
 	held, closed bool
 	attempts     int
 	lastError    string
+	failures     storeapi.Failures
 }
 
 // lookUpSettings are those of fetchSettings that matter without a join.
@@ -222,6 +223,7 @@ func lookUp(ctx context.Context, db *client, rows []logged) (lookedUp, error) {
 			return json.Unmarshal(v[5], &status)
 		}
 		state := rowState{held: boolValue(v[2]), closed: boolValue(v[3]), attempts: int(int4Value(v[4])), lastError: string(v[5])}
+		state.failures = storeapi.DecodeFailures(state.lastError, string(v[8]))
 		copy(state.event[:], v[1])
 		copy(state.digest[:], v[7])
 		out.rows[storeapi.IntID(int8Value(v[0]))] = state

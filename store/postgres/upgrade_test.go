@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"fmt"
 	"io/fs"
 	"strings"
 	"testing"
@@ -20,6 +21,7 @@ func (s *setup) upgrade(t *testing.T) {
 	must(t, err)
 	up, _, _ := strings.Cut(string(text), "-- +goose Down")
 	s.pg.Exec(t, s.admin, up)
+	s.Exec(t, fmt.Sprint("UPDATE {{version}} SET version = ", outbox.SchemaVersion))
 }
 
 func TestUpgrade_ARelayHasFloorsWithoutNewGrants(t *testing.T) {

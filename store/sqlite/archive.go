@@ -12,8 +12,6 @@ import (
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
-var _ storeapi.Archiver = (*Store)(nil)
-
 // Archive implements [storeapi.Archiver].
 func (s *Store) Archive() storeapi.Archive {
 	return archive.Archive{

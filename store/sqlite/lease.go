@@ -7,8 +7,9 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/sourcereport"
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
 )
@@ -72,7 +73,7 @@ func (le *leaser) join(ctx context.Context, m driver.Member) (driver.Fence, erro
 func (le *leaser) insertLease(ctx context.Context, m driver.Member) (epoch int64, rivals []driver.Member, err error) {
 	err = le.db.write(ctx, true, func(tx transaction) error {
 		members, err := le.members(ctx, tx, m.Instance)
-		rivals = slices.DeleteFunc(members, func(other driver.Member) bool { return other.Instance == m.Instance || other.Claim == m.Claim })
+		rivals = slices.DeleteFunc(members, func(other driver.Member) bool { return !storeapi.AreRivals(m, other) })
 		if err != nil || len(rivals) > 0 {
 			return err
 		}
@@ -85,26 +86,25 @@ func (le *leaser) insertLease(ctx context.Context, m driver.Member) (epoch int64
 		if err := tx.QueryRowContext(ctx, le.db.sql(updateEpoch)).Scan(&epoch); err != nil {
 			return err
 		}
-		_, err = execute(ctx, tx, le.db.sql(insertRelay), m.Instance, epoch, m.Host, m.Version, m.Claim)
+		_, err = execute(ctx, tx, le.db.sql(insertRelay), m.Instance, epoch, m.Host, m.Version, m.Claim, m.Protocol)
 		return err
 	})
 	return epoch, rivals, err
 }
 
 // Renew implements [storeapi.Leaser].
-func (s *Store) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
-	unreachable = sourcereport.Attach(ctx, unreachable)
-	return s.leaser.renew(ctx, f, unreachable)
+func (s *Store) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
+	return s.leaser.renew(ctx, f, report)
 }
 
-func (le *leaser) renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
-	return le.attendance.Renew(f, func(attends int64) ([]driver.Member, error) { return le.heartbeat(ctx, f, unreachable, attends) })
+func (le *leaser) renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
+	return le.attendance.Renew(f, func(attends int64) ([]driver.Member, error) { return le.heartbeat(ctx, f, report, attends) })
 }
 
-func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, unreachable []string, attends int64) ([]driver.Member, error) {
+func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, report string, attends int64) ([]driver.Member, error) {
 	var members []driver.Member
 	err := le.db.write(ctx, false, func(tx transaction) error {
-		n, err := execute(ctx, tx, le.db.sql(updateBeat), f.Instance, f.Epoch, lease.EncodeLines(unreachable), attends)
+		n, err := execute(ctx, tx, le.db.sql(updateBeat), f.Instance, f.Epoch, report, attends)
 		if err != nil {
 			return err
 		}
@@ -222,7 +222,7 @@ func (le *leaser) members(ctx context.Context, tx transaction, first string) ([]
 	return collect(ctx, tx, le.db.sql(selectMembers), []any{first}, func(rows *sql.Rows) (m driver.Member, err error) {
 		var owner bool
 		var r lease.Row
-		err = rows.Scan(&r.Instance, &r.Epoch, &r.Beat, &r.Started, &r.Now, &r.Host, &r.Version, &r.Claim, &r.Lines, &owner)
+		err = rows.Scan(&r.Instance, &r.Epoch, &r.Beat, &r.Started, &r.Now, &r.Host, &r.Version, &r.Claim, &r.Protocol, &r.Report, &owner)
 		m = r.Member()
 		if owner {
 			m.Lanes = storeapi.AllLanes
@@ -299,4 +299,24 @@ func (le *leaser) attend(f driver.Fence, others []driver.Member) ([]string, erro
 		return err == nil, absent, err
 	})
 	return absent, le.db.explain("attend outbox", err)
+}
+
+// Convert implements [storeapi.Leaser].
+func (s *Store) Convert(ctx context.Context) error {
+	recorded := func() (number int, err error) {
+		err = s.db.read(ctx, func(tx transaction) error {
+			return tx.QueryRowContext(ctx, s.db.sql(schema.RecordedProtocol)).Scan(&number)
+		})
+		return number, err
+	}
+	return s.db.explain("convert outbox", schema.Convert(outbox.SQLite, recorded, func(texts []string) error {
+		return s.db.write(ctx, true, func(tx transaction) error {
+			for _, text := range texts {
+				if _, err := tx.ExecContext(ctx, s.db.sql(text)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}))
 }

@@ -39,12 +39,12 @@ func TestLease_OneOwnerAtATime(t *testing.T) {
 	if err := s.Release(t.Context(), a, half); err != nil || claim(b) != 0 {
 		t.Error("a part was given up", err)
 	}
-	members, err := s.Renew(t.Context(), b, nil)
+	members, err := s.Renew(t.Context(), b, "")
 	if err != nil || len(members) != 2 || members[0].Instance != "b" || members[0].Beat <= members[1].Beat || members[1].Lanes != storeapi.AllLanes {
 		t.Fatalf("%+v, %v", members, err)
 	}
 	seen := members[1]
-	renewed, err := s.Renew(t.Context(), a, nil)
+	renewed, err := s.Renew(t.Context(), a, "")
 	must(t, err)
 	if done, err := s.Evict(t.Context(), b, seen); done || err != nil {
 		t.Errorf("a relay that renewed was evicted: %v, %v", done, err)
@@ -54,7 +54,7 @@ func TestLease_OneOwnerAtATime(t *testing.T) {
 		t.Errorf("not evicted: %v, %v", done, err)
 	}
 	for name, call := range map[string]func() error{
-		"renew": func() error { _, err := s.Renew(t.Context(), a, nil); return err },
+		"renew": func() error { _, err := s.Renew(t.Context(), a, ""); return err },
 		"claim": func() error { _, err := s.Claim(t.Context(), a, storeapi.AllLanes); return err },
 		"evict": func() error { _, err := s.Evict(t.Context(), a, seen); return err },
 	} {
@@ -98,7 +98,7 @@ func TestLease_AnotherClaimModeStandsBy(t *testing.T) {
 		}
 		time.Sleep(5 * time.Millisecond) // the other's beat is what is waited for
 	}
-	if _, err := s.Renew(t.Context(), f, nil); !errors.Is(err, errclass.ErrLeaseLost) {
+	if _, err := s.Renew(t.Context(), f, ""); !errors.Is(err, errclass.ErrLeaseLost) {
 		t.Error(err)
 	}
 }

@@ -1,12 +1,6 @@
 package sqlite
 
-import (
-	"context"
-
-	"github.com/postrider/postrider/internal/storeapi"
-)
-
-var _ storeapi.Pinger = (*Store)(nil)
+import "context"
 
 // Ping implements storeapi.Pinger. A fetch uses no network.
 func (*Store) Ping(context.Context) (fetchTrips int, err error) { return 0, nil }

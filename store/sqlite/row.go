@@ -18,19 +18,20 @@ func scanRow(ctx context.Context, rows *sql.Rows, behind ...any) (storeapi.Row, 
 	var (
 		r                                   storeapi.Row
 		id                                  int64
-		event                               string
+		event, failures                     string
 		tombstone                           bool
 		headers                             sql.Null[[]byte]
 		created, queued, available, largest int64
 	)
 	err := rows.Scan(append([]any{
 		&id, &event, &r.Generation, &r.Topic, &r.Key.Key, &r.Type, &r.SchemaVersion, &r.SubjectVersion,
-		&tombstone, &r.Payload, &r.ContentType, &headers, &created, &queued, &available, &r.Attempts, &r.LastError, &largest,
+		&tombstone, &r.Payload, &r.ContentType, &headers, &created, &queued, &available, &r.Attempts, &r.LastError, &failures, &largest,
 	}, behind...)...)
 	if err != nil {
 		return storeapi.Row{}, err
 	}
 	r.ID, r.Digest = storeapi.IntID(id), branches.Digest(r.Topic)
+	r.Failures = storeapi.DecodeFailures(r.LastError, failures)
 	var isUUID bool
 	if r.EventID, isUUID = parseID(event); !isUUID {
 		r.Identity = event

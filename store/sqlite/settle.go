@@ -232,6 +232,9 @@ func (se *settler) mark(ctx context.Context, tx transaction, marks []storeapi.Ma
 		default:
 			err = run(updateMark, id, held, after, m.Attempts, nullable(errclass.CleanText(m.Error, maxError)))
 		}
+		if err == nil && !m.Keep {
+			err = run(replaceFailures, id, m.Failures.Encode())
+		}
 		if err != nil {
 			return 0, err
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/store/internal/branches"
 )
 
@@ -18,10 +19,10 @@ func TestSplit_RefusesARowWhoseCopyATriggerSkips(t *testing.T) {
 	for _, r := range fetch(t, s, storeapi.FetchQuery{}).Rows {
 		split.Rows = append(split.Rows, storeapi.SplitRow{Ref: r.Ref, Key: r.Key.Key, Branches: split.Branches})
 	}
-	if _, err := s.SetBranches(t.Context(), "t", split.Branches); err != nil {
+	if _, err := onetopic.SetBranches(t.Context(), s, "t", split.Branches); err != nil {
 		t.Fatal(err)
 	}
-	if refused, err := s.Split(t.Context(), split); err != nil || len(refused) != 2 || !errors.Is(refused[0], branches.ErrSuppressed) || refused[1] != nil {
+	if refused, err := onetopic.Split(t.Context(), s, split); err != nil || len(refused) != 2 || !errors.Is(refused[0], branches.ErrSuppressed) || refused[1] != nil {
 		t.Errorf("refused %v, %v", refused, err)
 	}
 	f := fetch(t, s, storeapi.FetchQuery{})

@@ -51,7 +51,6 @@ func harness(t testing.TB, pragmas ...string) storetest.Harness {
 		Connect: open(), Begin: tables.Begin, Look: tables.Look, Pause: tables.Pause,
 		Caps: storetest.Caps{
 			AnyKey: true, WithoutKeys: true, Probes: true, TellsCopies: true, RefuseCopies: tables.RefuseCopies,
-			Fenced: tables.Fenced, RemoveFence: tables.RemoveFence,
 			Resolve:        `SELECT id, payload FROM outbox WHERE id IN (SELECT value FROM json_each(?))`,
 			ShortRetention: open(func(c *Config) { c.Retention, c.DeadRetention = time.Second, time.Second }),
 			ShortClaim:     open(func(c *Config) { c.PublishTimeout = time.Second }),

@@ -32,8 +32,7 @@ import (
 //	inbox_dead      {_id: {consumer, event}, topic, key, type, content_type, headers, payload,
 //	                attempts, class, cause, died_at}; package inboxdocs splits a large one
 
-// FormatVersion is the version of the collections that this release writes. It also runs on the
-// next one.
+// FormatVersion is the version of the collections that this release writes and runs on.
 const FormatVersion = 1
 
 // MaxContent is how many bytes an event's payload, headers, type and content type may have
@@ -212,6 +211,7 @@ func eventValidator() bson.M {
 		"generation": whole(math.MaxInt32), "attempts": whole(math.MaxInt32),
 		"held": bson.M{"enum": bson.A{"retry", "blocked", "behind"}}, "retry_at": of("date"),
 		"last_error": bson.M{"bsonType": "string", "maxLength": MaxCause},
+		"failures":   bson.M{"bsonType": "string", "maxLength": MaxCause},
 		"queued_at":  of("date"), "scheduled": bson.M{"enum": bson.A{true}},
 	})
 	size := func(field string) bson.M { return bson.M{"$binarySize": bson.M{"$ifNull": bson.A{"$" + field, ""}}} }

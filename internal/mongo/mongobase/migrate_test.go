@@ -12,7 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/stored/release"
+	"github.com/postrider/postrider/internal/stored/protocol"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -142,7 +142,7 @@ func TestCheck_RefusesAnOutboxThatNeedsALaterRelease(t *testing.T) {
 	db := fresh(t)
 	up(t, db)
 	for _, ahead := range []int{0, 1} {
-		_, err := db.Version.UpdateByID(t.Context(), formatID, bson.M{"$set": bson.M{"lowest_release": release.Number + ahead}})
+		_, err := db.Version.UpdateByID(t.Context(), formatID, bson.M{"$set": bson.M{"lowest_release": protocol.Number + ahead}})
 		must(t, err)
 		if _, _, err := db.Check(t.Context()); errclass.IsMisconfigured(err) != (ahead == 1) {
 			t.Errorf("%d ahead: %v", ahead, err)

@@ -29,7 +29,7 @@ import (
 
 // indexUnsharded makes the server refuse to shard the outbox. A shard key must be a prefix of each
 // unique index, and this one has no field in common with [IndexSeq]. No event has an entry in it.
-// Only clusters get it, because earlier releases, which refuse clusters, would report it as harmful.
+// Only clusters get it.
 const indexUnsharded = "unsharded"
 
 // RouterMessage is the field msg in a router's reply to hello.

@@ -63,7 +63,7 @@ func (h home) read(ctx context.Context, now time.Time, whole bool, stages ...bso
 	stages = append(stages, bson.M{"$set": bson.M{payloadBytes: bson.M{"$cond": bson.A{measurable, bson.M{"$binarySize": "$payload"}, 0}}}})
 	if !whole {
 		fields := bounded("seq", "event_id", "generation", "topic", "key", "type", "created_at", "queued_at", "available_at", "scheduled",
-			"held", "retry_at", "attempts", "last_error", "delivered_at", "died_at", "cause_class", "cause", "schema_version", payloadBytes)
+			"held", "retry_at", "attempts", "last_error", "failures", "delivered_at", "died_at", "cause_class", "cause", "schema_version", payloadBytes)
 		fields["headers"] = bson.M{"$cond": bson.A{bson.M{"$eq": bson.A{"$headers", mongobase.OmittedHeaders}}, "$headers", "$$REMOVE"}}
 		if h.headers {
 			fields["headers"] = "$headers"
@@ -103,7 +103,7 @@ func (h home) describe(doc bson.Raw, now time.Time) stored {
 	d := mongobase.Decode(doc)
 	e := operate.Event{
 		Row: strconv.FormatInt(d.ID.Int(), 10), Identity: d.EventID.String(), Generation: d.Generation, Topic: d.Topic, Key: d.Key.Key, Type: d.Type,
-		State: h.state, At: d.Ended, Created: operate.Expressible(d.Created), Attempts: d.Attempts, Cause: d.LastError, Omitted: d.Omitted, Place: d.ID.Int(),
+		State: h.state, At: d.Ended, Created: operate.Expressible(d.Created), Attempts: d.Attempts, Cause: d.LastError, Failures: d.Failures, Omitted: d.Omitted, Place: d.ID.Int(),
 		SchemaVersion: d.SchemaVersion,
 	}
 	e.Bytes, _ = doc.Lookup(payloadBytes).AsInt64OK()

@@ -136,9 +136,7 @@ func Examine(ctx context.Context, d Database) Checkup {
 	if !d.InUse { // otherwise its relay has logged the findings
 		checks = append(checks, Check{Name: "setup", Run: e.setup})
 	}
-	if _, reports := d.Store.(storeapi.Reporter); reports {
-		checks = append(checks, Check{Name: "backlog", Run: e.backlog, OfTables: true})
-	}
+	checks = append(checks, Check{Name: "backlog", Run: e.backlog, OfTables: true})
 	if _, measures := d.Store.(storeapi.Sizer); measures && d.DiskBudget > 0 {
 		checks = append(checks, Check{Name: "disk", Run: e.disk, OfTables: true})
 	}
@@ -225,7 +223,7 @@ func unusable(err error) (found Findings) {
 }
 
 func (e *exam) backlog(ctx context.Context) (found Findings, _ error) {
-	r, err := e.Store.(storeapi.Reporter).Report(ctx)
+	r, err := e.Store.Report(ctx)
 	if err != nil {
 		return unusable(err), nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/stored/sourcereport"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/spec"
 )
@@ -18,7 +19,7 @@ func branchedStatus(recorded string, r Relay, topics ...driver.TopicReport) *Sta
 	r.Instance, r.Host, r.Lanes = "one", "h", 256
 	s := &Status{Name: "shop", Relays: []Relay{r}, RelaysRead: true, Report: driver.Report{Topics: topics}}
 	if recorded != "" {
-		s.Branches = operate.BranchesOf([]storeapi.Control{storeapi.BranchRecord("orders", strings.Fields(recorded))})
+		s.Branches = operate.BranchesOf([]storeapi.Control{onetopic.Record("orders", strings.Fields(recorded))})
 	}
 	for _, t := range topics {
 		s.PendingEvents += t.PendingEvents
@@ -141,8 +142,9 @@ func TestVerdict_NamesTheHandlerThatStopsAConsumersReading(t *testing.T) {
 		{branch: "billing", age: 60},
 	} {
 		ctx := sourcereport.With(t.Context(), func() sourcereport.State { return sourcereport.State{Full: c.full} })
-		_, encoded := selfreport.Detach(sourcereport.Attach(ctx, nil))
-		s := branchedStatus("billing mail", current(selfreport.Decode(encoded)),
+		var report selfreport.Report
+		sourcereport.AddTo(ctx, &report)
+		s := branchedStatus("billing mail", current(report),
 			driver.TopicReport{Topic: "orders", Branch: "mail", PendingEvents: 1, OldestPendingSeconds: 2},
 			driver.TopicReport{Topic: "orders", Branch: c.branch, PendingEvents: 99, OldestPendingSeconds: c.age})
 		s.Narrow("mail") // the handler that suffers from it

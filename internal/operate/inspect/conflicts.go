@@ -100,7 +100,7 @@ func (s *Status) unready() (all []Concern) {
 }
 
 // yields reports whether the relay leaves all events to another.
-func (r Relay) yields() bool { return slices.Contains(r.unreachable, selfreport.Yields) }
+func (r Relay) yields() bool { return slices.Contains(r.report.Unreachable, selfreport.Yields) }
 
 // describe names the instance too, because an application and a separate relay often share a host.
 func (r Relay) describe() string {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/stored/protocol"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"
@@ -39,15 +40,15 @@ func TestStatus_ShowsRelaysThatSendATopicToDifferentPlaces(t *testing.T) {
 		stop()
 		want("")
 
-		fence, err := db.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "older"}, Claim: spec.ClaimLanes, Host: "old"})
+		fence, err := db.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "damaged"}, Claim: spec.ClaimLanes, Host: "damaged", Protocol: protocol.Number})
 		testutil.Must(t, err)
 		want("")
-		_, err = db.Renew(t.Context(), fence, nil)
+		_, err = db.Renew(t.Context(), fence, "")
 		testutil.Must(t, err)
 		time.Sleep(3 * time.Second)
 		_, err = db.Claim(t.Context(), fence, storeapi.AllLanes)
 		testutil.Must(t, err)
-		want("note: The relay on web-1 stands by\nnote: The relay on web-2 stands by")
+		want("unknown: The state of the relay on damaged is unknown\nnote: The relay on web-1 stands by\nnote: The relay on web-2 stands by")
 	})
 }
 

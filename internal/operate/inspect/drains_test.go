@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
@@ -34,7 +35,7 @@ func TestStatusAndWhy_ShowATopicThatWaitsForAFormerBranch(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				db, broker := memory.New(memory.Config{}), memory.NewBroker(memory.ServerConfig{})
 				copies, id := naming.CopyTopic("orders", "old"), outbox.NewID()
-				_, err := db.SetBranches(t.Context(), "orders", []string{"old"})
+				_, err := onetopic.SetBranches(t.Context(), db, "orders", []string{"old"})
 				testutil.Must(t, err)
 				for range 80 {
 					db.Insert(storeapi.Row{Key: storeapi.Key{Topic: copies, Key: "k"}})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/stored/protocol"
 	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -67,7 +68,7 @@ func runWith(t *testing.T, cfg spec.Config) (stop func()) {
 func TestStatus_ShowsLanesThatStayWithoutAnOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := memory.New(memory.Config{})
-		fence, err := db.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "older"}, Claim: spec.ClaimLanes})
+		fence, err := db.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "older"}, Claim: spec.ClaimLanes, Protocol: protocol.Number})
 		testutil.Must(t, err)
 		_, err = db.Claim(t.Context(), fence, driver.Lanes{^uint64(0), ^uint64(0)})
 		testutil.Must(t, err)
@@ -84,11 +85,11 @@ func TestStatus_ShowsLanesThatStayWithoutAnOwner(t *testing.T) {
 func TestStatus_GoesByARelaysOwnLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := memory.New(memory.Config{})
-		fence, err := db.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "patient"}, Claim: spec.ClaimLanes, Host: "h"})
+		fence, err := db.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "patient"}, Claim: spec.ClaimLanes, Protocol: protocol.Number, Host: "h"})
 		testutil.Must(t, err)
 		_, err = db.Claim(t.Context(), fence, storeapi.AllLanes)
 		testutil.Must(t, err)
-		_, err = db.Renew(t.Context(), fence, selfreport.Report{Fleet: &selfreport.Announcement{LeaseMillis: 60000}}.Attach(nil))
+		_, err = db.Renew(t.Context(), fence, selfreport.Report{Fleet: &selfreport.Announcement{LeaseMillis: 60000}}.Encode())
 		testutil.Must(t, err)
 		for _, want := range []string{"", "down: The relay on h has been silent for 1m20s"} {
 			time.Sleep(40 * time.Second)

@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -10,7 +9,7 @@ import (
 )
 
 func TestStance_GoesByTheRouteAndByTheListOfLacks(t *testing.T) {
-	fleet := &selfreport.Announcement{Seals: true, Lacks: []string{naming.CopyTopic("listed", "a")}, Names: []selfreport.RouteNames{
+	fleet := &selfreport.Announcement{Lacks: []string{naming.CopyTopic("listed", "a")}, Names: []selfreport.RouteNames{
 		{Topic: "bills", Exits: []selfreport.Exit{{}}},
 		{Topic: "orders", Schema: "eu_*", Exits: []selfreport.Exit{{Name: "c"}}},
 		{Topic: "ord*", Exits: []selfreport.Exit{{Name: "a", Formerly: []string{"old"}}, {Name: "b", Retired: true}}},
@@ -39,17 +38,11 @@ func TestStance_GoesByTheRouteAndByTheListOfLacks(t *testing.T) {
 }
 
 func TestStatus_FailsForSkippedBranchesThatAreNotListed(t *testing.T) {
-	released := []selfreport.Remark{{Problem: `an operator has retired the branch "a" of topic "orders", so it takes no new events`, Hint: "one of two"}}
-	for _, test := range []struct {
-		remarks []selfreport.Remark
-		skips   int // in other schemas
-		fails   bool
-	}{{released, 0, true}, {nil, selfreport.ListedLacks, true}, {nil, 1, false}} {
-		r := Relay{report: selfreport.Report{Fleet: &selfreport.Announcement{}, Remarks: test.remarks}}
-		r.noteCutLists(&selfreport.Announcement{Skips: make([]string, test.skips)})
-		s := branchedStatus("a b", r)
-		if (len(s.Unassigned()) > 0) != test.fails || strings.Contains(fmt.Sprint(remarks(s.Relays)), "ne of two") {
-			t.Errorf("%+v: %s", test, concernsOf(s))
+	for inOtherSchemas, fails := range map[int]bool{selfreport.ListedLacks: true, 1: false} {
+		r := Relay{report: selfreport.Report{Fleet: &selfreport.Announcement{}}}
+		r.noteCutLists(&selfreport.Announcement{Skips: make([]string, inOtherSchemas)})
+		if s := branchedStatus("a b", r); (len(s.Unassigned()) > 0) != fails {
+			t.Errorf("with %d skipped branches: %s", inOtherSchemas, concernsOf(s))
 		}
 	}
 }

@@ -87,14 +87,14 @@ func (a *Assessment) AddStatus(s *Status) {
 		s.drains(a.LateAfter), s.waiting(a.LateAfter), s.pauses(), s.fullIntake(a.LateAfter), s.atSource(), s.rewinds(), remarks(s.Relays))...)
 	a.AddReport(s.Name, selfreport.Report{NoRoute: s.unrouted()})
 	for _, r := range s.Relays {
-		if r.source != "" && !r.expired {
+		if r.report.SourceError != "" && !r.expired {
 			a.Add(s.Name, Concern{
-				Kind: "down", Text: "The consumer on " + r.Host + " takes no messages from its source", Cause: r.source,
+				Kind: "down", Text: "The consumer on " + r.Host + " takes no messages from its source", Cause: r.report.SourceError,
 				Hint: "They wait in the broker. Check --from and the consumer's log.",
 			})
 		}
 		report := s.current(r.report)
-		if !r.expired && len(report.Outages) == 0 && slices.ContainsFunc(r.unreachable, selfreport.IsBroker) {
+		if !r.expired && len(report.Outages) == 0 && slices.ContainsFunc(r.report.Unreachable, selfreport.IsBroker) {
 			a.Add(s.Name, Concern{
 				Kind: "note", Text: "The relay on " + r.Host + " cannot reach a broker",
 				Hint: "It could not send an event there. Its log has the cause.",

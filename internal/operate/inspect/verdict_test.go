@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -14,7 +15,7 @@ import (
 )
 
 func reporting(o Outbox, outages ...selfreport.Outage) Relay {
-	_, report := o.readRenewal(selfreport.Report{Outages: outages}.Attach(nil))
+	report := o.ownPart(selfreport.Report{Outages: outages})
 	return Relay{Instance: "one", Host: "h", Lanes: 1, report: report}
 }
 
@@ -24,13 +25,13 @@ func downFor(topic string) selfreport.Outage {
 
 func TestVerdict_WeighsTheReportsOfRelays(t *testing.T) {
 	a, b := reporting(Outbox{}, downFor("a")), reporting(Outbox{}, downFor("b"))
-	standby, dead, older := a, a, a
+	standby, dead, unreadable := a, a, a
 	standby.Lanes, dead.expired, dead.SilentSeconds = 0, true, 60
-	_, older.report = Outbox{}.readRenewal([]string{naming.HashKey("bus")})
+	unreadable.report, unreadable.unreadable = selfreport.Report{}, errors.New("its report is damaged")
 	for want, relays := range map[string][]Relay{
-		`down: Destination "a" of broker "bus" has been down for 1m30s`:       {a, a, older},
+		`down: Destination "a" of broker "bus" has been down for 1m30s`:       {a, a},
 		`down: 2 destinations of broker "bus" have been down for up to 1m30s`: {a, b},
-		"down: A destination is down":                                         {older},
+		"unknown: The state of the relay on h is unknown":                     {unreadable},
 		"down: The relay on h has been silent for 1m":                         {dead},
 		"note: The standby relay on h cannot reach a destination":             {standby, {Lanes: 1}},
 		"": {reporting(Outbox{}, downFor("emptied"))},

@@ -11,7 +11,6 @@ import (
 	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/duration"
 	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/spec"
 )
@@ -132,14 +131,14 @@ func headReasons(e, head Event) []Reason {
 			Hint: advice.RetryOrSkip(advised(head)),
 		}}
 	case storeapi.HeldRetry:
-		if waitnote.Runs(head.Cause) && head.DueInSeconds > 0 {
+		if head.Failures.Running && head.DueInSeconds > 0 {
 			return []Reason{{Code: code + "_retry", Text: subject + " is held: " + head.Cause, Hint: "wait for that call to end"}}
 		}
-		if note, cause, ok := waitnote.Cut(head.Cause); ok && note.Until.After(note.Due()) {
+		if wait := head.Failures.Wait; wait.Until.After(wait.Due()) {
 			return []Reason{{
 				Code: code + "_retry",
 				Text: fmt.Sprintf("%s is held, next try in %s, as its destination asked (Retry-After): %s",
-					subject, duration.Text(head.DueInSeconds+note.Until.Sub(note.Due()).Seconds()), cause),
+					subject, duration.Text(head.DueInSeconds+wait.Until.Sub(wait.Due()).Seconds()), head.Cause),
 				Hint: fmt.Sprintf(`to try it sooner, "postrider retry --id %s"`, selector(head)),
 			}}
 		}

@@ -5,11 +5,10 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/waitnote"
 )
 
 func TestWhy_AdvisesNoRetryOfACallThatStillRuns(t *testing.T) {
-	e := Event{Held: string(storeapi.HeldRetry), Cause: waitnote.StillRunning, DueInSeconds: 15}
+	e := Event{Held: string(storeapi.HeldRetry), Failures: storeapi.Failures{Running: true}, DueInSeconds: 15}
 	if got := headReasons(e, e); len(got) != 1 || strings.Contains(got[0].Hint, "postrider") {
 		t.Errorf("%+v", got)
 	}

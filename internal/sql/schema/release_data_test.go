@@ -71,36 +71,34 @@ func TestReleases_DatabasesOpenWhole(t *testing.T) {
 // opensWhole checks that every pending, scheduled, held, dead and delivered event in a release's
 // databases is published exactly as that release publishes it.
 func opensWhole(t *testing.T, program string, r release) {
-	recorded := r.recorded()
-	for name, upgrade := range map[string]bool{"as recorded": false, "after migrate up": true} {
-		t.Run(name, func(t *testing.T) {
-			if r.hasMongoDB() {
-				t.Run("mongodb", func(t *testing.T) {
-					t.Parallel()
-					opensWholeOnMongoDB(t, program, r, upgrade)
-				})
-			}
-			each(t, func(t *testing.T, open func() database) {
-				d := open()
-				d.restore(t, recorded)
-				if upgrade {
-					d.keeps(t, []string{
-						"outbox", "outbox_delivered", "outbox_dead", "outbox_control", "outbox_audit", "outbox_lane", "inbox",
-					}, program, "migrate", "up", "--database", d.url)
-					fresh := open()
-					testutil.Must(t, fresh.migrate(t, outbox.Names{}))
-					if got, want := d.describe(t), fresh.describe(t); got != want {
-						t.Errorf("upgraded tables:\n%s\nnew tables:\n%s", got, want)
-					}
-					if r.hasBranches() {
-						d.showsRecordedBranches(t)
-					}
-				}
-				d.recognizesDuplicates(t)
-				d.publishesAsRecorded(t, program, recorded)
-			})
+	if r.hasMongoDB() {
+		t.Run("mongodb", func(t *testing.T) {
+			t.Parallel()
+			opensWholeOnMongoDB(t, program, r)
 		})
 	}
+	each(t, func(t *testing.T, open func() database) {
+		d := open()
+		d.restore(t, r.recorded())
+		store, err := d.store(outbox.Names{})
+		testutil.Must(t, err)
+		defer store.Close()
+		asksForMigration(t, store)
+		d.keeps(t, []string{
+			"outbox", "outbox_delivered", "outbox_dead", "outbox_control", "outbox_audit", "outbox_lane", "inbox",
+		}, program, "migrate", "up", "--database", d.url)
+		fresh := open()
+		testutil.Must(t, fresh.migrate(t, outbox.Names{}))
+		if got, want := d.describe(t), fresh.describe(t); got != want {
+			t.Errorf("upgraded tables:\n%s\nnew tables:\n%s", got, want)
+		}
+		if r.hasBranches() {
+			d.showsRecordedBranches(t)
+		}
+		d.convertsWhole(t, store, r)
+		d.recognizesDuplicates(t)
+		d.publishesAsRecorded(t, program, r.recorded())
+	})
 }
 
 func (d database) publishesAsRecorded(t *testing.T, program, recorded string) {
@@ -174,7 +172,11 @@ func (d database) content(t *testing.T, table string) (all []string) {
 	}
 	for rows.Next() {
 		testutil.Must(t, rows.Scan(targets...))
-		all = append(all, fmt.Sprint(values))
+		row := values
+		if last := len(values) - 1; columns[last] == "failures" && !values[last].Valid { // a migration adds it
+			row = values[:last]
+		}
+		all = append(all, fmt.Sprint(row))
 	}
 	testutil.Must(t, rows.Err())
 	slices.Sort(all)

@@ -14,29 +14,33 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/mongotest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/mongoinbox"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
+	"github.com/postrider/postrider/store/mongodb"
 )
 
 func (r release) hasMongoDB() bool { return r.schema >= 4 }
 
-// opensWholeOnMongoDB restores the recorded collections, migrates them with the current command if
-// upgrade is set, and checks that the program publishes what the release did.
-func opensWholeOnMongoDB(t *testing.T, program string, r release, upgrade bool) {
+// opensWholeOnMongoDB restores the recorded collections, migrates them, and checks that the program
+// publishes what the release did.
+func opensWholeOnMongoDB(t *testing.T, program string, r release) {
 	recorded := r.recorded()
 	url := testenv.MongoDB(t).Database(t)
 	db := mongotest.Open(t, url)
 	restoreCollections(t, db, recorded+"mongodb.json.gz")
-	if upgrade {
-		keepsDocuments(t, db, map[string]bson.M{
-			"outbox": {}, "outbox_delivered": {}, "outbox_dead": {}, "outbox_control": {}, "outbox_audit": {}, "inbox": {},
-		}, testenv.Command(t), "migrate", "up", "--database", url)
-	}
-	if upgrade && r.hasBranches() {
+	store, err := mongodb.New(mongodb.Config{URL: url})
+	testutil.Must(t, err)
+	defer store.Close()
+	asksForMigration(t, store)
+	keepsDocuments(t, db, map[string]bson.M{
+		"outbox": {}, "outbox_delivered": {}, "outbox_dead": {}, "outbox_control": {}, "outbox_audit": {}, "inbox": {},
+	}, testenv.Command(t), "migrate", "up", "--database", url)
+	if r.hasBranches() {
 		var got [][]any
 		for _, doc := range mongotest.Documents(t, db, "outbox_health", "branch") {
 			if doc.Lookup("topic").StringValue() == "branched" {
@@ -48,6 +52,18 @@ func opensWholeOnMongoDB(t *testing.T, program string, r release, upgrade bool) 
 			t.Errorf("the health view has %v, want %s", got, recordedBranches)
 		}
 	}
+	held := func() (all []string) {
+		for _, doc := range mongotest.Documents(t, db, "outbox", "seq") {
+			all = append(all, fmt.Sprint(doc.Lookup("event_id"), doc.Lookup("attempts"), doc.Lookup("retry_at"), doc.Lookup("last_error")))
+		}
+		for _, doc := range mongotest.Documents(t, db, "outbox_control", "_id") {
+			if doc.Lookup("_id", "kind").StringValue() == storeapi.ControlBranches {
+				all = append(all, fmt.Sprint(doc.Lookup("_id"), doc.Lookup("reason")))
+			}
+		}
+		return all
+	}
+	converts(t, store, r, held)
 
 	in, err := mongoinbox.New(db, inbox.Config{})
 	testutil.Must(t, err)

@@ -40,7 +40,7 @@ func TestResolve_SeesTheWrittenTopicOfACopy(t *testing.T) {
 // resolvesCopies requires that each query returns "größe" for an event of that topic and for its copy.
 // function is the format of one that compares a column of the outbox and returns NULL.
 func (d database) resolvesCopies(t *testing.T, home, asked, function string, queries ...string) {
-	d.atVersion5(t) // A relay needs no migration for this.
+	testutil.Must(t, d.migrate(t, outbox.Names{}))
 	d.exec(t, "ALTER TABLE outbox ADD COLUMN added integer",
 		"INSERT INTO outbox (topic, type) VALUES ('größe', 'größe'), ('"+naming.CopyTopic("größe", "a")+"', 'größe')",
 		"CREATE TABLE kinds AS SELECT topic, type AS kind FROM outbox WHERE id = 1",
@@ -48,7 +48,8 @@ func (d database) resolvesCopies(t *testing.T, home, asked, function string, que
 	store, err := d.store(outbox.Names{})
 	testutil.Must(t, err)
 	defer store.Close()
-	opensChecked(t, store, true)
+	_, err = store.Open(t.Context())
+	testutil.Must(t, err)
 	resolve := func(query string, id int64) (got string, err error) {
 		query = strings.NewReplacer("HOME", home, "ASKED", asked).Replace(query)
 		_, err = store.(storeapi.Resolver).Resolve(t.Context(), query, []storeapi.RowID{storeapi.IntID(id)}, func(_ storeapi.RowID, payload []byte) error {

@@ -4,6 +4,7 @@ package schema_test
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,8 +15,6 @@ import (
 	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/internal/sql/sqlops"
-	"github.com/postrider/postrider/internal/storeapi"
-	current "github.com/postrider/postrider/internal/stored/release"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -69,7 +68,6 @@ func TestVersion6_PrintedMigrationsKeepALoneFenceAndTheReport(t *testing.T) {
 				t.Errorf("the report has %q, want %q; %v", got, topics, err)
 			}
 		}
-		reportsTopics()
 		earlier, later := d.printed(t, outbox.FormatSQL)
 		for _, script := range []string{upgrade, "DELETE FROM outbox_version WHERE version < 1000;\n" + later, earlier + "\n" + later} {
 			d.exec(t, script)
@@ -85,43 +83,14 @@ func TestVersion6_PrintedMigrationsKeepALoneFenceAndTheReport(t *testing.T) {
 	eachMySQL(t, test)
 }
 
+// ofVersion5 returns the grants for the tables of that version.
+func ofVersion5(grants []string) []string {
+	return slices.DeleteFunc(slices.Clone(grants), regexp.MustCompile(`outbox_(release|history_gap|condition)`).MatchString)
+}
+
 func closing(t *testing.T, d database) database {
 	t.Cleanup(func() { d.Close() })
 	return d
-}
-
-func TestRelease_TheNumberFollowsTheList(t *testing.T) {
-	if want := len(releases(t)) + 1; current.Number != want {
-		t.Errorf("release.Number is %d, want %d", current.Number, want)
-	}
-}
-
-func TestRelease_AStoreRefusesAnOutboxThatNeedsALaterOne(t *testing.T) {
-	t.Parallel()
-	each(t, func(t *testing.T, open func() database) {
-		d := open()
-		testutil.Must(t, d.migrate(t, outbox.Names{}))
-		store, err := d.store(outbox.Names{})
-		testutil.Must(t, err)
-		defer store.Close()
-		d.exec(t, fmt.Sprintf("INSERT INTO outbox_release VALUES ('known', %d)", current.Number))
-		opensChecked(t, store, true)
-		d.exec(t, fmt.Sprintf("INSERT INTO outbox_release VALUES ('later', %d)", current.Number+1))
-		if _, err := store.Open(t.Context()); !errclass.IsMisconfigured(err) || !strings.Contains(errclass.HintOf(err), "newer release") {
-			t.Errorf("got %v, want a refusal", err)
-		}
-		d.exec(t, "DROP TABLE outbox_release")
-		opensChecked(t, store, false)
-	})
-}
-
-// opensChecked requires that a store opens, and that it warns unless it has checked the release.
-func opensChecked(t *testing.T, store storeapi.Store, checked bool) {
-	t.Helper()
-	server, err := store.Open(t.Context())
-	if err != nil || strings.Contains(fmt.Sprint(server.Findings), "outbox_release") == checked {
-		t.Fatalf("findings %v, error %v", server.Findings, err)
-	}
 }
 
 func TestVersion6_PostgresKeepsGrantsAndOutlastsItsLogin(t *testing.T) {
@@ -132,14 +101,16 @@ func TestVersion6_PostgresKeepsGrantsAndOutlastsItsLogin(t *testing.T) {
 	d.SetMaxOpenConns(1)
 	d.exec(t, "GRANT ALL ON SCHEMA public TO "+owner, "GRANT "+owner+" TO "+login, "SET ROLE "+owner)
 	upgrade := d.atVersion5(t)
-	d.exec(t, postgres.Grants(outbox.Names{}, postgres.Roles{Relay: courier, Monitor: monitor})...)
+	d.exec(t, ofVersion5(postgres.Grants(outbox.Names{}, postgres.Roles{Relay: courier, Monitor: monitor}))...)
 	d.exec(t, "ALTER VIEW outbox_health SET (security_barrier)", "CREATE VIEW theirs AS SELECT * FROM outbox_health")
 	d.exec(t, "SET ROLE "+login, upgrade, "RESET ROLE", "REVOKE "+owner+" FROM "+login, "DROP OWNED BY "+login)
 
 	store, err := postgres.New(postgres.Config{URL: testenv.As(t, d.url, courier)})
 	testutil.Must(t, err)
 	defer store.Close()
-	opensChecked(t, store, true)
+	_, err = store.Open(t.Context())
+	testutil.Must(t, err)
+	testutil.Must(t, store.Convert(t.Context()))
 	record := outbox.Names{}.Expand(outbox.Postgres, schema.RecordGap(sqldialect.Postgres, time.Hour))
 	const sizes = "SELECT pg_total_relation_size('outbox_history_gap')"
 	before := d.rows(t, sizes)
@@ -154,13 +125,13 @@ func TestVersion6_PostgresKeepsGrantsAndOutlastsItsLogin(t *testing.T) {
 	}
 }
 
-func TestVersion6_MySQLNeedsNoNewGrants(t *testing.T) {
+func TestVersion6_MySQLKeepsTheMonitorsGrantsAndAsksForTheRelays(t *testing.T) {
 	t.Parallel()
 	eachMySQL(t, func(t *testing.T, d database) {
 		upgrade := d.atVersion5(t)
 		courier, monitor := d.server.User(t), d.server.User(t)
 		grants := mysql.Grants(outbox.Names{}, mysql.Roles{Relay: courier, Monitor: monitor})
-		d.exec(t, grants[:len(grants)-3]...)
+		d.exec(t, ofVersion5(grants)...)
 		d.exec(t, upgrade, "INSERT INTO outbox (topic) VALUES ('t')")
 		if got := closing(t, connectMySQL(t, testenv.As(t, d.url, monitor))).rows(t, "SELECT topic, branch FROM outbox_health"); got != "[[t ]]" {
 			t.Errorf("the monitor reads %s", got)
@@ -168,9 +139,13 @@ func TestVersion6_MySQLNeedsNoNewGrants(t *testing.T) {
 		store, err := mysql.New(mysql.Config{URL: testenv.As(t, d.url, courier)})
 		testutil.Must(t, err)
 		defer store.Close()
-		opensChecked(t, store, false)
+		if _, err := store.Open(t.Context()); !errclass.IsMisconfigured(err) || !strings.Contains(errclass.HintOf(err), "grants") {
+			t.Errorf("without the new grants: %v, with the hint %q", err, errclass.HintOf(err))
+		}
 		d.exec(t, grants...)
-		opensChecked(t, store, true)
+		_, err = store.Open(t.Context())
+		testutil.Must(t, err)
+		testutil.Must(t, store.Convert(t.Context()))
 	})
 }
 
@@ -181,12 +156,13 @@ func TestVersion6_PostgresCompressesWithLZ4WhereItMay(t *testing.T) {
 	upgrade := d.atVersion5(t)
 	// The payload has 16 kB, and about 4 kB when it is compressed.
 	const insert = `INSERT INTO outbox (topic, payload) SELECT 't', string_agg(repeat(md5(n::text), 5), '')::bytea FROM generate_series(1, 100) n`
+	columns := strings.Trim(d.rows(t, "SELECT string_agg(attname, ', ') FROM pg_attribute WHERE attrelid = 'outbox'::regclass AND attnum > 0"), "[]")
 	for _, c := range []struct{ name, before, want string }{
 		{"a server that lists no lz4", "CREATE TEMP VIEW pg_settings AS SELECT name, array_remove(enumvals, 'lz4') AS enumvals FROM pg_settings", "pglz"},
 		{"the owner's choice", "DROP VIEW pg_temp.pg_settings; ALTER TABLE outbox ALTER payload SET COMPRESSION pglz", "pglz"},
 		{"the default", "ALTER TABLE outbox ALTER payload SET COMPRESSION DEFAULT", "lz4"},
 	} {
-		d.exec(t, c.before, upgrade, "DELETE FROM outbox", insert, "INSERT INTO outbox_delivered SELECT 0, now(), * FROM outbox")
+		d.exec(t, c.before, upgrade, "DELETE FROM outbox", insert, "INSERT INTO outbox_delivered (slot, delivered_at, "+columns+") SELECT 0, now(), "+columns+" FROM outbox")
 		got := d.rows(t, "SELECT pg_column_compression(payload), pg_relation_size(reltoastrelid) FROM outbox, pg_class WHERE relname = 'outbox_delivered_0'")
 		if got != "[["+c.want+" 0]]" {
 			t.Errorf("%s: the method and the size of the history's TOAST table are %s, want %s and 0", c.name, got, c.want)

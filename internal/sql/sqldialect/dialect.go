@@ -80,6 +80,8 @@ type Dialect struct {
 	Header Template
 	// HeadersOmitted is the condition that the column headers holds the marker of an erased payload.
 	HeadersOmitted string
+	// Failures is the storeapi.Failures of a row of {{outbox}}, as stored, or NULL.
+	Failures string
 	// InQuery follows a column, and looks up in its index the values that a query returns. Only
 	// dialects with HeldTopics need it.
 	InQuery Template

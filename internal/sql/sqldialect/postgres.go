@@ -32,6 +32,7 @@ var Postgres = &Dialect{
 	JSONText:       "{}::text",
 	Header:         "coalesce(headers ->> '{}', '')",
 	HeadersOmitted: "jsonb_typeof(headers) = 'string'",
+	Failures:       "failures",
 	InQuery:        " = ANY (ARRAY({}))",
 	FromListed:     "{{outbox}} WHERE id = ANY (ARRAY({})) AND ",
 	States:         partialIndexes,

@@ -30,6 +30,7 @@ var SQLite = &Dialect{
 	JSONText:       "{}",
 	Header:         "coalesce(headers ->> '{}', '')",
 	HeadersOmitted: `headers = '"omitted"'`,
+	Failures:       "(SELECT failures FROM {{outbox_failure}} WHERE failed_id = id)",
 	InQuery:        " IN ({})",
 	FromListed:     "{{outbox}} WHERE id IN ({}) AND ",
 	States:         partialIndexes,

@@ -1,11 +1,9 @@
 // Package branchrecord is the text of the record of a topic's branches: a sorted list of entries with
 // commas between them. Each branch has its name as an entry, and a retired one has a second entry
-// that says so. Earlier releases take that for one more branch, which gets no copies.
+// that says so.
 package branchrecord
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"slices"
 	"strings"
 )
@@ -15,23 +13,6 @@ const retiredMark = ":retired"
 
 // Retired returns the entry which says that a branch is retired.
 func Retired(name string) string { return name + retiredMark }
-
-// Seal returns the entry which proves that a branch's conditions in force are those with this text.
-//
-// It is in the record because nothing else binds earlier releases: they store no conditions, but they
-// cannot split until they have replaced the record by their own, which has no seals. It ends like
-// a retirement so that they do not take it for a branch that they lack.
-func Seal(name string, conditions []byte) string {
-	digest := sha256.Sum256(conditions)
-	return Retired(name + ":" + hex.EncodeToString(digest[:8]))
-}
-
-// RetiredByRoute reports whether a branch is retired and has no seal. An operator's retirement leaves the seal.
-func RetiredByRoute(record, name string) bool {
-	return Has(record, Retired(name)) && !slices.ContainsFunc(strings.Split(record, ","), func(entry string) bool {
-		return strings.HasPrefix(entry, name+":") && entry != Retired(name)
-	})
-}
 
 // With returns a list in the form of a record, with or without an entry.
 func With(list, entry string, present bool) string {
@@ -46,7 +27,7 @@ func With(list, entry string, present bool) string {
 // Has reports whether such a list has an entry.
 func Has(list, entry string) bool { return slices.Contains(strings.Split(list, ","), entry) }
 
-// Names returns the branches of a record, retired or not.
+// Names returns the branches of a record, retired or not. All other entries end like a retirement.
 func Names(record string) []string {
 	return slices.DeleteFunc(strings.Split(record, ","), func(entry string) bool {
 		return entry == "" || strings.HasSuffix(entry, retiredMark)

@@ -10,8 +10,7 @@ import (
 // A permission is a retirement with a time limit, which binds no route that still has the branch. It
 // only lets other routes leave the branch out.
 //
-// It is in the record, so that the one write which ends the branch also uses the permission up. The
-// previous release, to which a rollback may return, sees an ordinary retirement.
+// It is in the record, so that the one write which ends the branch also uses the permission up.
 
 // PermissionLife bounds a permission, or an outdated file could use it a month later.
 const PermissionLife = time.Hour

@@ -5,8 +5,7 @@
 //
 //	beat = max(beat/2 + 1, Unix milliseconds) * 2 + attends
 //
-// So the beat rises with every renewal, also after the clock has stepped back, and older
-// relays can still compare it. Those relays count from 0 in their own rows instead.
+// So the beat rises with every renewal, also after the clock has stepped back.
 package heartbeat
 
 import (
@@ -15,16 +14,10 @@ import (
 	"time"
 )
 
-// firstStamped is the lowest beat that carries a time. It stands for a day in 1985, and no
-// counter gets that far.
-const firstStamped = 1e12
-
 // Reading is what one look at a lease row tells.
 type Reading struct {
 	// Silent is the time since the last renewal, or since the join if there was none.
 	Silent time.Duration
-	// Known is false if the beat is a plain counter that does not tell. Silent is then 0.
-	Known bool
 	// Attends says that the relay attended at its last renewal.
 	Attends bool
 }
@@ -33,13 +26,10 @@ type Reading struct {
 // in Unix milliseconds.
 func Decode(beat, started, now int64) Reading {
 	since := func(then int64) time.Duration { return max(time.UnixMilli(now).Sub(time.UnixMilli(then)), 0) }
-	switch {
-	case beat >= firstStamped:
-		return Reading{Silent: since(beat / 2), Known: true, Attends: beat%2 == 1}
-	case beat == 0:
-		return Reading{Silent: since(started), Known: true}
+	if beat == 0 {
+		return Reading{Silent: since(started)}
 	}
-	return Reading{}
+	return Reading{Silent: since(beat / 2), Attends: beat%2 == 1}
 }
 
 // LockKey names the lock of a lease. It is never negative. The epoch is part of it, so that relays

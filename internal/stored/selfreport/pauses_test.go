@@ -15,10 +15,10 @@ func TestObeyed_HasTheGivenPausesAndNoLaterOne(t *testing.T) {
 			pauses = append(pauses, selfreport.Pause{Kind: "topic", Name: fmt.Sprint("t", i), Since: int64(1 + i)})
 		}
 		sent := selfreport.Report{Fleet: &selfreport.Announcement{Obeys: selfreport.Obey(slices.Clone(pauses))}}
-		_, encoded := selfreport.Detach(sent.Attach(nil))
-		obeyed := selfreport.Decode(encoded).Fleet.Obeys
-		if len(encoded) > 2000 {
-			t.Errorf("%d pauses take %d bytes", n, len(encoded))
+		read, length := stored(t, sent)
+		obeyed := read.Fleet.Obeys
+		if length > 2000 {
+			t.Errorf("%d pauses take %d bytes", n, length)
 		}
 		if at := slices.IndexFunc(pauses, func(p selfreport.Pause) bool { return !obeyed.Has(p) }); at >= 0 {
 			t.Errorf("of %d pauses, %v is missing", n, pauses[at])

@@ -85,8 +85,8 @@ func TestFirstRoutes_SurviveALargeReport(t *testing.T) {
 	all := slices.Repeat(routes{{Topic: strings.Repeat("<", 255), Kind: "kafka"}}, 1000)
 	first := selfreport.FirstRoutes(all)
 	report := selfreport.Report{NoRoute: slices.Repeat([]string{"topic"}, 50_000), Fleet: &selfreport.Announcement{Routes: first}}
-	_, encoded := selfreport.Detach(report.Attach(nil))
-	if got := selfreport.Decode(encoded).Fleet.Routes; len(encoded) > 40_000 || len(got) == 0 || !slices.Equal(got, first) {
-		t.Errorf("%d bytes, with %d of %d routes", len(encoded), len(got), len(first))
+	read, length := stored(t, report)
+	if got := read.Fleet.Routes; length > 64<<10 || len(got) == 0 || !slices.Equal(got, first) {
+		t.Errorf("%d bytes, with %d of %d routes", length, len(got), len(first))
 	}
 }

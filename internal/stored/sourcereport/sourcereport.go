@@ -1,16 +1,12 @@
 // Package sourcereport adds to a relay's self-report what "postrider consume" knows of
-// its source. The relay knows no source, so its context carries the check to the store.
+// its source. The relay knows no source, so its context carries the check to each renewal.
 package sourcereport
 
 import (
 	"context"
-	"slices"
 
 	"github.com/postrider/postrider/internal/stored/selfreport"
 )
-
-// broker marks the outage of a source.
-const broker = "(source)"
 
 // RemovedHint is the remedy for messages that the broker has removed before they were read.
 const RemovedHint = "Replay them from the producer, and raise the broker's retention."
@@ -32,28 +28,15 @@ func With(ctx context.Context, check func() State) context.Context {
 	return context.WithValue(ctx, checkKey{}, check)
 }
 
-// Attach adds the source's state, if there is one, to the lines of a renewal.
-func Attach(ctx context.Context, lines []string) []string {
+// AddTo adds the source's state, if there is one, to a report.
+func AddTo(ctx context.Context, r *selfreport.Report) {
 	check, ok := ctx.Value(checkKey{}).(func() State)
 	if !ok {
-		return lines
+		return
 	}
 	s := check()
-	if s.Err == nil && s.Backlog == 0 && s.Removed == 0 && !s.Full {
-		return lines
+	r.SourceBacklog, r.SourceRemoved, r.IntakeFull = s.Backlog, s.Removed, s.Full
+	if s.Err != nil {
+		r.SourceError = s.Err.Error()
 	}
-	rest, encoded := selfreport.Detach(lines)
-	r := selfreport.Decode(encoded)
-	if r.SourceBacklog, r.SourceRemoved, r.IntakeFull = s.Backlog, s.Removed, s.Full; s.Err != nil {
-		r.Outages = slices.Insert(r.Outages, 0, selfreport.Outage{Broker: broker, Cause: s.Err.Error()})
-	}
-	return r.Attach(slices.Clip(rest))
-}
-
-// Cut returns a report without the source's error, and that error or "".
-func Cut(r selfreport.Report) (rest selfreport.Report, cause string) {
-	if len(r.Outages) > 0 && r.Outages[0].Broker == broker {
-		cause, r.Outages = r.Outages[0].Cause, r.Outages[1:]
-	}
-	return r, cause
 }

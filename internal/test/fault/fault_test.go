@@ -123,17 +123,6 @@ func TestHang_EndsWithTheContextOrByRelease(t *testing.T) {
 	})
 }
 
-func TestWithoutLeases_HidesTheLeaser(t *testing.T) {
-	t.Parallel()
-	m := memory.New(memory.Config{})
-	if _, ok := fault.NewStore(m, fault.New(nil)).(storeapi.Leaser); !ok {
-		t.Error("the wrapper of a leaser is none")
-	}
-	if _, ok := fault.NewStore(fault.WithoutLeases(m), fault.New(nil)).(storeapi.Leaser); ok {
-		t.Error("the wrapper of a store without leases is a leaser")
-	}
-}
-
 func TestRandom_DependsOnSeedMethodAndNumberAlone(t *testing.T) {
 	t.Parallel()
 	rates := fault.Rates{Err: errInjected, Fail: 0.3, Lose: 0.3, Cut: 0.3, Panic: 0.1, Delay: 0.5}
@@ -158,10 +147,10 @@ func (pingingStore) Ping(context.Context) (int, error) { return 3, nil }
 
 func TestStore_PassesOnPing(t *testing.T) {
 	plain := memory.New(memory.Config{})
-	if trips, err := fault.WithoutLeases(pingingStore{plain}).(storeapi.Pinger).Ping(t.Context()); trips != 3 || err != nil {
+	if trips, err := fault.WithoutLeases(pingingStore{plain}).Ping(t.Context()); trips != 3 || err != nil {
 		t.Errorf("%d round trips, %v", trips, err)
 	}
-	if _, err := fault.WithoutLeases(plain).(storeapi.Pinger).Ping(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
+	if _, err := fault.WithoutLeases(plain).Ping(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("a store without Ping: %v", err)
 	}
 }

@@ -4,44 +4,49 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 )
 
-// NewStore wraps a store. The result implements [storeapi.Leaser] if s does, and
-// always the other optional interfaces: where s has none, Listen says so,
-// Arm and Probe do nothing, and the others return [errors.ErrUnsupported].
+// NewStore wraps a store. The result finds locks and has a spare lease only if s does. It always has
+// the other optional interfaces: where s has none, Listen says so, Arm and Probe do nothing, and the
+// others return [errors.ErrUnsupported].
 //
 // Close is passed on also after a crash, for a test to clean up.
 func NewStore(s storeapi.Store, in *Injector) storeapi.Store {
-	w := wrapStore(s, in)
-	if l, ok := s.(storeapi.Leaser); ok {
-		return &leasingStore{w, l}
-	}
-	return w
+	return (&store{inner: s, leaser: s, in: in}).withAbilities()
 }
 
-// WithoutLeases hides the leases of a store, so that every relay on it owns
-// everything.
+// WithoutLeases hides the other relays, so that each relay on the store believes that it owns all lanes.
 func WithoutLeases(s storeapi.Store) storeapi.Store {
-	return wrapStore(s, New(nil))
+	return (&store{inner: s, leaser: &soleLease{Leaser: s}, in: New(nil)}).withAbilities()
 }
 
 type store struct {
-	storeapi.RowLocks
-	storeapi.BranchConditions
-	storeapi.Spare
-
-	inner storeapi.Store
-	in    *Injector
+	inner  storeapi.Store
+	leaser storeapi.Leaser
+	in     *Injector
 }
 
-func wrapStore(s storeapi.Store, in *Injector) *store {
-	return &store{
-		inner: s, in: in, Spare: storeapi.SpareIn(storeapi.SpareLeaseOf(s)),
-		RowLocks: storeapi.RowLocksBy(storeapi.LockFinderOf(s)), BranchConditions: storeapi.BranchConditionsIn(storeapi.ConditionStoreOf(s)),
+func (s *store) withAbilities() storeapi.Store {
+	type lockingStore struct {
+		*store
+		storeapi.LockFinder
 	}
+	finder, findsLocks := s.inner.(storeapi.LockFinder)
+	spare, hasSpare := s.inner.(storeapi.SpareLease)
+	switch {
+	case findsLocks && hasSpare:
+		return struct {
+			lockingStore
+			storeapi.SpareLease
+		}{lockingStore{s, finder}, spare}
+	case findsLocks:
+		return lockingStore{s, finder}
+	}
+	return s
 }
 
 // do makes one call: fault, effect, fault.
@@ -164,11 +169,7 @@ func (s *store) Floors(ctx context.Context, q storeapi.FloorQuery) (floors map[s
 }
 
 func (s *store) Ping(ctx context.Context) (int, error) {
-	p, ok := s.inner.(storeapi.Pinger)
-	if !ok {
-		return 0, errors.ErrUnsupported
-	}
-	return do(ctx, s.in, "Ping", 0, p.Ping)
+	return do(ctx, s.in, "Ping", 0, s.inner.Ping)
 }
 
 func (s *store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (int, error) {
@@ -188,87 +189,55 @@ func (s *store) Compete(ctx context.Context, limit int, without []string, publis
 }
 
 func (s *store) SetPaused(ctx context.Context, c storeapi.Control) error {
-	p, ok := s.inner.(storeapi.Pauser)
-	if !ok {
-		return errors.ErrUnsupported
-	}
-	_, err := do(ctx, s.in, "SetPaused", 0, func(ctx context.Context) (none, error) { return none{}, p.SetPaused(ctx, c) })
+	_, err := do(ctx, s.in, "SetPaused", 0, func(ctx context.Context) (none, error) { return none{}, s.inner.SetPaused(ctx, c) })
 	return err
 }
 
-func (s *store) Split(ctx context.Context, split storeapi.Split) ([]error, error) {
-	splitter, ok := s.inner.(storeapi.Splitter)
-	if !ok {
-		return nil, errors.ErrUnsupported
+func (s *store) Split(ctx context.Context, splits []storeapi.Split) []storeapi.SplitResult {
+	rows := 0
+	for _, split := range splits {
+		rows += len(split.Rows)
 	}
-	return do(ctx, s.in, "Split", len(split.Rows), func(ctx context.Context) ([]error, error) { return splitter.Split(ctx, split) })
-}
-
-func (s *store) SetBranches(ctx context.Context, topic string, branches []string) ([]string, error) {
-	splitter, ok := s.inner.(storeapi.Splitter)
-	if !ok {
-		return nil, errors.ErrUnsupported
-	}
-	return do(ctx, s.in, "SetBranches", 0, func(ctx context.Context) ([]string, error) { return splitter.SetBranches(ctx, topic, branches) })
-}
-
-func (s *store) Bulk() any { return s.bulk(s) }
-
-// bulk has nothing for a [storeapi.MultiSchema]. The wrapper is none, so a relay would mix the schemas.
-func (s *store) bulk(wrapper storeapi.Store) any {
-	inner := storeapi.BulkOf[storeapi.Split, storeapi.Control](s.inner)
-	if _, many := s.inner.(storeapi.MultiSchema); many || inner.Records == nil {
-		return nil
-	}
-	outer := inner
-	outer.Of = wrapper
-	outer.Split = func(ctx context.Context, splits []storeapi.Split) []storeapi.SplitResult {
-		rows := 0
-		for _, split := range splits {
-			rows += len(split.Rows)
-		}
-		results, err := do(ctx, s.in, "Split", rows, func(ctx context.Context) ([]storeapi.SplitResult, error) { return inner.Split(ctx, splits), nil })
-		if err != nil {
-			return slices.Repeat([]storeapi.SplitResult{{Err: err}}, len(splits))
-		}
-		return results
-	}
-	outer.SetBranches = func(ctx context.Context, wanted map[string][]string) (map[string]storeapi.RecordResult, error) {
-		return do(ctx, s.in, "SetBranches", 0, func(ctx context.Context) (map[string]storeapi.RecordResult, error) {
-			return inner.SetBranches(ctx, wanted)
-		})
-	}
-	outer.Records = func(ctx context.Context, topics []string) ([]storeapi.Control, error) {
-		return do(ctx, s.in, "Records", len(topics), func(ctx context.Context) ([]storeapi.Control, error) { return inner.Records(ctx, topics) })
-	}
-	return outer
-}
-
-func (s *store) WaitingBranches(ctx context.Context, topic string) ([]string, error) {
-	splitter, ok := s.inner.(storeapi.Splitter)
-	if !ok {
-		return nil, errors.ErrUnsupported
-	}
-	return do(ctx, s.in, "WaitingBranches", 0, func(ctx context.Context) ([]string, error) { return splitter.WaitingBranches(ctx, topic) })
-}
-
-func (s *store) CheckBranches(ctx context.Context) error {
-	checker, ok := s.inner.(storeapi.BranchChecker)
-	_, err := do(ctx, s.in, "CheckBranches", 0, func(ctx context.Context) (none, error) {
+	results, err := do(ctx, s.in, "Split", rows, func(ctx context.Context) ([]storeapi.SplitResult, error) {
+		splitter, ok := s.inner.(storeapi.Splitter)
 		if !ok {
-			return none{}, nil
+			return nil, errors.ErrUnsupported
 		}
-		return none{}, checker.CheckBranches(ctx)
+		return splitter.Split(ctx, splits), nil
 	})
-	return err
+	if err != nil {
+		return slices.Repeat([]storeapi.SplitResult{{Err: err}}, len(splits))
+	}
+	return results
+}
+
+func (s *store) SetBranches(ctx context.Context, records map[string]storeapi.Record) (map[string]storeapi.RecordResult, error) {
+	splitter, ok := s.inner.(storeapi.Splitter)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "SetBranches", 0, func(ctx context.Context) (map[string]storeapi.RecordResult, error) {
+		return splitter.SetBranches(ctx, records)
+	})
+}
+
+func (s *store) Records(ctx context.Context, topics []string) ([]storeapi.Control, error) {
+	lister, ok := s.inner.(storeapi.RecordLister)
+	if !ok {
+		return nil, errors.ErrUnsupported
+	}
+	return do(ctx, s.in, "Records", len(topics), func(ctx context.Context) ([]storeapi.Control, error) { return lister.Records(ctx, topics) })
+}
+
+func (s *store) Retention() time.Duration {
+	if lister, ok := s.inner.(storeapi.RecordLister); ok {
+		return lister.Retention()
+	}
+	return 0
 }
 
 func (s *store) Report(ctx context.Context) (driver.Report, error) {
-	r, ok := s.inner.(storeapi.Reporter)
-	if !ok {
-		return driver.Report{}, errors.ErrUnsupported
-	}
-	return do(ctx, s.in, "Report", 0, r.Report)
+	return do(ctx, s.in, "Report", 0, s.inner.Report)
 }
 
 func (s *store) DiskBytes(ctx context.Context) (int64, error) {
@@ -295,43 +264,40 @@ func (s *store) Probe(ctx context.Context, ids []storeapi.RowID) (map[storeapi.R
 	return do(ctx, s.in, "Probe", len(ids), func(ctx context.Context) (map[storeapi.RowID]storeapi.Ref, error) { return p.Probe(ctx, ids) })
 }
 
-// leasingStore is a store with the leases of what it wraps.
-type leasingStore struct {
-	*store
-	leaser storeapi.Leaser
-}
-
-func (s *leasingStore) Bulk() any { return s.bulk(s) }
-
-func (s *leasingStore) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
+func (s *store) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	return do(ctx, s.in, "Join", 0, func(ctx context.Context) (driver.Fence, error) { return s.leaser.Join(ctx, m) })
 }
 
-func (s *leasingStore) Renew(ctx context.Context, f driver.Fence, unreachable []string) ([]driver.Member, error) {
-	return do(ctx, s.in, "Renew", 0, func(ctx context.Context) ([]driver.Member, error) { return s.leaser.Renew(ctx, f, unreachable) })
+func (s *store) Convert(ctx context.Context) error {
+	_, err := do(ctx, s.in, "Convert", 0, func(ctx context.Context) (none, error) { return none{}, s.leaser.Convert(ctx) })
+	return err
 }
 
-func (s *leasingStore) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
+func (s *store) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
+	return do(ctx, s.in, "Renew", 0, func(ctx context.Context) ([]driver.Member, error) { return s.leaser.Renew(ctx, f, report) })
+}
+
+func (s *store) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
 	return do(ctx, s.in, "Evict", 0, func(ctx context.Context) (bool, error) { return s.leaser.Evict(ctx, f, dead) })
 }
 
-func (s *leasingStore) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
+func (s *store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
 	return do(ctx, s.in, "Claim", 0, func(ctx context.Context) (driver.Lanes, error) { return s.leaser.Claim(ctx, f, lanes) })
 }
 
-func (s *leasingStore) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
+func (s *store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
 	_, err := do(ctx, s.in, "Release", 0, func(ctx context.Context) (none, error) {
 		return none{}, s.leaser.Release(ctx, f, lanes)
 	})
 	return err
 }
 
-func (s *leasingStore) Leave(ctx context.Context, f driver.Fence) error {
+func (s *store) Leave(ctx context.Context, f driver.Fence) error {
 	_, err := do(ctx, s.in, "Leave", 0, func(ctx context.Context) (none, error) { return none{}, s.leaser.Leave(ctx, f) })
 	return err
 }
 
-func (s *leasingStore) Attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
+func (s *store) Attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
 	a, ok := s.leaser.(storeapi.Attender)
 	if !ok {
 		return nil, errors.ErrUnsupported
@@ -339,7 +305,7 @@ func (s *leasingStore) Attend(ctx context.Context, f driver.Fence, others []driv
 	return do(ctx, s.in, "Attend", 0, func(ctx context.Context) ([]string, error) { return a.Attend(ctx, f, others) })
 }
 
-func (s *leasingStore) RestoreLanes(ctx context.Context) error {
+func (s *store) RestoreLanes(ctx context.Context) error {
 	r, ok := s.leaser.(storeapi.LaneRestorer)
 	if !ok {
 		return nil

@@ -136,7 +136,11 @@ func (w *world) postrider(args ...string) (string, error) {
 func (w *world) insert(id string, s script) {
 	row := map[string]any{"event_id": id, "topic": "orders", "payload": "{}", "attempts": s.Used}
 	if s.Crashes > 0 {
-		row["last_error"] = fmt.Sprint("sent alone after a crash, time ", s.Crashes)
+		// No relay may see the row without its count.
+		_, err := w.db.ExecContext(w.t.Context(), fmt.Sprintf(`CREATE TRIGGER "crashed %[1]s" AFTER INSERT ON outbox WHEN new.event_id = '%[1]s'
+			BEGIN INSERT OR REPLACE INTO outbox_failure VALUES (new.id, '{"crashes":{"sends":%[2]d}}'); END`, id, s.Crashes))
+		testutil.Must(w.t, err)
+		row["last_error"] = "sent alone after a crash"
 	}
 	maps.Copy(row, s.Row)
 	text, err := json.Marshal(row)

@@ -142,17 +142,12 @@ func TestPullRequest_NeedsNeitherPinsNorHistory(t *testing.T) {
 	// The miniature has no servers to install and no tests, so CI ends at its first step after the pins.
 	const pastThePins = "reached the installation"
 	m.must(`printf '#!/bin/sh\necho ` + pastThePins + `; exit 1' >scripts/deps.sh; git commit -qam deps`)
-	release := strings.TrimSpace(m.must("git rev-parse HEAD"))
 	m.must(`scripts/pin.sh; git clone -q --depth 1 "file://$PWD" .git/fork`)
 
 	fork := miniature{t, filepath.Join(m.dir, ".git", "fork")}
 	fork.must("echo '// change' >>relay/r.go; git -c user.name=test -c user.email=test@example.com commit -qam change; go build work")
 	fork.refuses(".ci/run --pull-request", pastThePins)
 	fork.refuses(".ci/run", pastThePins)
-	if got, want := fork.must("scripts/extract.sh "+release+" .git/release; cat .git/release/go.mod"), m.must("git show "+release+":go.mod"); got != want {
-		t.Errorf("the extracted go.mod:\n%swant:\n%s", got, want)
-	}
-	fork.refuses("git remote remove origin; scripts/extract.sh "+release+" .git/again", "lacks the commit")
 
 	m.must("git pull -q --squash .git/fork topic; git commit -qm squashed")
 	m.refuses(".ci/run --pull-request", pastThePins)

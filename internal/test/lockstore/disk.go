@@ -116,11 +116,11 @@ func (s *store) Join(ctx context.Context, m driver.Member) (driver.Fence, error)
 	return s.Store.Join(ctx, m)
 }
 
-func (s *store) Renew(ctx context.Context, f driver.Fence, lines []string) ([]driver.Member, error) {
+func (s *store) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
 	if s.locks.Disk.refuses(OnlyDeletes) {
 		return nil, ErrNoSpace
 	}
-	return s.Store.Renew(ctx, f, lines)
+	return s.Store.Renew(ctx, f, report)
 }
 
 func (s *store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {

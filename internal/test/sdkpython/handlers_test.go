@@ -6,20 +6,11 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/handlercases"
-	"github.com/postrider/postrider/internal/test/tier"
 )
 
 func TestHandlers(t *testing.T) {
 	t.Parallel()
 	handlercases.Run(t, handlerApplication(t, inRepository(t, "."))...)
-}
-
-func TestHandlers_BesideAReleasedLibrary(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	handlercases.EachRelease(t, func(t *testing.T, root string) {
-		handlercases.RunSideBySide(t, handlerApplication(t, root), handlerApplication(t, inRepository(t, ".")))
-	})
 }
 
 func handlerApplication(t *testing.T, root string) []string {

@@ -42,32 +42,6 @@ func TestInstallByPath_WithoutAWorkingGoInstallsTheLibrary(t *testing.T) {
 	}
 }
 
-// Earlier releases had the same files in the distribution "postrider", which pip does not replace.
-func TestUpgrade_FromTheDistributionsEarlierName(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	earlier, library := t.TempDir(), smallClone(t)
-	run(t, earlier, nil, "", inRepository(t, "scripts/extract.sh"), "618293f9d0fccab52322906ded1dc7438a1bf156", earlier)
-	bin := install(t, tools(t), filepath.Join(earlier, "sdk", "python"))
-	installed, err := filepath.Glob(filepath.Join(bin, "..", "lib", "*", "site-packages"))
-	testutil.Must(t, err)
-	check := func() {
-		checkLibrary(t, bin)
-		// Both distributions announce the plugin, which pytest must load only once.
-		run(t, bin, []string{"PYTHONPATH=" + installed[0]}, "", tools(t), "-m", "pytest", "--markers")
-		run(t, bin, nil, "", filepath.Join(bin, "postrider"))
-	}
-
-	pip(t, bin, nil, "install", library)
-	check()
-
-	// These are the steps of docs/guides/installing.md.
-	pip(t, bin, nil, "uninstall", "-y", "postrider", "postrider-bin", "postrider-outbox")
-	pip(t, bin, nil, "install", library)
-	check()
-	run(t, bin, nil, "", "diff", "-r", "-x", "__pycache__", filepath.Join(library, "src", "postrider"), filepath.Join(installed[0], "postrider"))
-}
-
 // smallClone returns the library's folder in a clone whose command only prints "built".
 func smallClone(t *testing.T) string {
 	t.Helper()

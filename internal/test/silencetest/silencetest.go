@@ -73,7 +73,7 @@ var member = driver.Member{Fence: driver.Fence{Instance: "a"}, Claim: spec.Claim
 
 var calls = map[string]func(context.Context, state) (any, error){
 	"Join":  func(ctx context.Context, s state) (any, error) { return s.Join(ctx, member) },
-	"Renew": func(ctx context.Context, s state) (any, error) { return s.Renew(ctx, s.fence, nil) },
+	"Renew": func(ctx context.Context, s state) (any, error) { return s.Renew(ctx, s.fence, "") },
 	"Claim": func(ctx context.Context, s state) (any, error) { return s.Claim(ctx, s.fence, storeapi.AllLanes) },
 	"ReadKeys": func(ctx context.Context, s state) (any, error) {
 		return s.ReadKeys(ctx, []storeapi.Key{s.row.Key}, 1)

@@ -12,15 +12,6 @@ import (
 	"github.com/postrider/postrider/internal/storeapi"
 )
 
-func archiveOf(t testing.TB, s storeapi.Store) storeapi.Archive {
-	t.Helper()
-	store, ok := s.(storeapi.Archiver)
-	if !ok {
-		t.Skip("this store is no relay.Archiver")
-	}
-	return store.Archive()
-}
-
 // readCheckpoint returns a checkpoint and the database's time.
 func readCheckpoint(t testing.TB, a storeapi.Archive, broker string) (text string, now time.Time) {
 	t.Helper()
@@ -37,7 +28,7 @@ func readCheckpoint(t testing.TB, a storeapi.Archive, broker string) (text strin
 var archiveCases = []testcase{
 	{"relays change a broker's checkpoint one at a time", func(t *testing.T, d *desk) {
 		const updates = 3
-		archives := []storeapi.Archive{archiveOf(t, d.Store), archiveOf(t, d.Connect(t))}
+		archives := []storeapi.Archive{d.Store.Archive(), d.Connect(t).Archive()}
 		var relays sync.WaitGroup
 		for _, a := range archives {
 			relays.Go(func() {
@@ -57,7 +48,7 @@ var archiveCases = []testcase{
 		}
 	}},
 	{"Recall returns delivered events as they were fetched, or says that it cannot", func(t *testing.T, d *desk) {
-		a := archiveOf(t, d.Store)
+		a := d.Store.Archive()
 		rows := append(events("t", "k", 4), event("other", "k", 0))
 		rows[1].Type, rows[1].Headers, rows[1].SchemaVersion, rows[1].SubjectVersion = "changed", map[string]string{"a": "ü"}, 2, 7
 		d.write(t, rows...)
@@ -84,7 +75,7 @@ var archiveCases = []testcase{
 			}
 		}
 		if d.Caps.NoRetention != nil {
-			missing, err := archiveOf(t, d.Caps.NoRetention(t)).Recall(t.Context(), q, func(storeapi.Row) error { return nil })
+			missing, err := d.Caps.NoRetention(t).Archive().Recall(t.Context(), q, func(storeapi.Row) error { return nil })
 			if missing == "" || err != nil {
 				t.Errorf("without a history: missing %q, %v", missing, err)
 			}

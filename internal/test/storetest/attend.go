@@ -108,7 +108,7 @@ var attendCases = []testcase{
 				t.Fatalf("evict %s: %v, %v", m.Instance, ok, err)
 			}
 		}
-		if _, err := one.Renew(t.Context(), lost.Fence, nil); !errors.Is(err, errclass.ErrLeaseLost) {
+		if _, err := one.Renew(t.Context(), lost.Fence, ""); !errors.Is(err, errclass.ErrLeaseLost) {
 			t.Fatalf("renew of the evicted: %v", err)
 		}
 		renew(t, one, stays.Fence)

@@ -2,7 +2,6 @@ package storetest
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -11,35 +10,50 @@ import (
 
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 )
 
-func copiesWaitFor(t testing.TB, s storeapi.Splitter, branches ...string) {
+// copiesWaitFor changes the record of the topic t, and checks for which branches the topic has copies.
+func copiesWaitFor(t testing.TB, s one, record []string, branches ...string) {
 	t.Helper()
-	if waiting, err := s.WaitingBranches(t.Context(), "t"); err != nil || !slices.Equal(waiting, branches) {
-		t.Fatalf("copies wait for %v, want %v; %v", waiting, branches, err)
+	results, err := s.all.SetBranches(t.Context(), map[string]storeapi.Record{"t": onetopic.Listing(record)})
+	if got := results["t"]; err != nil || len(got.Waiting) > 0 || !slices.Equal(got.WithCopies, branches) {
+		t.Fatalf("%+v, want copies for %v; %v", got, branches, err)
 	}
 }
 
 var branchCases = []testcase{
-	{"conditions are stored, replaced and removed by topic", func(t *testing.T, d *desk) {
-		store := storeapi.ConditionStoreOf(d.Store)
-		splitter, splits := d.Store.(storeapi.Splitter)
-		if store == nil || !splits {
-			t.Skip("this store keeps no conditions")
-		}
-		topics := []string{"replaced", "Replaced", "it's removed"}
-		first, second := storeapi.Conditions{Text: `{"a":{}}`, Retired: "a"}, storeapi.Conditions{Text: `{"a":{"type":"\"?'*"}}`}
-		for _, topic := range topics {
-			if _, err := splitter.SetBranches(t.Context(), topic, []string{"a"}); err != nil {
+	{"a record's conditions are written, read and removed together with it", func(t *testing.T, d *desk) {
+		s, other := d.splitter(t), &desk{Harness: d.Harness, Store: d.Connect(t)}
+		set := func(records map[string]storeapi.Record) {
+			t.Helper()
+			if _, err := s.SetBranches(t.Context(), records); err != nil {
 				t.Fatal(err)
 			}
 		}
-		unwritten := errors.Join(store.SetConditions(t.Context(), topics, first),
-			store.SetConditions(t.Context(), topics[:1], second), store.SetConditions(t.Context(), topics[2:], storeapi.Conditions{}))
-		got, err := store.Conditions(t.Context(), append(topics, "unknown"))
-		if err := errors.Join(unwritten, err); err != nil || !maps.Equal(got, map[string]storeapi.Conditions{topics[0]: second, topics[1]: first}) {
-			t.Errorf("%q, %v", got, err)
+		reads := func(want map[string]storeapi.Record) {
+			t.Helper()
+			for _, peek := range []bool{true, false, false, true} {
+				if got := storeapi.RecordsOf(other.fetch(t, storeapi.FetchQuery{Peek: peek}).Paused); !maps.Equal(got, want) {
+					t.Errorf("a fetch (peek %v) lists %q, want %q", peek, got, want)
+				}
+			}
+			if lister, ok := other.Store.(storeapi.RecordLister); ok {
+				if got, err := lister.Records(t.Context(), nil); err != nil || !maps.Equal(storeapi.RecordsOf(got), want) {
+					t.Errorf("a look-up finds %q, want %q; %v", got, want, err)
+				}
+			}
 		}
+		first := storeapi.Record{List: "a,a:retired", Conditions: `{"a":{}}`, Overruled: "a"}
+		second := storeapi.Record{List: "a,a:retired", Conditions: `{"a":{"type":"\"?'*é"}}`}
+		d.write(t, copiesFor("a", event("waits", "k", 0))...)
+		all := map[string]storeapi.Record{"replaced": first, "Replaced": first, "it's removed": first, "waits": first}
+		set(all)
+		reads(all)
+		set(map[string]storeapi.Record{"replaced": second, "it's removed": {}, "waits": {List: "b", Conditions: `{"b":{}}`}})
+		reads(map[string]storeapi.Record{"replaced": second, "Replaced": first, "waits": first})
+		set(map[string]storeapi.Record{"it's removed": {List: "a"}})
+		reads(map[string]storeapi.Record{"replaced": second, "Replaced": first, "waits": first, "it's removed": {List: "a"}})
 	}},
 	{"SetBranches writes, changes and removes the record", func(t *testing.T, d *desk) {
 		s := d.branched(t)
@@ -58,11 +72,10 @@ var branchCases = []testcase{
 		split(t, s, toAll(d.write(t, event("t", "k", 0)), "a", "b"))
 		for _, peek := range []bool{true, true, false, false} {
 			paused := other.fetch(t, storeapi.FetchQuery{Peek: peek}).Paused
-			paused = slices.DeleteFunc(paused, isGuard)
 			if len(paused) != 1 {
 				t.Fatalf("peek %v: paused %+v", peek, paused)
 			}
-			if paused[0].Since = (time.Time{}); paused[0] != storeapi.BranchRecord("t", []string{"a", "b"}) {
+			if paused[0].Since = (time.Time{}); paused[0] != recordOf("a", "b") {
 				t.Errorf("peek %v: the record is %+v", peek, paused[0])
 			}
 		}
@@ -79,14 +92,12 @@ var branchCases = []testcase{
 		setBranches(t, s, []string{"c", "d"}, "a", "b")
 		d.hasControls(t, recordOf("a", "b", "c"))
 
-		setBranches(t, s, []string{"a", "b", "c", "d"}) // only adds
-		setBranches(t, s, []string{"c"})                // only removes
-		setBranches(t, s, []string{"c", "d"}, "a", "b") // the record no longer names them
-		copiesWaitFor(t, s, "a", "b", "c")
-		setBranches(t, s, []string{"a", "b", "c"}) // they come back
+		setBranches(t, s, []string{"a", "b", "c", "d"})             // only adds
+		setBranches(t, s, []string{"c"})                            // only removes
+		setBranches(t, s, []string{"c", "d"}, "a", "b")             // the record no longer names them
+		copiesWaitFor(t, s, []string{"a", "b", "c"}, "a", "b", "c") // they come back
 		d.settle(t, storeapi.Settlement{Delivered: refs(copies)})
-		copiesWaitFor(t, s)
-		setBranches(t, s, nil)
+		copiesWaitFor(t, s, nil)
 	}},
 	{"a topic without a record waits for copies too, and gets no record meanwhile", func(t *testing.T, d *desk) {
 		s := d.branched(t)
@@ -104,23 +115,6 @@ var branchCases = []testcase{
 		d.settle(t, storeapi.Settlement{Delivered: refs(d.pending(t))})
 		setBranches(t, s, nil)
 		d.hasControls(t, pause)
-	}},
-	{"stored guards hinder no split, and that of the topic goes with its record", func(t *testing.T, d *desk) {
-		s, guards := d.branched(t), storeapi.BranchGuards("t", []string{"a"})
-		for _, guard := range guards {
-			d.Pause(t, guard)
-		}
-		setBranches(t, s, []string{"a"})
-		split(t, s, toAll(d.write(t, event("t", "k", 0)), "a"))
-		copies := d.pending(t)
-		if len(copies) != 1 || copies[0].Topic != guards[1].Name {
-			t.Fatalf("pending %v", copies)
-		}
-		d.settle(t, storeapi.Settlement{Delivered: refs(copies)})
-		setBranches(t, s, nil)
-		if left := d.Look(t).Controls; slices.ContainsFunc(left, func(c storeapi.Control) bool { return c.Name == "t" }) {
-			t.Errorf("controls %v", left)
-		}
 	}},
 	{"the copies of an event are held, kept and dead-lettered each by itself", func(t *testing.T, d *desk) {
 		all := []string{"a", "b", "c", "d", "e", "f"}
@@ -158,7 +152,7 @@ var branchCases = []testcase{
 		}
 	}},
 	{"Recall returns copies under their stored topics, and no dropped event", func(t *testing.T, d *desk) {
-		s, a := d.branched(t, "a", "b"), archiveOf(t, d.Store)
+		s, a := d.branched(t, "a", "b"), d.Store.Archive()
 		rows := d.write(t, events("t", "k", 2)...)
 		split(t, s, toAll(rows[:1], "a", "b"))
 		_, began := readCheckpoint(t, a, "shard")

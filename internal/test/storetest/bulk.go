@@ -10,22 +10,32 @@ import (
 
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 )
 
-// bulk records some branches, and skips the test unless the store has calls for many topics.
-func (d *desk) bulk(t testing.TB, wanted map[string][]string) storeapi.Bulk[storeapi.Split, storeapi.Control] {
+type bulk interface {
+	storeapi.Splitter
+	storeapi.RecordLister
+}
+
+// bulk records some branches, and skips the test unless the store lists records.
+func (d *desk) bulk(t testing.TB, wanted map[string][]string) bulk {
 	t.Helper()
-	b := storeapi.BulkOf[storeapi.Split, storeapi.Control](d.Store)
-	if b.Records == nil {
-		t.Skip("this store takes one topic at a time")
+	b, ok := d.Store.(bulk)
+	if !ok {
+		t.Skip("this store lists no records")
 	}
 	setAll(t, b, wanted)
 	return b
 }
 
-func setAll(t testing.TB, b storeapi.Bulk[storeapi.Split, storeapi.Control], wanted map[string][]string) map[string]storeapi.RecordResult {
+func setAll(t testing.TB, b bulk, wanted map[string][]string) map[string]storeapi.RecordResult {
 	t.Helper()
-	results, err := b.SetBranches(t.Context(), wanted)
+	records := map[string]storeapi.Record{}
+	for topic, names := range wanted {
+		records[topic] = onetopic.Listing(names)
+	}
+	results, err := b.SetBranches(t.Context(), records)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,20 +103,14 @@ var bulkCases = []testcase{
 			}
 		}
 	}},
-	{"one call writes, removes and postpones records, and takes their guards along", func(t *testing.T, d *desk) {
+	{"one call writes, removes and postpones records", func(t *testing.T, d *desk) {
 		b := d.bulk(t, map[string][]string{"gone": {"a"}, "waits": {"a"}, "shrinks": {"a", "b"}})
-		for _, guard := range storeapi.BranchGuards("gone", []string{"a"}) {
-			d.Pause(t, guard)
-		}
 		d.write(t, copiesFor("a", event("waits", "k", 0), event("shrinks", "k", 1), event("unrecorded", "k", 2))...)
 		results := setAll(t, b, map[string][]string{"gone": nil, "waits": {"b"}, "shrinks": {"b"}, "unrecorded": {"b"}, "t": {"c"}})
 		if got := fmt.Sprint(results); got != "map[gone:{[] []} shrinks:{[] [a]} t:{[] []} unrecorded:{[a] [a]} waits:{[a] [a]}]" {
 			t.Error(got)
 		}
-		d.hasControls(t, recordOf("c"), storeapi.BranchRecord("waits", []string{"a"}), storeapi.BranchRecord("shrinks", []string{"b"}))
-		if left := d.Look(t).Controls; slices.ContainsFunc(left, isGuard) {
-			t.Errorf("controls %v", left)
-		}
+		d.hasControls(t, recordOf("c"), onetopic.Listing([]string{"a"}).Control("waits"), onetopic.Listing([]string{"b"}).Control("shrinks"))
 	}},
 	{"a fetch can leave the records to a look-up, which shows their renewal", func(t *testing.T, d *desk) {
 		b := d.bulk(t, map[string][]string{"t": {"a"}, "u": {"b"}})
@@ -115,7 +119,7 @@ var bulkCases = []testcase{
 		}
 		for _, peek := range []bool{true, true, false, false} {
 			f, err := d.Fetch(storeapi.WithoutRecords(t.Context()), storeapi.FetchQuery{Rows: 10, Bytes: 1 << 20, Peek: peek})
-			if err != nil || len(f.Paused) != 2 || slices.ContainsFunc(f.Paused, storeapi.Control.IsGuard) {
+			if err != nil || len(f.Paused) != 2 || slices.ContainsFunc(f.Paused, storeapi.Control.IsRecord) {
 				t.Errorf("peek %v: paused %v, %v", peek, f.Paused, err)
 			}
 		}

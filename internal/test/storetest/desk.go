@@ -123,15 +123,6 @@ func (d *desk) heldKeys(t testing.TB) []storeapi.Key {
 	return keys
 }
 
-func (d *desk) leaser(t testing.TB) storeapi.Leaser {
-	t.Helper()
-	l, ok := d.Store.(storeapi.Leaser)
-	if !ok {
-		t.Skip("this store is no relay.Leaser")
-	}
-	return l
-}
-
 func refs(rows []storeapi.Row) []storeapi.Ref {
 	out := make([]storeapi.Ref, len(rows))
 	for i := range rows {

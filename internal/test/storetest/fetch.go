@@ -25,10 +25,7 @@ var openCases = []testcase{
 		}
 	}},
 	{"Ping succeeds on an open store", func(t *testing.T, d *desk) {
-		pinger, ok := d.Store.(storeapi.Pinger)
-		if !ok {
-			t.Skip("this store is no Pinger")
-		}
+		pinger := d.Store
 		if trips, err := pinger.Ping(t.Context()); err != nil && !errors.Is(err, errors.ErrUnsupported) || trips < 0 {
 			t.Errorf("%d round trips, %v", trips, err)
 		}
@@ -267,10 +264,7 @@ var fetchCases = []testcase{
 		same(t, "rows: the relay decides", f.Rows, rows)
 	}},
 	{"SetPaused pauses as an operator does, and leaves an operator's pause as it is", func(t *testing.T, d *desk) {
-		store, ok := d.Store.(storeapi.Pauser)
-		if !ok {
-			t.Skip("this store is no relay.Pauser")
-		}
+		store := d.Store
 		d.Pause(t, storeapi.Control{Kind: "topic", Name: "t", By: "me"})
 		for _, kind := range []string{"destination", "topic"} {
 			if err := store.SetPaused(t.Context(), storeapi.Control{Kind: kind, Name: "t", By: "relay", Reason: "gone ü"}); err != nil {

@@ -223,10 +223,8 @@ var floorCases = []testcase{
 		for _, lanes := range []*driver.Lanes{nil, {1 << 7}, {1 << 8}} {
 			d.fetch(t, RaiseFloors(t, store, storeapi.FetchQuery{Lanes: lanes}, rows[2].ID))
 			same(t, "before the row that is not held", d.readKey(t, "t", key, 10).Rows, rows[:1])
-			if reporter, ok := d.Store.(storeapi.Reporter); ok {
-				if r, err := reporter.Report(t.Context()); err != nil || r.PendingEvents != 3 || r.HeldEvents != 2 {
-					t.Errorf("lanes %v: %+v, %v", lanes, r, err)
-				}
+			if r, err := d.Report(t.Context()); err != nil || r.PendingEvents != 3 || r.HeldEvents != 2 {
+				t.Errorf("lanes %v: %+v, %v", lanes, r, err)
 			}
 		}
 	}},

@@ -62,12 +62,6 @@ type Caps struct {
 	// RefuseCopies, if set, makes the database refuse the copy for the branch b, which is the second,
 	// of each event of the type [RefusedType], until the test ends.
 	RefuseCopies func(t testing.TB)
-	// RemovePause, if set, deletes a control and does nothing else. No case needs it any more.
-	RemovePause func(t testing.TB, kind, name string)
-	// Fenced, if set, reports whether a release without branches would refuse the stored version.
-	// RemoveFence then undoes that and nothing else, as an operator does.
-	Fenced      func(t testing.TB) bool
-	RemoveFence func(t testing.TB)
 	// Resolve is a query for [storeapi.Resolver] that answers with the payload of each
 	// row; empty if the store is none.
 	Resolve string
@@ -133,8 +127,6 @@ func Run(t *testing.T, open func(t *testing.T) Harness) {
 		{"Bulk", bulkCases},
 		{"SplitOrder", splitOrderCases},
 		{"Branches", branchCases},
-		{"Held copies", heldCopyCases},
-		{"Version fence", fenceCases},
 		{"Scheduled", scheduledCases},
 		{"Keep", keepCases},
 		{"Retention", retentionCases},

@@ -117,10 +117,7 @@ var keepCases = []testcase{
 
 var reportCases = []testcase{
 	{"it counts per topic and state", func(t *testing.T, d *desk) {
-		r, ok := d.Store.(storeapi.Reporter)
-		if !ok {
-			t.Skip("this store is no relay.Reporter")
-		}
+		r := d.Store
 		rows := d.write(t, append(events("a", "k", 5), events("b", "", 4)...)...)
 		later := event("b", "k", 1)
 		later.Available = time.Now().Add(time.Hour)
@@ -142,20 +139,14 @@ var reportCases = []testcase{
 		}
 	}},
 	{"an empty outbox", func(t *testing.T, d *desk) {
-		r, ok := d.Store.(storeapi.Reporter)
-		if !ok {
-			t.Skip("this store is no relay.Reporter")
-		}
+		r := d.Store
 		got, err := r.Report(t.Context())
 		if err != nil || got.PendingEvents != 0 || len(got.Topics) != 0 || got.OldestPendingSeconds != 0 {
 			t.Errorf("%+v, %v", got, err)
 		}
 	}},
 	{"no count reads more than a fixed number of rows, and a count that was cut says so", func(t *testing.T, d *desk) {
-		r, ok := d.Store.(storeapi.Reporter)
-		if !ok {
-			t.Skip("this store is no relay.Reporter")
-		}
+		r := d.Store
 		d.write(t, events("t", "k", 12000)...)
 		got, err := r.Report(t.Context())
 		if err != nil || got.PendingEvents < 10000 || (got.PendingEvents < 12000 && !got.Estimated) {

@@ -4,11 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/stored/protocol"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/spec"
 )
@@ -27,7 +30,7 @@ func join(t testing.TB, l storeapi.Leaser, name string) driver.Fence {
 
 func renew(t testing.TB, l storeapi.Leaser, f driver.Fence) []driver.Member {
 	t.Helper()
-	members, err := l.Renew(t.Context(), f, nil)
+	members, err := l.Renew(t.Context(), f, "")
 	if err != nil {
 		t.Fatalf("renew %s: %v", f.Instance, err)
 	}
@@ -51,7 +54,7 @@ var leaseCases = slices.Concat(ownershipCases, attendCases)
 
 var ownershipCases = []testcase{
 	{"Renew raises the beat and returns all relays with their lanes, the caller first", func(t *testing.T, d *desk) {
-		l := d.leaser(t)
+		l := d.Store
 		b, a := join(t, l, "b"), join(t, l, "a")
 		took := claim(t, l, b, d.some())
 		if took != d.some() {
@@ -61,7 +64,7 @@ var ownershipCases = []testcase{
 		if len(two) != 2 || two[0].Fence != b || two[1].Fence != a {
 			t.Fatalf("members %+v", two)
 		}
-		if one[1].Beat != 0 { // others would take its missing report for that of an earlier release
+		if one[1].Beat != 0 { // others would take its missing report for a damaged one
 			t.Errorf("a relay that has only joined has the beat %d, want 0", one[1].Beat)
 		}
 		if two[0].Beat <= one[0].Beat || two[1].Beat != one[1].Beat {
@@ -74,27 +77,27 @@ var ownershipCases = []testcase{
 			t.Errorf("member %+v", two[0])
 		}
 	}},
-	{"Renew writes which destinations the caller cannot reach, and a new lease has none", func(t *testing.T, d *desk) {
-		l := d.leaser(t)
+	{"Renew stores the caller's report, and a new lease has none", func(t *testing.T, d *desk) {
+		l := d.Store
 		a, b := join(t, l, "a"), join(t, l, "b")
-		said := []string{"0a1b2c3d4e5f", "?ffffffffffff", "=poll: other relays own lanes  (hint: give all relays read: tail) "}
+		said := `{"error":"\"it's\" \u00e9 ?` + strings.Repeat("long ", 40000) + `"}`
 		members, err := l.Renew(t.Context(), a, said)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !slices.Equal(members[0].Unreachable, said) || len(members[1].Unreachable) != 0 {
+		if members[0].Report != said || members[1].Report != "" {
 			t.Errorf("members %+v", members)
 		}
-		if got := renew(t, l, b)[1].Unreachable; !slices.Equal(got, said) {
+		if got := renew(t, l, b)[1].Report; got != said {
 			t.Errorf("seen by another: %q", got)
 		}
 		join(t, l, "a")
-		if got := renew(t, l, b)[1].Unreachable; len(got) != 0 {
+		if got := renew(t, l, b)[1].Report; got != "" {
 			t.Errorf("after joining again: %q", got)
 		}
 	}},
 	{"Claim takes those of the lanes that nobody owns", func(t *testing.T, d *desk) {
-		l := d.leaser(t)
+		l := d.Store
 		a, b := join(t, l, "a"), join(t, l, "b")
 		if !d.Caps.Lanes {
 			claim(t, l, a, d.some())
@@ -113,7 +116,7 @@ var ownershipCases = []testcase{
 		}
 	}},
 	{"Release gives up lanes of the caller, others are left alone", func(t *testing.T, d *desk) {
-		l := d.leaser(t)
+		l := d.Store
 		a, b := join(t, l, "a"), join(t, l, "b")
 		claim(t, l, a, d.some())
 		if err := l.Release(t.Context(), b, d.some()); err != nil {
@@ -130,7 +133,7 @@ var ownershipCases = []testcase{
 		}
 	}},
 	{"Evict ends a lease only if epoch and beat are still as seen", func(t *testing.T, d *desk) {
-		l := d.leaser(t)
+		l := d.Store
 		a, b := join(t, l, "a"), join(t, l, "b")
 		claim(t, l, b, d.some())
 		seen := renew(t, l, a)[1]
@@ -147,7 +150,7 @@ var ownershipCases = []testcase{
 		if ok, err := l.Evict(t.Context(), a, seen); !ok || err != nil {
 			t.Errorf("evict: %v, %v", ok, err)
 		}
-		if _, err := l.Renew(t.Context(), b, nil); !errors.Is(err, errclass.ErrLeaseLost) {
+		if _, err := l.Renew(t.Context(), b, ""); !errors.Is(err, errclass.ErrLeaseLost) {
 			t.Errorf("renew of the evicted: %v", err)
 		}
 		if took := claim(t, l, a, d.some()); took != d.some() {
@@ -158,7 +161,7 @@ var ownershipCases = []testcase{
 		}
 	}},
 	{"S16 a relay whose lease is gone owns nothing and takes nothing", func(t *testing.T, d *desk) {
-		l := d.leaser(t)
+		l := d.Store
 		a, b := join(t, l, "a"), join(t, l, "b")
 		if ok, err := l.Evict(t.Context(), a, renew(t, l, a)[1]); !ok || err != nil {
 			t.Fatal(ok, err)
@@ -176,13 +179,13 @@ var ownershipCases = []testcase{
 		if again.Epoch == b.Epoch {
 			t.Error("joined again with the old epoch")
 		}
-		if _, err := l.Renew(t.Context(), b, nil); !errors.Is(err, errclass.ErrLeaseLost) {
+		if _, err := l.Renew(t.Context(), b, ""); !errors.Is(err, errclass.ErrLeaseLost) {
 			t.Errorf("renew with the old epoch: %v", err)
 		}
 		renew(t, l, again)
 	}},
 	{"a relay that joins again starts from nothing", func(t *testing.T, d *desk) {
-		l := d.leaser(t)
+		l := d.Store
 		a := join(t, l, "a")
 		claim(t, l, a, d.some())
 		again := join(t, l, "a")
@@ -192,7 +195,7 @@ var ownershipCases = []testcase{
 		}
 	}},
 	{"Leave releases everything and removes the lease row", func(t *testing.T, d *desk) {
-		l := d.leaser(t)
+		l := d.Store
 		a, b := join(t, l, "a"), join(t, l, "b")
 		claim(t, l, a, d.some())
 		if err := errors.Join(l.Leave(t.Context(), a), l.Leave(t.Context(), a)); err != nil {
@@ -205,8 +208,27 @@ var ownershipCases = []testcase{
 			t.Errorf("took %v", took)
 		}
 	}},
+	{"Join waits for the relays of another protocol, and Convert can be repeated", func(t *testing.T, d *desk) {
+		l := d.Store
+		old := join(t, l, "old")
+		m := driver.Member{Fence: driver.Fence{Instance: "new"}, Claim: spec.ClaimLanes, Protocol: protocol.Number, Lease: time.Hour}
+		if _, err := l.Join(t.Context(), m); !errors.Is(err, errclass.ErrOtherProtocol) {
+			t.Errorf("join: %v", err)
+		}
+		if members := renew(t, l, old); len(members) != 1 || members[0].Protocol != 0 {
+			t.Errorf("members %+v", members)
+		}
+		m.Lease = 0 // so the other has been silent for a whole lease
+		f, err := l.Join(t.Context(), m)
+		if err := errors.Join(err, l.Convert(t.Context()), l.Convert(t.Context())); err != nil {
+			t.Fatalf("join after the other has died: %v", err)
+		}
+		if members := renew(t, l, f); len(members) != 1 || members[0].Protocol != protocol.Number {
+			t.Errorf("members %+v", members)
+		}
+	}},
 	{"Join reports other relays of another claim mode", func(t *testing.T, d *desk) {
-		l := d.leaser(t)
+		l := d.Store
 		a := join(t, l, "a")
 		m := driver.Member{Fence: driver.Fence{Instance: "b"}, Claim: spec.ClaimCompeting}
 		if _, err := l.Join(t.Context(), m); !errors.Is(err, errclass.ErrClaimMode) {
@@ -223,14 +245,13 @@ var ownershipCases = []testcase{
 		}
 	}},
 	{"S12 many relays at once: each lane has one owner", func(t *testing.T, d *desk) {
-		d.leaser(t)
 		var group sync.WaitGroup
 		for i := range 4 {
-			l := d.Connect(t).(storeapi.Leaser)
+			l := d.Connect(t)
 			group.Go(func() { churn(t, l, fmt.Sprint(i), d.some()) })
 		}
 		group.Wait()
-		l := d.leaser(t)
+		l := d.Store
 		f := join(t, l, "last")
 		for _, m := range renew(t, l, f) {
 			if m.Instance == "last" {
@@ -253,7 +274,7 @@ func churn(t *testing.T, l storeapi.Leaser, name string, lanes driver.Lanes) {
 	f, err := l.Join(t.Context(), member)
 	for i := 0; i < 30 && err == nil; i++ {
 		var members []driver.Member
-		if members, err = l.Renew(t.Context(), f, nil); err != nil {
+		if members, err = l.Renew(t.Context(), f, ""); err != nil {
 			break
 		}
 		var all driver.Lanes

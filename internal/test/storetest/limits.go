@@ -101,11 +101,9 @@ var limitCases = []testcase{
 		if f.Scheduled || f.Next > 30*24*time.Hour || f.Next < 24*time.Hour && (f.Next != 0 || !d.Caps.Adopted) {
 			t.Errorf("next %v, scheduled %v", f.Next, f.Scheduled)
 		}
-		if reporter, ok := d.Store.(storeapi.Reporter); ok {
-			r, err := reporter.Report(t.Context())
-			if err != nil || r.ScheduledEvents != 1 || r.PendingEvents != 1 || r.OldestPendingSeconds < 0 {
-				t.Errorf("report %+v, %v", r, err)
-			}
+		r, err := d.Report(t.Context())
+		if err != nil || r.ScheduledEvents != 1 || r.PendingEvents != 1 || r.OldestPendingSeconds < 0 {
+			t.Errorf("report %+v, %v", r, err)
 		}
 	}},
 	{"a claim without retries leaves them alone", func(t *testing.T, d *desk) {

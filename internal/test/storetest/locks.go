@@ -60,7 +60,7 @@ var lockCases = []testcase{
 
 func (d *desk) lockFinder(t testing.TB) storeapi.LockFinder {
 	t.Helper()
-	finder := storeapi.LockFinderOf(d.Store)
+	finder, _ := d.Store.(storeapi.LockFinder)
 	if d.Caps.LockRow == nil || finder == nil {
 		t.Skip("this store finds no row locks")
 	}

@@ -87,6 +87,31 @@ var settleCases = []testcase{
 			same(t, when, d.fetch(t, storeapi.FetchQuery{}).Rows, later)
 		}
 	}},
+	{"a row's failures are read as they were marked, and go with its last error", func(t *testing.T, d *desk) {
+		rows := d.write(t, events("t", "k", 2)...)
+		at := time.Date(2030, 1, 2, 3, 4, 5, 6e6, time.UTC)
+		all := storeapi.Failures{Uncounted: 7, Crashes: storeapi.Crashes{Sends: 2, Survived: 1}, Wait: storeapi.Wait{Until: at, Held: at}, Running: true}
+		for _, step := range []struct {
+			mark storeapi.Mark
+			want storeapi.Failures
+		}{
+			{storeapi.Mark{Error: "refused", Failures: all}, all},
+			{storeapi.Mark{Held: storeapi.HeldRetry, Keep: true}, all},
+			{storeapi.Mark{Held: storeapi.HeldRetry, Error: "refused again"}, storeapi.Failures{}},
+			{storeapi.Mark{Held: storeapi.HeldRetry, Error: "refused", Failures: all}, all},
+			{storeapi.Mark{Held: storeapi.HeldRetry}, storeapi.Failures{}},
+		} {
+			step.mark.Ref = rows[0].Ref
+			d.settle(t, storeapi.Settlement{Marks: []storeapi.Mark{step.mark}})
+			read := d.fetch(t, storeapi.FetchQuery{}).Rows
+			if step.mark.Held != "" {
+				read = d.readKey(t, "t", "k", 10).Rows
+			}
+			if len(read) == 0 || read[0].ID != rows[0].ID || read[0].Failures != step.want {
+				t.Fatalf("after %+v: %+v", step.mark, read)
+			}
+		}
+	}},
 	{"a mark sets held, retry_at, attempts and last_error, as values", func(t *testing.T, d *desk) {
 		rows := d.write(t, event("t", "k", 1))
 		for range 2 { // repeated: the same
@@ -171,7 +196,7 @@ var settleCases = []testcase{
 		}
 	}},
 	{"dead letters are written only under the fence", func(t *testing.T, d *desk) {
-		l := d.leaser(t)
+		l := d.Store
 		f, err := l.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: "me"}, Claim: spec.ClaimLanes})
 		if err != nil {
 			t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -22,18 +23,15 @@ import (
 const RefusedType = "refused"
 
 // branched records branches for the topic t, and skips the test unless the store is a Splitter.
-func (d *desk) branched(t testing.TB, branches ...string) storeapi.Splitter {
+func (d *desk) branched(t testing.TB, branches ...string) one {
 	t.Helper()
-	s, ok := d.Store.(storeapi.Splitter)
-	if !ok {
-		t.Skip("this store is no relay.Splitter")
-	}
+	s := one{d.splitter(t)}
 	setBranches(t, s, branches)
 	return s
 }
 
 // setBranches calls SetBranches for the topic t, and checks for which names it waits.
-func setBranches(t testing.TB, s storeapi.Splitter, branches []string, waitsFor ...string) {
+func setBranches(t testing.TB, s one, branches []string, waitsFor ...string) {
 	t.Helper()
 	if waiting, err := s.SetBranches(t.Context(), "t", branches); err != nil || !slices.Equal(waiting, waitsFor) {
 		t.Fatalf("set branches %v: waits for %v, want %v; %v", branches, waiting, waitsFor, err)
@@ -50,7 +48,7 @@ func toAll(rows []storeapi.Row, branches ...string) storeapi.Split {
 }
 
 // split fails the test if a row is refused.
-func split(t testing.TB, store storeapi.Splitter, s storeapi.Split) {
+func split(t testing.TB, store one, s storeapi.Split) {
 	t.Helper()
 	if refused, err := store.Split(t.Context(), s); err != nil || errors.Join(refused...) != nil {
 		t.Fatalf("split: refused %v, %v", errors.Join(refused...), err)
@@ -90,18 +88,15 @@ func (d *desk) hasControls(t testing.TB, want ...storeapi.Control) {
 		slices.Sort(lines)
 		return lines
 	}
-	if g, w := describe(slices.DeleteFunc(d.Look(t).Controls, isGuard)), describe(want); !slices.Equal(g, w) {
+	if g, w := describe(d.Look(t).Controls), describe(want); !slices.Equal(g, w) {
 		t.Errorf("controls:\n%s\nwant:\n%s", strings.Join(g, "\n"), strings.Join(w, "\n"))
 	}
 }
 
-// isGuard tells a guard from a record, which has the same author.
-func isGuard(c storeapi.Control) bool { return c.Kind == "topic" && c.IsGuard() }
-
-func recordOf(branches ...string) storeapi.Control { return storeapi.BranchRecord("t", branches) }
+func recordOf(branches ...string) storeapi.Control { return onetopic.Listing(branches).Control("t") }
 
 // refusing makes the database refuse copies, and records the branches a and b.
-func (d *desk) refusing(t testing.TB) storeapi.Splitter {
+func (d *desk) refusing(t testing.TB) one {
 	t.Helper()
 	s := d.branched(t, "a", "b")
 	if d.Caps.RefuseCopies == nil {
@@ -217,7 +212,7 @@ var splitCases = []testcase{
 		}
 	}},
 	{"two relays that split one key make each copy once, and in order", func(t *testing.T, d *desk) {
-		stores := []storeapi.Splitter{d.branched(t, "a", "b"), d.Connect(t).(storeapi.Splitter)}
+		stores := []one{d.branched(t, "a", "b"), {d.Connect(t).(storeapi.Splitter)}}
 		rows := d.write(t, events("t", "k", 60)...)
 		var relays sync.WaitGroup
 		for i, s := range stores {
@@ -241,7 +236,7 @@ var splitCases = []testcase{
 		hasCopies(t, got, "b", rows...)
 	}},
 	{"of a split and a change that removes its branch, exactly one succeeds", func(t *testing.T, d *desk) {
-		s, other := d.branched(t, "a"), d.Connect(t).(storeapi.Splitter)
+		s, other := d.branched(t, "a"), one{d.Connect(t).(storeapi.Splitter)}
 		for round, row := range d.write(t, events("t", "", 12)...) {
 			var splitErr error
 			var relays sync.WaitGroup

@@ -9,7 +9,7 @@ import (
 )
 
 // splitsAs splits rows of the topic t for the branch a, and checks their [outcomes].
-func splitsAs(t testing.TB, s storeapi.Splitter, want string, rows ...storeapi.Row) {
+func splitsAs(t testing.TB, s one, want string, rows ...storeapi.Row) {
 	t.Helper()
 	if results, err := s.Split(t.Context(), toAll(rows, "a")); err != nil || outcomes(results) != want {
 		t.Fatalf("outcomes %q, want %q; %v", outcomes(results), want, err)

@@ -3,13 +3,11 @@
 package testenv
 
 import (
-	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/postrider/postrider/internal/test/tier"
@@ -30,35 +28,6 @@ func Command(t testing.TB) string {
 	})
 	if err != nil {
 		t.Fatalf("build the command: %v", err)
-	}
-	return filepath.Join(dir, "postrider")
-}
-
-// ReleasedCommand returns the path of the command of a commit in scripts/releases.txt. Its build
-// takes minutes, so it stays in the user's cache.
-func ReleasedCommand(t testing.TB, commit string) string {
-	t.Helper()
-	errNoCommit := errors.New("extract it")
-	dir, err := fillOnce(inCache("releases", commit), func(dir string) error {
-		root, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
-		if err != nil {
-			return fmt.Errorf("%w: %w", errNoCommit, err)
-		}
-		source := t.TempDir()
-		if out, err := exec.Command(filepath.Join(strings.TrimSpace(string(root)), "scripts", "extract.sh"), commit, source).CombinedOutput(); err != nil {
-			return fmt.Errorf("%w: %s", errNoCommit, out)
-		}
-		build := exec.Command("go", "build", "-C", source, "-ldflags=-s -w", "-o", dir, "./cmd/postrider")
-		build.Env = append(os.Environ(), "GOWORK="+filepath.Join(source, "go.work"))
-		if out, err := build.CombinedOutput(); err != nil {
-			return fmt.Errorf("%w\n%s", err, out)
-		}
-		return nil
-	})
-	if errors.Is(err, errNoCommit) {
-		tier.Missing(t, "the commit "+commit, err.Error())
-	} else if err != nil {
-		t.Fatalf("build the command of %s: %v", commit, err)
 	}
 	return filepath.Join(dir, "postrider")
 }

@@ -14,7 +14,6 @@ import (
 // soleLeaser is the lease table of an outbox with one relay.
 type soleLeaser struct {
 	storeapi.Store
-	storeapi.Leaser
 	self driver.Member
 	err  error
 }
@@ -24,7 +23,10 @@ func (l *soleLeaser) Join(_ context.Context, m driver.Member) (driver.Fence, err
 	return m.Fence, nil
 }
 
-func (l *soleLeaser) Renew(context.Context, driver.Fence, []string) ([]driver.Member, error) {
+func (l *soleLeaser) Convert(context.Context) error { return nil }
+
+func (l *soleLeaser) Renew(_ context.Context, _ driver.Fence, report string) ([]driver.Member, error) {
+	l.self.Beat, l.self.Report = l.self.Beat+1, report
 	return []driver.Member{l.self}, l.err
 }
 
@@ -38,7 +40,7 @@ func TestMembership_PublishesOnlyWithinItsLease(t *testing.T) {
 	store := &soleLeaser{}
 	p, now := wired(t, store), time.Now()
 	m := p.membership
-	for range 2 { // the join, then a renewal with its claim
+	for range 3 { // the join, the conversion, and a renewal with its claim
 		want(t, "serves", m.Serves(), false)
 		m.Step(now)
 		finish(p)

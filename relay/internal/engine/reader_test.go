@@ -55,7 +55,7 @@ func TestLoop_AResetDropsTheResultsOfQueries(t *testing.T) {
 
 // ringingStore rings once, on the goroutine that listens.
 type ringingStore struct {
-	storeapi.Store
+	*soleLeaser
 	storeapi.Waker
 }
 
@@ -69,7 +69,7 @@ func (ringingStore) Listen(ctx context.Context, ring func()) error {
 // The race detector fails this test if a ring reads that state.
 func TestListener_RingsWhileThePumpResets(t *testing.T) {
 	t.Parallel()
-	p := wired(t, ringingStore{})
+	p := wired(t, ringingStore{soleLeaser: &soleLeaser{}})
 	ctx, cancel := context.WithCancel(t.Context())
 	stopped := p.poller.Listener().Listen(ctx)
 	p.poller.Listener().Keep(true)

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -14,7 +13,7 @@ import (
 func TestSettler_KeepsRowsBufferedUntilTheirOutcomeCommits(t *testing.T) {
 	t.Parallel()
 	var written []string
-	answer := error(errclass.ErrLeaseLost)
+	answer := errDown
 	p := wired(t, &stubStore{settle: func(s storeapi.Settlement) error {
 		written = append(written, fmt.Sprint(len(s.Delivered), len(s.Dead)))
 		return answer
@@ -26,7 +25,7 @@ func TestSettler_KeepsRowsBufferedUntilTheirOutcomeCommits(t *testing.T) {
 	want(t, "buffered after a failure", p.buffer.Len(), 2)
 	answer = nil
 	commit(p)
-	want(t, "delivered and dead rows of each attempt", fmt.Sprint(written), "[1 1 1 0]")
+	want(t, "delivered and dead rows of each attempt", fmt.Sprint(written), "[1 1 1 1]")
 	want(t, "buffered", p.buffer.Len(), 0)
 	want(t, "idle", p.settler.Idle(), true)
 }

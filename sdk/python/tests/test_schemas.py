@@ -120,7 +120,7 @@ def test_django_does_not_give_its_tasks_to_another_forwarder(empty, command, tmp
     database = {**empty.django(), "OPTIONS": {"options": f"-c search_path={path}"}}
     script = MIGRATE.format({"default": database}, project, "SELECT")
     with Relay(f"{empty.url}?search_path=billing", forward(new_app())):
-        until(lambda: empty.sql("SELECT 1 FROM outbox_relay WHERE unreachable LIKE '%report=%'"))
+        until(lambda: empty.sql("SELECT 1 FROM outbox_relay WHERE report LIKE '%fleet%'"))
         with python("-c", script, cwd=tmp_path, stdout=PIPE, stderr=STDOUT) as process:
             output = process.stdout.read()
             assert (process.wait(), "each other's events" in output) == (code, bool(code)), output

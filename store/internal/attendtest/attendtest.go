@@ -37,7 +37,7 @@ func Attend(t *testing.T, s Store, f driver.Fence, others ...driver.Member) []st
 // Renew renews a lease and returns its row.
 func Renew(t *testing.T, s Store, f driver.Fence) driver.Member {
 	t.Helper()
-	members, err := s.Renew(t.Context(), f, nil)
+	members, err := s.Renew(t.Context(), f, "")
 	testutil.Must(t, err)
 	return members[0]
 }

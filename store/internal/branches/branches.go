@@ -6,13 +6,14 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // Record returns the reason that the record of these branches has.
-func Record(branches []string) string { return storeapi.BranchRecord("", branches).Reason }
+func Record(branches []string) string { return strings.Join(branches, ",") }
 
 // Others returns, in ascending order, the names outside branches for which stored has a copy of
 // the topic. stored may repeat topics, and list unrelated ones.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 )
 
 func TestPlan_WaitsForOtherCopiesOnlyIfABranchIsGainedOrNoneIsLeft(t *testing.T) {
@@ -18,8 +19,8 @@ func TestPlan_WaitsForOtherCopiesOnlyIfABranchIsGainedOrNoneIsLeft(t *testing.T)
 		{"a c:retired", "a c c:retired", "b"},
 		{"a a:retired", "", "b"},
 	} {
-		records := []storeapi.Control{storeapi.BranchRecord("t", strings.Fields(c.recorded))}
-		change := Plan(Wanted{"t": strings.Fields(c.wanted)}, records, []string{naming.CopyTopic("t", "b")})
+		records := []storeapi.Control{onetopic.Record("t", strings.Fields(c.recorded))}
+		change := Plan(Wanted{"t": onetopic.Listing(strings.Fields(c.wanted))}, records, []string{naming.CopyTopic("t", "b")})
 		if got := strings.Join(change.Results["t"].Waiting, " "); got != c.waitsFor || change.Waits != (got != "") {
 			t.Errorf("from %q to %q: %+v, want a wait for %q", c.recorded, c.wanted, change, c.waitsFor)
 		}

@@ -42,10 +42,10 @@ func (p Part) Topics() []string { return slices.Sorted(maps.Keys(p.Records)) }
 
 // CheckRecords returns the error for a [Try] unless each topic has its record among the stored ones.
 func (p Part) CheckRecords(stored []storeapi.Control) error {
-	reasons := reasonsOf(stored)
+	records := storeapi.RecordsOf(stored)
 	var others otherRecordsError
 	for topic, reason := range p.Records {
-		if reason == "" || reason != reasons[topic] {
+		if reason == "" || reason != records[topic].List {
 			others.topics = append(others.topics, topic)
 		}
 	}

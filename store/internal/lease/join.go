@@ -1,10 +1,9 @@
 package lease
 
 import (
-	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 )
 
@@ -19,31 +18,40 @@ const (
 // Table is what [Watcher.Join] needs of a store. Each function is one transaction.
 type Table struct {
 	// Insert writes the member's lease row and returns its epoch. If there are rivals, which
-	// are rows of another claim mode, it returns them instead.
+	// are rows of another protocol or claim mode, it returns them instead.
 	Insert func() (epoch int64, rivals []driver.Member, err error)
 	// Remove deletes a lease row and frees its lanes, unless its epoch or beat has changed.
 	Remove func(driver.Member) error
 }
 
-// Join implements [storeapi.Leaser].Join. It removes the rivals that have not renewed for age,
-// because a relay that may not join could never evict them, and joins if none is left.
+// Join implements [storeapi.Leaser].Join. A relay that may not join could never evict its rivals, so it
+// removes those that have stopped renewing, and joins if none is left. A rival of another protocol
+// gets the caller's lease for that, because delivery pauses meanwhile in every upgrade. Others get age.
 func (w *Watcher) Join(m driver.Member, age time.Duration, table Table) (driver.Fence, error) {
 	epoch, rivals, err := table.Insert()
 	if err != nil {
 		return driver.Fence{}, err
 	}
-	if stale := w.Stale(rivals, age); len(stale) > 0 {
-		for _, rival := range stale {
+	removed := false
+	for _, rival := range rivals {
+		patience := age
+		if rival.Protocol != m.Protocol {
+			patience = m.Lease
+		}
+		if len(w.Stale([]driver.Member{rival}, patience)) > 0 {
 			if err := table.Remove(rival); err != nil {
 				return driver.Fence{}, err
 			}
+			removed = true
 		}
+	}
+	if removed {
 		if epoch, rivals, err = table.Insert(); err != nil {
 			return driver.Fence{}, err
 		}
 	}
 	if len(rivals) > 0 {
-		return driver.Fence{}, fmt.Errorf("claim mode %q, relay %q uses %q: %w", m.Claim, rivals[0].Instance, rivals[0].Claim, errclass.ErrClaimMode)
+		return driver.Fence{}, storeapi.KeptOut(m, rivals[0])
 	}
 	return driver.Fence{Instance: m.Instance, Epoch: epoch}, nil
 }

@@ -1,8 +1,6 @@
 package lease
 
 import (
-	"strings"
-
 	"github.com/postrider/postrider/internal/stored/heartbeat"
 	"github.com/postrider/postrider/relay/driver"
 )
@@ -14,24 +12,15 @@ type Row struct {
 	// Started is the row's started_at and Now is the database's clock, both in Unix milliseconds.
 	Started, Now         int64
 	Host, Version, Claim string
-	// Lines is the column "unreachable", as [EncodeLines] wrote it.
-	Lines string
+	Protocol             int
+	Report               string
 }
 
 // Member returns the relay that the row describes, without its lanes.
 func (r Row) Member() driver.Member {
 	read := heartbeat.Decode(r.Beat, r.Started, r.Now)
-	m := driver.Member{
+	return driver.Member{
 		Fence: driver.Fence{Instance: r.Instance, Epoch: r.Epoch}, Beat: r.Beat, Silent: read.Silent, Attends: read.Attends,
-		Host: r.Host, Version: r.Version, Claim: r.Claim,
+		Host: r.Host, Version: r.Version, Claim: r.Claim, Protocol: r.Protocol, Report: r.Report,
 	}
-	if r.Lines != "" {
-		m.Unreachable = strings.Split(r.Lines, lineBreak)
-	}
-	return m
 }
-
-const lineBreak = "\n"
-
-// EncodeLines returns the lines of a renewal as one text. A line may contain spaces.
-func EncodeLines(lines []string) string { return strings.Join(lines, lineBreak) }

@@ -3,7 +3,7 @@ package capture
 // A migration can rename or drop a captured column, or change it between text and bytes. The
 // trigger's mapping then no longer fits the table. The insert still succeeds, and leaves an
 // unmapped row in the outbox, which has the reason and the values that the trigger could read.
-// No relay sends such a row, not even a relay of an earlier release.
+// No relay sends such a row.
 //
 // [Database.Installation] picks the columns of the corrected mapping from these values. It does so
 // while the table's writers wait for the new trigger, so that later events cannot overtake. A relay

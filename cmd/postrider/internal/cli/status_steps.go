@@ -15,7 +15,6 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -72,8 +71,8 @@ func (a adviser) printConcern(ctx context.Context, indent string, c inspect.Conc
 			c.Branch = cmp.Or(c.Branch, a.branch)
 		}
 		example := a.example(ctx, t.database, c)
-		if waitnote.Runs(example.Cause) { // a marker before it is a precaution, and tells of no crash
-			example.Cause = waitnote.StillRunning
+		if example.Failures.Running { // a marker before it is a precaution, and tells of no crash
+			example.Cause = storeapi.StillRunning
 			if c.State == "held" { // the concern counts several events
 				example.Cause = "for one of them, " + example.Cause
 			}

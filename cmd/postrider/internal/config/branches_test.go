@@ -88,19 +88,6 @@ func TestBranches_ArePrintedSoThatTheyCanBeReadAgain(t *testing.T) {
 	}
 }
 
-func TestYAML_HasNoKeyOfBranchesUnlessItIsUsed(t *testing.T) {
-	t.Parallel()
-	c, err := load(t, small+"consumers: [{name: billing}]")
-	must(t, err)
-	text, err := c.YAML()
-	must(t, err)
-	for _, key := range []string{"branches", "drop", "formerly"} {
-		if strings.Contains(string(text), key) {
-			t.Errorf("an earlier release would refuse %s in\n%s", key, text)
-		}
-	}
-}
-
 func TestTargets_AreWhatSends(t *testing.T) {
 	t.Parallel()
 	c, err := load(t, branched)

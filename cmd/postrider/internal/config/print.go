@@ -79,11 +79,6 @@ func treeOf(v reflect.Value) any {
 			relay, _ := tree["relay"].(map[string]any)
 			delete(relay, "publish_timeout")
 		}
-		for _, name := range []string{"floors", "drop"} { // earlier releases refuse these keys
-			if tree[name] == false {
-				delete(tree, name)
-			}
-		}
 		if r, ok := v.Interface().(Route); ok && !r.sends() { // each branch shows what it has inherited
 			delete(tree, "max_attempts")
 			delete(tree, "expire_after")

@@ -143,8 +143,8 @@ func (s *Stream) Places(name string) int {
 	return s.calls.Places()
 }
 
-// Destination implements [relay.Destinationer]. The names are those of a webhook, through which
-// earlier libraries call their handlers, so that a pause holds for both.
+// Destination implements [relay.Destinationer]. The names are those of a webhook, because
+// stored pauses have those.
 func (s *Stream) Destination(e relay.Event) string {
 	if e.Destination == s.EscapeToken(e.Topic) {
 		return e.Topic

@@ -9,11 +9,12 @@ import (
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/relay"
 )
 
 func (f *fixture) record(prefix, topic string, branches ...string) {
-	c := storeapi.BranchRecord(topic, branches)
+	c := onetopic.Record(topic, branches)
 	f.exec("REPLACE INTO "+prefix+"_control (kind, name, by, reason) VALUES (?, ?, ?, ?)", c.Kind, c.Name, c.By, c.Reason)
 }
 

@@ -33,7 +33,7 @@ func (r *Registry) beginLookUp(topics []string) *RecordRead {
 			watched = append(watched, topic)
 		}
 	}
-	return &RecordRead{lookUp: r.bulk.Records, topics: append(watched, topics...)}
+	return &RecordRead{lookUp: r.store.RecordLister.Records, topics: append(watched, topics...)}
 }
 
 // Context returns the context for the read itself.

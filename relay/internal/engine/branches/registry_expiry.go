@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/internal/errclass"
@@ -21,14 +20,13 @@ import (
 //
 // Each relay renews the time of the records whose topics it reads. A record expires when no relay
 // has done so for recordLife beyond the history's retention, because a replay needs it until then.
-// It stays while the store reports any event or dead letter of its topic. The newest fewRecords always
-// stay, and with them the version fence.
+// It stays while the store reports any event or dead letter of its topic. The newest fewRecords always stay.
 //
-// An earlier release renews nothing, and neither does a short run. So before its first removal, a relay
+// A short run renews nothing. So before its first removal, a relay
 // renews the records of the topics in the history. If it cannot read all of it, it waits for the retention.
 //
 // A mistaken removal costs delivery only time: the store refuses it while copies wait, and a relay
-// of any release writes the record again before its next split.
+// writes the record again before its next split.
 type recordExpiry struct {
 	*env.Env
 	store      *adapter.Store
@@ -113,27 +111,21 @@ func (r *expiryRound) run(ctx context.Context) (more bool, _ error) {
 		if err != nil || time.Until(deadline) < half {
 			return err == nil, err
 		}
-		wanted := make(map[string][]string, len(some))
-		var removed []string
+		wanted := make(map[string]storeapi.Record, len(some))
 		for _, c := range some {
-			wanted[c.Name] = nil
+			wanted[c.Name] = storeapi.Record{}
 			if r.used[c.Name] {
-				wanted[c.Name] = strings.Split(c.Reason, ",")
-			} else {
-				removed = append(removed, c.Name)
+				wanted[c.Name] = c.Record()
 			}
 		}
-		_, err = r.store.Bulk.SetBranches(ctx, wanted)
-		if err == nil && len(removed) > 0 && r.store.Conditions != nil {
-			_ = r.store.Conditions.SetConditions(ctx, removed, storeapi.Conditions{}) // tables of an earlier schema have none
-		}
+		_, err = r.store.Splitter.SetBranches(ctx, wanted)
 	}
 	return false, err
 }
 
 // due returns the records to renew or to remove.
 func (r *expiryRound) due(ctx context.Context) ([]storeapi.Control, error) {
-	all, err := r.store.Bulk.Records(ctx, nil)
+	all, err := r.store.RecordLister.Records(ctx, nil)
 	slices.SortFunc(all, func(a, b storeapi.Control) int { return b.Since.Compare(a.Since) })
 	hasExpired := len(all) > fewRecords && r.mayRemove(all[len(all)-1])
 	if err == nil && r.trusted.IsZero() && hasExpired {
@@ -148,10 +140,10 @@ func (r *expiryRound) due(ctx context.Context) ([]storeapi.Control, error) {
 			expired = append(expired, c)
 		}
 	}
-	if err != nil || r.store.Reporter == nil || len(expired) == 0 {
+	if err != nil || len(expired) == 0 {
 		return renewed, err
 	}
-	report, err := r.store.Reporter.Report(ctx)
+	report, err := r.store.Report(ctx)
 	needed := map[string]bool{}
 	for _, t := range report.Topics {
 		topic, _ := naming.CutBranch(t.Topic)
@@ -161,14 +153,14 @@ func (r *expiryRound) due(ctx context.Context) ([]storeapi.Control, error) {
 }
 
 func (r *expiryRound) mayRemove(record storeapi.Control) bool {
-	return r.removes && !r.now.Before(r.trusted) && r.now.Sub(record.Since)-recordLife > r.store.Bulk.Retention
+	return r.removes && !r.now.Before(r.trusted) && r.now.Sub(record.Since)-recordLife > r.store.RecordLister.Retention()
 }
 
 // readHistory counts the topics of the delivered copies as used. It loads no payload.
 func (r *expiryRound) readHistory(ctx context.Context) {
 	r.trusted = r.now
-	since := r.now.Add(eventloop.MaintenanceTimeout - r.store.Bulk.Retention) // older events may leave during the read
-	if r.store.Archiver == nil || since.After(r.now) {
+	since := r.now.Add(eventloop.MaintenanceTimeout - r.store.RecordLister.Retention()) // older events may leave during the read
+	if since.After(r.now) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, historyWithin)
@@ -179,8 +171,8 @@ func (r *expiryRound) readHistory(ctx context.Context) {
 		}
 		return false
 	}
-	missing, err := r.store.Archiver.Archive().Recall(ctx, storeapi.RecallQuery{Since: since, Until: r.now, Topic: note}, func(storeapi.Row) error { return nil })
+	missing, err := r.store.Archive().Recall(ctx, storeapi.RecallQuery{Since: since, Until: r.now, Topic: note}, func(storeapi.Row) error { return nil })
 	if err != nil || missing != "" {
-		r.trusted = r.now.Add(r.store.Bulk.Retention)
+		r.trusted = r.now.Add(r.store.RecordLister.Retention())
 	}
 }

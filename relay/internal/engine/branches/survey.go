@@ -8,7 +8,6 @@ import (
 
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
-	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
 
 // surveyor reads the records for a relay that does not fetch, which would otherwise bring them: at its
@@ -24,7 +23,7 @@ const surveyEvery = 5 * time.Second
 
 // Survey reads the records, before the loop runs.
 func (r *Registry) Survey(ctx context.Context) {
-	if r.bulk.Records != nil && r.lease.Exists() {
+	if r.store.RecordLister != nil {
 		r.surveyor.read(ctx)()
 	}
 }
@@ -35,7 +34,7 @@ func (s *surveyor) reset() { s.wanted, s.running = true, false }
 func (s *surveyor) read(ctx context.Context) func() {
 	ctx, cancel := context.WithTimeout(ctx, s.registry.timeout)
 	defer cancel()
-	records, err := s.registry.bulk.Records(ctx, nil)
+	records, err := s.registry.store.RecordLister.Records(ctx, nil)
 	return func() {
 		s.running, s.next = false, time.Now().Add(surveyEvery)
 		if err == nil && !s.registry.isCurrent() {
@@ -51,7 +50,7 @@ func (s *surveyor) take(records []storeapi.Control) {
 	topics := slices.Collect(maps.Keys(r.deviations.byTopic))
 	for _, c := range records {
 		route := r.router.RouteOf(c.Name)
-		if route != nil && route.Decide(routing.Stored{Record: c.Reason}, r.connection.Now()).Deviates() {
+		if route != nil && route.Decide(c.Record(), r.connection.Now()).Deviates() {
 			topics = append(topics, c.Name)
 		}
 	}
@@ -62,7 +61,7 @@ func (s *surveyor) take(records []storeapi.Control) {
 // does not fetch must not judge its new routes by records that may have changed since its last fetch.
 func (s *surveyor) again(now time.Time) {
 	s.wanted, s.next = true, now
-	if s.registry.bulk.Records == nil && !s.registry.lease.Delivers() {
+	if s.registry.store.RecordLister == nil && !s.registry.lease.Delivers() {
 		s.take(nil)
 	}
 }
@@ -73,7 +72,7 @@ func (s *surveyor) step(now time.Time) {
 		s.wanted = false
 	}
 	wanted := s.wanted || len(r.deviations.byTopic) > 0
-	if !wanted || s.running || r.bulk.Records == nil {
+	if !wanted || s.running || r.store.RecordLister == nil {
 		return
 	}
 	idle := !r.lease.Delivers() && r.lease.Valid(now)

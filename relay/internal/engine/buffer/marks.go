@@ -2,8 +2,6 @@ package buffer
 
 import (
 	"fmt"
-	"math"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/internal/errclass"
@@ -23,19 +21,30 @@ func (v Verdict) HeldFor(wait time.Duration) Verdict {
 	return v
 }
 
-// WithError is the mark that changes only a row's last error.
+// WithError is the mark that replaces a row's last error, and forgets the failures that went with it.
 func (it *Item) WithError(text string) storeapi.Mark {
 	return storeapi.Mark{Ref: it.Row.Ref, Attempts: it.Row.Attempts, Error: text}
+}
+
+// Unchanged is the mark that writes what the row has.
+func (it *Item) Unchanged() storeapi.Mark {
+	m := it.WithError(it.Row.LastError)
+	m.Failures = it.Row.Failures
+	return m
 }
 
 // Deferred is the mark of a row that waits without counting an attempt. A longer wait than
 // [backoff.LongestRetry] would look like a step of the database's clock, so the row is deferred again then.
 func (it *Item) Deferred(wait time.Duration, cause error) storeapi.Mark {
-	m := it.WithError(it.Row.LastError)
-	m.Held, m.After = storeapi.HeldRetry, min(wait, backoff.LongestRetry)
-	if cause != nil {
-		m.Error = errclass.CauseOf(cause)
+	if cause == nil {
+		return Defer(it.Unchanged(), wait)
 	}
+	return Defer(it.WithError(errclass.CauseOf(cause)), wait)
+}
+
+// Defer is [Item.Deferred] for a row that gets another mark.
+func Defer(m storeapi.Mark, wait time.Duration) storeapi.Mark {
+	m.Held, m.After = storeapi.HeldRetry, min(wait, backoff.LongestRetry)
 	return m
 }
 
@@ -53,31 +62,14 @@ func ShowsFailure(r *storeapi.Row) bool {
 	return r.Attempts > 0 || r.LastError != "" && !HasCrashMarker(r)
 }
 
-// These begin the last error of a row whose failures were not counted as attempts. The row thus
-// keeps their number across restarts.
-const (
-	uncountedOnce = "failed once without using an attempt: "
-	uncountedText = "failed %d times without using an attempt: "
-)
-
-// Uncounted returns the last error for a row after failures that have used no attempt.
-func Uncounted(failures int, err error) error {
-	if failures == 1 {
-		return fmt.Errorf(uncountedOnce+"%w", err)
+// Uncounted is the mark of a row after failures that have used no attempt. The row keeps their number
+// across restarts.
+func (it *Item) Uncounted(failures int, err error) storeapi.Mark {
+	times := "once"
+	if failures != 1 {
+		times = fmt.Sprint(failures, " times")
 	}
-	return fmt.Errorf(uncountedText+"%w", failures, err)
-}
-
-// UncountedFailures returns the number that Uncounted has put into a row.
-func UncountedFailures(r *storeapi.Row) (n int) {
-	if strings.HasPrefix(r.LastError, uncountedOnce) {
-		return 1
-	}
-	if r.LastError == "" {
-		return 0
-	}
-	if _, err := fmt.Sscanf(r.LastError, uncountedText, &n); err != nil {
-		return 0
-	}
-	return min(max(n, 0), math.MaxInt32-1)
+	m := it.WithError(errclass.CauseOf(fmt.Errorf("failed %s without using an attempt: %w", times, err)))
+	m.Failures.Uncounted = failures
+	return m
 }

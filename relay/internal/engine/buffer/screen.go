@@ -10,7 +10,6 @@ import (
 	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/engine/storeconn"
@@ -88,8 +87,8 @@ func (s *Screen) Verdict(it *Item) Verdict {
 	if host, found := s.handledElsewhere(it); found && onlyWaits {
 		return Verdict{Mark: s.awaitHandler(it, host)}
 	}
-	if note, _, ok := waitnote.Cut(row.LastError); ok && onlyWaits {
-		return Verdict{Mark: s.HoldUntil(it, note.Until, row.LastError)}
+	if until := row.Failures.Wait.Until; !until.IsZero() && onlyWaits {
+		return Verdict{Mark: s.HoldUntil(it, until, it.Unchanged())}
 	}
 	if !BeyondLimits(row) {
 		cause := fmt.Sprintf("not delivered within %v (expire_after)", it.Queue.Topic.Route.ExpireAfter)
@@ -142,32 +141,30 @@ func (s *Screen) LogExpired(events int) {
 // clockTolerance is how far the estimate of the database's clock may lag.
 const clockTolerance = 2 * time.Second
 
-// HoldUntil returns the mark for the next step of a Retry-After that is longer than one step of
-// package waitnote. cause is that of an uncounted failure.
-func (s *Screen) HoldUntil(it *Item, until time.Time, cause string) storeapi.Mark {
-	note := waitnote.Note{Until: until, Held: s.connection.Now()}
-	wait := note.Due().Sub(note.Held)
+// HoldUntil returns the mark of an uncounted failure with the next step of a Retry-After that is longer
+// than [storeapi.WaitStep].
+func (s *Screen) HoldUntil(it *Item, until time.Time, m storeapi.Mark) storeapi.Mark {
+	m.Failures.Wait = storeapi.Wait{Until: until.UTC().Truncate(time.Millisecond), Held: s.connection.Now().UTC().Truncate(time.Millisecond)}
+	step := m.Failures.Wait.Due().Sub(m.Failures.Wait.Held)
 	if left, expires := s.TimeLeft(it); expires {
-		wait = min(wait, left)
+		step = min(step, left)
 	}
-	m := it.Deferred(max(wait, 0), nil)
-	m.Error = errclass.CleanText(note.Write(cause), errclass.MaxErrorBytes)
-	return m
+	return Defer(m, max(step, 0))
 }
 
 // waits reports whether an event's wait needs a further step. An operator ends the wait by retrying
 // the event or by resuming its destination. A clock that steps back ends it as a retry does.
 func (s *Screen) waits(it *Item) bool {
-	note, _, ok := waitnote.Cut(it.Row.LastError)
-	if !ok {
+	wait := it.Row.Failures.Wait
+	if wait.Until.IsZero() {
 		return false
 	}
 	now := s.connection.Now()
-	early := note.Due().Sub(now)
+	early := wait.Due().Sub(now)
 	if left, expires := s.TimeLeft(it); expires {
 		early = min(early, left)
 	}
-	resumed := time.Since(it.Dest.Resumed()) < now.Sub(note.Held)
-	lasts := now.Before(note.Until) && note.Until.Sub(now) <= storeapi.LongestWait
+	resumed := time.Since(it.Dest.Resumed()) < now.Sub(wait.Held)
+	lasts := now.Before(wait.Until) && wait.Until.Sub(now) <= storeapi.LongestWait
 	return lasts && early <= clockTolerance && !resumed
 }

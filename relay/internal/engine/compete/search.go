@@ -105,7 +105,7 @@ func (s *claimSearch) skip(cl *claim, items []*buffer.Item) bool {
 	var hopeless []*buffer.Item
 	failing := outlastedKeys(items)
 	for _, it := range items {
-		switch failures := buffer.UncountedFailures(&it.Row); {
+		switch failures := it.Row.Failures.Uncounted; {
 		case failing[it.Row.Key], failures > 0 && it.Dest.Judge.Outlasted(it.EventRef(), failures):
 			hopeless = append(hopeless, it)
 		case failures == 0 && it.Standing().Rank == 0:
@@ -120,7 +120,7 @@ func (s *claimSearch) skip(cl *claim, items []*buffer.Item) bool {
 	}
 	for _, it := range hopeless {
 		wait := max(backoff.FirstRetry, deferFactor*cl.c.passing)
-		if buffer.UncountedFailures(&it.Row) > 0 { // an untried event is healthy as soon as its key recovers
+		if it.Row.Failures.Uncounted > 0 { // an untried event is healthy as soon as its key recovers
 			wait = max(wait, cl.c.pace.leastWait())
 		}
 		cl.Add(buffer.Verdict{Mark: it.Deferred(wait, nil)})
@@ -135,7 +135,7 @@ func outlastedKeys(items []*buffer.Item) map[storeapi.Key]bool {
 	keys, seen := map[storeapi.Key]bool{}, map[*destinations.Destination]bool{}
 	for _, it := range items {
 		d := it.Dest
-		if failures := buffer.UncountedFailures(&it.Row); failures > 0 && d.Judge.Outlasted(it.EventRef(), failures) {
+		if failures := it.Row.Failures.Uncounted; failures > 0 && d.Judge.Outlasted(it.EventRef(), failures) {
 			keys[it.Row.Key] = it.Row.Key.Key != ""
 		}
 		if seen[d] {

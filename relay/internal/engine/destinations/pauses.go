@@ -24,7 +24,7 @@ import (
 // committed, and if the store cannot write it, the circuit stays open for the longest Retry-After.
 type Pauses struct {
 	*env.Env
-	store storeapi.Pauser // nil if the store is none
+	store storeapi.Pauser // nil in a dry run
 
 	active    PauseSet
 	version   int
@@ -79,7 +79,7 @@ func (p *Pauses) Replace(controls []storeapi.Control) bool {
 	return true
 }
 
-func isPause(c storeapi.Control) bool { return c.Kind != selfreport.ProbeRequest && !c.IsGuard() }
+func isPause(c storeapi.Control) bool { return c.Kind != selfreport.ProbeRequest && !c.IsRecord() }
 
 // NewProbeRequests takes the pauses from a fetch, and returns the names in the probe requests that
 // the fetch before did not have.

@@ -212,7 +212,7 @@ func (s *batcher) take(b *batch, d *destinations.Destination, retries bool, at, 
 // unless it is to be blocked: probes follow a schedule, which a crash loop can meet each time.
 func needsMarker(d *destinations.Destination, r *storeapi.Row, ramping bool) bool {
 	if d.IsHalfOpen() {
-		return buffer.CrashMarkerOf(r).Sudden() >= buffer.SuspectAfter
+		return r.Failures.Crashes.Sudden() >= buffer.SuspectAfter
 	}
 	return ramping || buffer.HasCrashMarker(r)
 }

@@ -6,8 +6,9 @@ import (
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/stored/waitnote"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 	"github.com/postrider/postrider/relay/internal/engine/membership"
 	"github.com/postrider/postrider/relay/internal/engine/settle"
@@ -54,19 +55,25 @@ func (k *keyHolds) step(now time.Time, inFlight map[*batch]time.Time) {
 		}
 	}
 	for b, h := range k.holds {
-		text := waitnote.StillRunning
-		if m := k.slowStart.marked[b]; m != nil {
-			text = m.marker.String() + "; " + text
-		}
-		due := text != h.text || k.Loop.Reached(h.renewAt, now)
+		mark := k.markOf(b)
+		due := mark.Error != h.text || k.Loop.Reached(h.renewAt, now)
 		if !due || !k.mayWrite(b, now) {
 			continue
 		}
-		h.text, h.renewAt = text, now.Add(k.length/4)
-		mark := b.Items[0].Deferred(k.length, nil)
-		mark.Error = text
+		h.text, h.renewAt = mark.Error, now.Add(k.length/4)
 		k.settler.Mark(nil, mark, func() { h.until = now.Add(k.length) })
 	}
+}
+
+// markOf returns the mark that holds a batch's key. It keeps the crash marker of a slow start.
+func (k *keyHolds) markOf(b *batch) storeapi.Mark {
+	mark := b.Items[0].WithError(storeapi.StillRunning)
+	if m := k.slowStart.marked[b]; m != nil {
+		mark = b.Items[0].WithCrashes(m.marker)
+		mark.Error += "; " + storeapi.StillRunning
+	}
+	mark.Failures.Running = true
+	return buffer.Defer(mark, k.length)
 }
 
 // keepsLane reports whether a batch is a handler's call in a lane that is being released.

@@ -61,7 +61,7 @@ func (r *resultHandler) record(b *batch, errs []error, took time.Duration) {
 		case first == nil:
 			r.buffer.Advance(q)
 		case errclass.Postponed(first) && b.marked: // it was not in flight after all
-			r.heldKeys.SettleFirst(failed, buffer.Verdict{Mark: failed[0].WithError(failed[0].Row.LastError)})
+			r.heldKeys.SettleFirst(failed, buffer.Verdict{Mark: failed[0].Unchanged()})
 		case errors.Is(first, branches.ErrReadAgain):
 			r.heldKeys.GiveBack(failed)
 		case errclass.Postponed(first) || explained && errors.Is(first, errclass.ErrHeld):

@@ -51,7 +51,7 @@ type slowStart struct {
 
 // markedSend is a batch with a crash marker that the relay has not outlived yet.
 type markedSend struct {
-	marker buffer.CrashMarker
+	marker storeapi.Crashes
 	wanted func() bool
 	send   func()
 	noted  bool      // the marker is on its way to the store
@@ -99,7 +99,7 @@ func (s *slowStart) answered(d *destinations.Destination) {
 
 // sentence returns the mark for an event that must not be sent now because of its crash marker.
 func (s *slowStart) sentence(it *buffer.Item) (m storeapi.Mark, held bool) {
-	switch marker := buffer.CrashMarkerOf(&it.Row); {
+	switch marker := it.Row.Failures.Crashes; {
 	case s.isHandler(it.Dest) && crashedTrials(it) > 0 && trialsLeft(it) > 0:
 		return s.pauseAfterTrial(it, marker)
 	case marker.Sudden() >= buffer.SuspectAfter:
@@ -109,7 +109,7 @@ func (s *slowStart) sentence(it *buffer.Item) (m storeapi.Mark, held bool) {
 			"hint", "this event was alone in flight at each of these crashes; "+it.RetryOrSkip())
 		return m, true
 	case marker.Sudden() == 0 && marker.Sends > 1 && !marker.Waited:
-		m = it.WithError(marker.Held().String())
+		m = it.WithCrashes(marker.Held())
 		m.Held, m.After = storeapi.HeldRetry, routing.RetryDelay(marker.Sends/2)
 		s.Log.Warn("event held: it was in flight at several crashes", naming.TopicAttr(it.Row.Topic), "key", s.Redact.Key(it.Row.Key.Key), "event", it.Row.EventID,
 			"crashes", marker.Sends, "hint", "it is sent again soon; "+it.RetryOrSkip())
@@ -121,8 +121,8 @@ func (s *slowStart) sentence(it *buffer.Item) (m storeapi.Mark, held bool) {
 // mark commits the crash marker of a batch, at once or in a trial, and then calls send. It
 // commits none for a batch that is no longer wanted.
 func (s *slowStart) mark(b *batch, wanted func() bool, send func()) {
-	marker := buffer.CrashMarkerOf(&b.Items[0].Row)
-	s.marked[b] = &markedSend{marker: buffer.CrashMarker{Sends: marker.Sends + 1, Survived: marker.Survived}, wanted: wanted, send: send}
+	marker := b.Items[0].Row.Failures.Crashes
+	s.marked[b] = &markedSend{marker: storeapi.Crashes{Sends: marker.Sends + 1, Survived: marker.Survived}, wanted: wanted, send: send}
 	if marker.Sudden() == 0 || s.isHandler(b.dests[0]) && marker.Sudden() < buffer.HandlerTrialAfter {
 		s.note(b)
 		return
@@ -138,7 +138,7 @@ func (s *slowStart) note(b *batch) {
 		return
 	}
 	m.noted = true
-	s.settler.Mark(nil, b.Items[0].WithError(m.marker.String()), func() {
+	s.settler.Mark(nil, b.Items[0].WithCrashes(m.marker), func() {
 		m.sent = time.Now()
 		m.send()
 	})
@@ -154,7 +154,7 @@ func (s *slowStart) step(now time.Time, inFlight map[*batch]time.Time) {
 	for b, m := range s.marked {
 		if !m.sent.IsZero() && s.outlived(b, m.sent, now) {
 			delete(s.marked, b)
-			s.settler.Mark(nil, b.Items[0].WithError(m.marker.Outlived().String()), func() { s.endTrial(b) })
+			s.settler.Mark(nil, b.Items[0].WithCrashes(m.marker.Outlived()), func() { s.endTrial(b) })
 		}
 	}
 	s.trials = slices.DeleteFunc(s.trials, func(b *batch) bool {

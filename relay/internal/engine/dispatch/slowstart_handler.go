@@ -56,16 +56,16 @@ func (s *slowStart) crashed(b *batch, err error) bool {
 
 // afterCrash returns the mark that adds a crash to an event's marker.
 func afterCrash(b *batch, it *buffer.Item) storeapi.Mark {
-	marker := buffer.CrashMarkerOf(&it.Row)
+	marker := it.Row.Failures.Crashes
 	if b.marked || marker.Sudden() < buffer.HandlerTrialAfter { // a probe is no trial
 		marker = marker.Crashed()
 	}
-	return it.WithError(marker.String())
+	return it.WithCrashes(marker)
 }
 
 // crashedTrials is negative for an event that needs no trial yet.
 func crashedTrials(it *buffer.Item) int {
-	return buffer.CrashMarkerOf(&it.Row).Sudden() - buffer.HandlerTrialAfter
+	return it.Row.Failures.Crashes.Sudden() - buffer.HandlerTrialAfter
 }
 
 // trialsLeft includes the one that is about to begin. Whatever the limit is, the first is a shared one.
@@ -88,11 +88,11 @@ func (s *slowStart) awaitsTrial(it *buffer.Item) bool {
 }
 
 // pauseAfterTrial returns the mark with which an event waits for its route's backoff, once after each crashed trial.
-func (s *slowStart) pauseAfterTrial(it *buffer.Item, marker buffer.CrashMarker) (m storeapi.Mark, held bool) {
+func (s *slowStart) pauseAfterTrial(it *buffer.Item, marker storeapi.Crashes) (m storeapi.Mark, held bool) {
 	if marker.Waited {
 		return m, false
 	}
-	m = it.WithError(marker.Held().String())
+	m = it.WithCrashes(marker.Held())
 	m.Held, m.After = storeapi.HeldRetry, routing.RetryWait(it.Queue.Topic.Route.Retry, crashedTrials(it))
 	s.Log.Warn("event held: it may be crashing the application", naming.TopicAttr(it.Row.Topic), "key", s.Redact.Key(it.Row.Key.Key),
 		"event", it.Row.EventID, "crashes", marker.Sudden(), "trials_left", trialsLeft(it))

@@ -182,10 +182,10 @@ func (m *Maintenance) stepFloors(now time.Time) {
 		return
 	}
 	q, proven := m.poller.Floors().Request(m.lease.LanesToFetch(), m.lease.Readers(), now)
-	asksFirst := m.store.NeedsFloors != nil && !m.poller.Floors().InUse()
+	asksFirst := m.store.FloorAdviser != nil && !m.poller.Floors().InUse()
 	m.run(otherTask, func(ctx context.Context) (func(), error) {
 		if asksFirst { // fetches are also slow on a busy machine
-			needed, err := m.store.NeedsFloors(ctx)
+			needed, err := m.store.FloorAdviser.NeedsFloors(ctx)
 			if err != nil || !needed {
 				return m.poller.Floors().Needless, err
 			}

@@ -7,14 +7,13 @@ import (
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 )
 
 // # Lanes on a full disk
 //
 // Joining, renewing, claiming and evicting can all need space, which only the delivery of the backlog
-// would free. So after each such refusal, the relay asks for the store's [ability.SpareLease]. Its one
+// would free. So after each such refusal, the relay asks for the store's [storeapi.SpareLease]. Its one
 // holder borrows every lane that no renewing relay owns, for the length of a lease. It keeps trying the
 // refused statement, and frees the spare lease once the table shows all its lanes.
 //
@@ -103,8 +102,8 @@ func (m *Membership) takeLanes(members []driver.Member) {
 }
 
 func (m *Membership) hasExpired(other driver.Member) bool {
-	_, encoded := selfreport.Detach(other.Unreachable)
-	return other.Silent > max(m.cfg.Lease, leaseOf(selfreport.Decode(encoded), &m.cfg))
+	m.read(&other)
+	return other.Silent > max(m.cfg.Lease, other.Lease)
 }
 
 // needsSpare also holds between two refusals, as while the lease of a dead relay runs out.

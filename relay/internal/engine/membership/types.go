@@ -58,7 +58,7 @@ func (r *roll) renewed(members []driver.Member) {
 // If not, it renews its lease soon. An instance that has just started can write a new type of event
 // long before the next regular renewal. read is when the row was fetched.
 func (l *Lease) KnowsRelaysOf(row *storeapi.Row, read time.Time) bool {
-	if l.leaser == nil || l.roll.complete.After(read) {
+	if l.roll.complete.After(read) {
 		return true
 	}
 	if !l.roll.complete.IsZero() && l.connection.InDatabase(l.roll.complete).After(row.Queued) {

@@ -20,7 +20,7 @@ import (
 // network, whose delay is no load on the database.
 type Poller struct {
 	*env.Env
-	pinger   storeapi.Pinger // nil if the store is none
+	pinger   storeapi.Pinger
 	schedule *cadence.Schedule
 	listener *Listener
 	floors   Floors
@@ -33,7 +33,7 @@ type Poller struct {
 func New(e *env.Env, store *adapter.Store, cfg cadence.Settings) *Poller {
 	schedule := cadence.NewSchedule(cfg, time.Now())
 	listener := &Listener{Env: e, waker: store.Waker, schedule: schedule, signal: make(chan struct{}, 1)}
-	return &Poller{Env: e, pinger: store.Pinger, schedule: schedule, listener: listener}
+	return &Poller{Env: e, pinger: store, schedule: schedule, listener: listener}
 }
 
 // Reset forgets what reads have shown, after a change of the server.
@@ -67,7 +67,7 @@ func (p *Poller) BeginFetch(q *storeapi.FetchQuery, now time.Time) {
 func (p *Poller) Fetched(r cadence.Result, now time.Time) {
 	p.listener.fetched(r, now)
 	ping := p.schedule.Fetched(r, now)
-	if ping && p.pinger != nil {
+	if ping {
 		p.ping(p.schedule.SetNetwork)
 	}
 }
@@ -80,7 +80,7 @@ func (p *Poller) LearnFloors(q *storeapi.FetchQuery, f *storeapi.Fetched, sent, 
 		return
 	}
 	took := now.Sub(sent)
-	unmeasured := p.pinger != nil && !p.pinged
+	unmeasured := !p.pinged
 	if unmeasured && took > quickFetch && !p.Loop.IsDrain() {
 		p.ping(func(time.Duration) {})
 	}

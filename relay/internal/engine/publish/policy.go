@@ -9,7 +9,6 @@ import (
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/naming"
 	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/waitnote"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -138,7 +137,7 @@ func (p *Policy) call(b *Batch) judge.Call {
 
 // resultOf describes an event and its error in the terms of package judge.
 func resultOf(it *buffer.Item, err error) judge.Result[destinations.EventRef] {
-	r := judge.Result[destinations.EventRef]{ID: it.EventRef(), Err: err, Attempted: it.Row.Attempts > 0, Failures: buffer.UncountedFailures(&it.Row)}
+	r := judge.Result[destinations.EventRef]{ID: it.EventRef(), Err: err, Attempted: it.Row.Attempts > 0, Failures: it.Row.Failures.Uncounted}
 	if it.Dest.Outlet.Handler != nil {
 		r.Type = it.Type()
 	}
@@ -180,11 +179,11 @@ func (p *Policy) decide(b *Batch, it *buffer.Item, err error, moreProbes bool) (
 		case followsSchedule(it, err):
 			return p.schedule(it, err), judge.Proven
 		case v.Fault == judge.Outage:
-			return buffer.Verdict{Mark: it.WithError(errclass.CauseOf(buffer.Uncounted(v.Failures, err)))}, v.Fault
-		case v.Limited && v.Wait > waitnote.Step:
-			return buffer.Verdict{Mark: p.screen.HoldUntil(it, p.connection.Now().Add(v.Wait), errclass.CauseOf(buffer.Uncounted(v.Failures, err)))}, v.Fault
+			return buffer.Verdict{Mark: it.Uncounted(v.Failures, err)}, v.Fault
+		case v.Limited && v.Wait > storeapi.WaitStep:
+			return buffer.Verdict{Mark: p.screen.HoldUntil(it, p.connection.Now().Add(v.Wait), it.Uncounted(v.Failures, err))}, v.Fault
 		case v.Fault != judge.Proven:
-			return buffer.Verdict{Mark: it.Deferred(p.BeforeExpiry(it, v.Wait), buffer.Uncounted(v.Failures, err))}, v.Fault
+			return buffer.Verdict{Mark: buffer.Defer(it.Uncounted(v.Failures, err), p.BeforeExpiry(it, v.Wait))}, v.Fault
 		}
 		err = errclass.Rejected(errclass.Hint(err, "the destination accepts other events, so this one is at fault"))
 	}
@@ -224,6 +223,9 @@ func WorthNoting(it *buffer.Item, err error) bool {
 func (p *Policy) count(it *buffer.Item, err error) buffer.Verdict {
 	row, rt := &it.Row, it.Queue.Topic.Route
 	m := storeapi.Mark{Ref: row.Ref, Attempts: backoff.Saturated(row.Attempts), Error: errclass.CauseOf(err)}
+	if errors.Is(err, errclass.ErrCrashed) { // if it is tried again, it stays on trial
+		m.Failures.Crashes.Sends = buffer.HandlerTrialAfter
+	}
 	if !errclass.IsPermanent(err) && !rt.Policy.IsLast(m.Attempts) {
 		m.Held, m.After = storeapi.HeldRetry, p.BeforeExpiry(it, routing.RetryWait(rt.Retry, m.Attempts))
 		if m.Attempts == 1 && !destination.IsCustomerError(err) {

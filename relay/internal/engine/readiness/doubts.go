@@ -53,8 +53,8 @@ func firstProven(list []doubt) error {
 var ErrNotAsked = errors.New("the other relays have not been asked yet")
 
 // Unready returns why a database keeps the relay from being ready. One that cannot be opened tells
-// nothing about other relays, and so does not. shared says that its store has leases.
-func (d *Doubts) Unready(checks *BrokerChecks, health *env.Health, routes routing.Table, shared bool) error {
+// nothing about other relays, and so does not.
+func (d *Doubts) Unready(checks *BrokerChecks, health *env.Health, routes routing.Table) error {
 	if lack := d.lack.Load(); lack != nil && *lack != nil {
 		return fmt.Errorf("%s (hint: %s)", errclass.SafeError(*lack), errclass.HintOf(*lack)) // a command that is cut would not work
 	}
@@ -71,7 +71,7 @@ func (d *Doubts) Unready(checks *BrokerChecks, health *env.Health, routes routin
 		return nil
 	}
 	doubtful := health.Opened() || slices.ContainsFunc(routes.Brokers(), unreached)
-	if shared && doubtful && health.Unopened() == nil {
+	if doubtful && health.Unopened() == nil {
 		return ErrNotAsked
 	}
 	return nil

@@ -39,6 +39,7 @@ TAILS = (
     "release",
     "history_gap",
     "condition",
+    "failure",
     "write",
     "write_row",
     "bell",

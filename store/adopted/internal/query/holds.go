@@ -40,10 +40,14 @@ func (h *Holds) onRow() string {
 	return "h.source = " + h.table.Dialect.Literal(h.table.Source) + " AND h.id = " + h.table.ID.Raw() + " AND h.guard = " + h.table.Guard()
 }
 
-// Note returns SQL for the attempts, the generation and the last error of h, as one text.
+// Note returns SQL for the attempts, the generation, the failures and the last error of h, as one text.
+// Only the last has spaces.
 func (h *Holds) Note() string {
 	d := h.table.Dialect
-	return d.Concat([]string{d.Text("h.attempts", dialect.KindInt), "' '", d.Text("h.generation", dialect.KindInt), "' '", "coalesce(h.last_error, '')"})
+	return d.Concat([]string{
+		d.Text("h.attempts", dialect.KindInt), "' '", d.Text("h.generation", dialect.KindInt), "' '",
+		"coalesce(h.failures, '')", "' '", "coalesce(h.last_error, '')",
+	})
 }
 
 // Alive returns the condition that the row of h still exists and is unsent. Any other hold has no

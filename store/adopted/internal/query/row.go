@@ -48,10 +48,10 @@ const ChangedGeneration = 1_000_000_000
 
 // ReadNote parses what [Holds.Note] selected.
 func (f *Row) ReadNote(note string) {
-	if notes := strings.SplitN(note, " ", 3); len(notes) == 3 {
+	if notes := strings.SplitN(note, " ", 4); len(notes) == 4 {
 		f.Attempts, _ = strconv.Atoi(notes[0])
 		f.Generation, _ = strconv.Atoi(notes[1])
-		f.LastError = notes[2]
+		f.LastError, f.Failures = notes[3], storeapi.DecodeFailures(notes[3], notes[2])
 	}
 }
 

@@ -1,1 +1,1 @@
-SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM `outbox_control` c WHERE NOT (c.kind = 'topic' AND c.`by` = 'postrider/branches')), ?, ?
+SELECT UTC_TIMESTAMP(6), ?, @@global.read_only, EXISTS (SELECT 1 FROM `outbox_control` c /* told */), ?, ?

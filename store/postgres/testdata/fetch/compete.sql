@@ -1,12 +1,12 @@
 WITH RECURSIVE due AS MATERIALIZED (
 	SELECT o.* FROM "public"."outbox" o
-	WHERE o.held IS NOT NULL AND o.retry_at <= statement_timestamp() AND (held IN ('retry', 'behind') OR held = 'blocked' AND topic LIKE '%@_%' AND coalesce(retry_at, available_at) IS NOT NULL)
+	WHERE o.held IS NOT NULL AND o.retry_at <= statement_timestamp() AND (held IN ('retry', 'behind'))
 		AND o.topic NOT IN (SELECT unnest($2::text[]))
 	ORDER BY o.retry_at LIMIT CASE WHEN $3::bool THEN $1::int ELSE 0 END FOR UPDATE SKIP LOCKED
 ),
 far AS MATERIALIZED (
 	SELECT o.* FROM "public"."outbox" o
-	WHERE o.held IS NOT NULL AND o.retry_at > statement_timestamp() + $4::bigint * interval '1 microsecond' AND (held IN ('retry', 'behind') OR held = 'blocked' AND topic LIKE '%@_%' AND coalesce(retry_at, available_at) IS NOT NULL)
+	WHERE o.held IS NOT NULL AND o.retry_at > statement_timestamp() + $4::bigint * interval '1 microsecond' AND (held IN ('retry', 'behind'))
 		AND o.topic NOT IN (SELECT unnest($2))
 	ORDER BY o.retry_at LIMIT CASE WHEN $3 THEN $1 - (SELECT count(*) FROM due) ELSE 0 END FOR UPDATE SKIP LOCKED
 ),
@@ -43,10 +43,10 @@ SELECT id, event_id, generation, topic, CASE WHEN octet_length(key) > 4096 THEN 
 	CASE WHEN true AND largest <= $5::bigint THEN payload END,
 	CASE WHEN true AND largest <= $5::bigint OR octet_length(content_type) <= 255 THEN content_type END,
 	CASE WHEN true AND largest <= $5::bigint THEN headers END,
-	created_at, queued_at, available_at, attempts, last_error, CASE WHEN largest > $5::bigint THEN largest END FROM (
+	created_at, queued_at, available_at, attempts, last_error, failures, CASE WHEN largest > $5::bigint THEN largest END FROM (
 	SELECT c.*, greatest(octet_length(payload), header_size, octet_length(type), octet_length(content_type)) AS largest FROM (
 		SELECT o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.schema_version, o.subject_version,
-	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, CASE WHEN pg_column_size(headers) > 1000 OR pg_column_compression(headers) IS NOT NULL
+	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, o.failures, CASE WHEN pg_column_size(headers) > 1000 OR pg_column_compression(headers) IS NOT NULL
 	THEN octet_length(headers::text) ELSE coalesce(pg_column_size(headers), 0) END AS header_size
 		FROM (SELECT * FROM retries UNION ALL SELECT * FROM scheduled UNION ALL SELECT * FROM fresh) o OFFSET 0
 	) c

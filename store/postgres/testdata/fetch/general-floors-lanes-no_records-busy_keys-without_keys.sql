@@ -33,7 +33,7 @@ one AS MATERIALIZED (
 		+ coalesce(octet_length(c.type), 0) + coalesce(octet_length(c.content_type), 0) END AS size FROM (
 		SELECT r.* FROM topics t CROSS JOIN LATERAL (
 			SELECT o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.schema_version, o.subject_version,
-	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, CASE WHEN o.key = '' OR $16::bool AND NOT (SELECT EXISTS (SELECT FROM "public"."outbox" h WHERE h.held IS NOT NULL)) THEN false ELSE CASE WHEN (o.topic, o.key) IN (
+	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, o.failures, CASE WHEN o.key = '' OR $16::bool AND NOT (SELECT EXISTS (SELECT FROM "public"."outbox" h WHERE h.held IS NOT NULL)) THEN false ELSE CASE WHEN (o.topic, o.key) IN (
 	SELECT topic, key FROM (
 		SELECT topic, key FROM "public"."outbox" WHERE id = ANY ($17::bigint[]) GROUP BY topic, key HAVING count(*) > 1 OFFSET 0
 	) o WHERE NOT coalesce((SELECT true FROM "public"."outbox" h WHERE h.held IS NOT NULL AND h.topic = o.topic
@@ -64,7 +64,7 @@ two AS MATERIALIZED (
 		+ coalesce(octet_length(c.type), 0) + coalesce(octet_length(c.content_type), 0) END AS size FROM (
 		SELECT r.* FROM deep t CROSS JOIN LATERAL (
 			SELECT o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.schema_version, o.subject_version,
-	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, CASE WHEN o.key = '' OR $16::bool AND NOT (SELECT EXISTS (SELECT FROM "public"."outbox" h WHERE h.held IS NOT NULL)) THEN false ELSE CASE WHEN (o.topic, o.key) IN (
+	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, o.failures, CASE WHEN o.key = '' OR $16::bool AND NOT (SELECT EXISTS (SELECT FROM "public"."outbox" h WHERE h.held IS NOT NULL)) THEN false ELSE CASE WHEN (o.topic, o.key) IN (
 	SELECT topic, key FROM (
 		SELECT topic, key FROM "public"."outbox" WHERE id = ANY ($17::bigint[]) GROUP BY topic, key HAVING count(*) > 1 OFFSET 0
 	) o WHERE NOT coalesce((SELECT true FROM "public"."outbox" h WHERE h.held IS NOT NULL AND h.topic = o.topic
@@ -85,14 +85,14 @@ SELECT CASE WHEN closed THEN 2 ELSE 1 END, id, event_id, generation, topic, CASE
 	CASE WHEN NOT closed AND largest <= $11::bigint THEN payload END,
 	CASE WHEN NOT closed AND largest <= $11::bigint OR octet_length(content_type) <= 255 THEN content_type END,
 	CASE WHEN NOT closed AND largest <= $11::bigint THEN headers END,
-	created_at, queued_at, available_at, attempts, last_error, CASE WHEN largest > $11::bigint THEN largest END FROM one WHERE (SELECT bytes FROM read) <= $3
+	created_at, queued_at, available_at, attempts, last_error, failures, CASE WHEN largest > $11::bigint THEN largest END FROM one WHERE (SELECT bytes FROM read) <= $3
 UNION ALL
 SELECT CASE WHEN closed THEN 2 ELSE 1 END, id, event_id, generation, topic, CASE WHEN octet_length(key) > 4096 THEN left(key, 4096) ELSE key END,
 	CASE WHEN NOT closed AND largest <= $11::bigint OR octet_length(type) <= 255 THEN type END, schema_version, subject_version,
 	CASE WHEN NOT closed AND largest <= $11::bigint THEN payload END,
 	CASE WHEN NOT closed AND largest <= $11::bigint OR octet_length(content_type) <= 255 THEN content_type END,
 	CASE WHEN NOT closed AND largest <= $11::bigint THEN headers END,
-	created_at, queued_at, available_at, attempts, last_error, CASE WHEN largest > $11::bigint THEN largest END FROM (
+	created_at, queued_at, available_at, attempts, last_error, failures, CASE WHEN largest > $11::bigint THEN largest END FROM (
 	SELECT *, sum(size) OVER w AS total, row_number() OVER w AS place
 	FROM (SELECT *, row_number() OVER (PARTITION BY topic ORDER BY id) AS rank FROM one WHERE (SELECT bytes FROM read) > $3) r
 	WINDOW w AS (ORDER BY rank, topic ROWS UNBOUNDED PRECEDING)
@@ -103,14 +103,14 @@ SELECT CASE WHEN closed THEN 2 ELSE 1 END, id, event_id, generation, topic, CASE
 	CASE WHEN NOT closed AND largest <= $11::bigint THEN payload END,
 	CASE WHEN NOT closed AND largest <= $11::bigint OR octet_length(content_type) <= 255 THEN content_type END,
 	CASE WHEN NOT closed AND largest <= $11::bigint THEN headers END,
-	created_at, queued_at, available_at, attempts, last_error, CASE WHEN largest > $11::bigint THEN largest END FROM two WHERE (SELECT bytes FROM reread) <= $3 - (SELECT bytes FROM read)
+	created_at, queued_at, available_at, attempts, last_error, failures, CASE WHEN largest > $11::bigint THEN largest END FROM two WHERE (SELECT bytes FROM reread) <= $3 - (SELECT bytes FROM read)
 UNION ALL
 SELECT CASE WHEN closed THEN 2 ELSE 1 END, id, event_id, generation, topic, CASE WHEN octet_length(key) > 4096 THEN left(key, 4096) ELSE key END,
 	CASE WHEN NOT closed AND largest <= $11::bigint OR octet_length(type) <= 255 THEN type END, schema_version, subject_version,
 	CASE WHEN NOT closed AND largest <= $11::bigint THEN payload END,
 	CASE WHEN NOT closed AND largest <= $11::bigint OR octet_length(content_type) <= 255 THEN content_type END,
 	CASE WHEN NOT closed AND largest <= $11::bigint THEN headers END,
-	created_at, queued_at, available_at, attempts, last_error, CASE WHEN largest > $11::bigint THEN largest END FROM (
+	created_at, queued_at, available_at, attempts, last_error, failures, CASE WHEN largest > $11::bigint THEN largest END FROM (
 	SELECT *, sum(size) OVER (ORDER BY rank, topic ROWS UNBOUNDED PRECEDING) AS total
 	FROM (SELECT *, row_number() OVER (PARTITION BY topic ORDER BY id) AS rank FROM two
 		WHERE (SELECT bytes FROM reread) > $3 - (SELECT bytes FROM read)) r
@@ -132,7 +132,7 @@ SELECT 3, (SELECT rows FROM read) + (SELECT rows FROM reread), NULL, NULL, NULL,
 			WHERE o.held IS NOT NULL AND o.retry_at > statement_timestamp() + $12::bigint * interval '1 microsecond'
 			ORDER BY o.retry_at DESC LIMIT 100)
 		) o
-		WHERE (held IN ('retry', 'behind') OR held = 'blocked' AND topic LIKE '%@_%' AND coalesce(retry_at, available_at) IS NOT NULL) AND o.topic NOT IN (SELECT unnest($10::text[])) AND get_bit($6::bytea, get_byte(sha256(
+		WHERE (held IN ('retry', 'behind')) AND o.topic NOT IN (SELECT unnest($10::text[])) AND get_bit($6::bytea, get_byte(sha256(
 	CASE WHEN o.key = '' THEN uuid_send(o.event_id) ELSE convert_to(o.key, 'UTF8') END), 0)) = 1
 			AND (o.key = '' OR o.id = (SELECT h.id FROM "public"."outbox" h WHERE h.held IS NOT NULL AND h.topic = o.topic
 		AND (h.key, h.id) >= (o.key, $14::bigint) AND h.key <= o.key ORDER BY h.key, h.id LIMIT 1))
@@ -151,12 +151,13 @@ SELECT 3, (SELECT rows FROM read) + (SELECT rows FROM reread), NULL, NULL, NULL,
 	'paused', (SELECT json_build_object(
 		'pauses', json_agg(json_build_object('kind', c.kind, 'name', c.name, 'by', c.by, 'reason', c.reason,
 			'since', (extract(epoch FROM c.since) * 1000000)::bigint)) FILTER (WHERE c.kind <> 'branches'),
-		'records', json_object_agg(c.name, c.reason) FILTER (WHERE c.kind = 'branches'))
+		'records', json_object_agg(c.name, json_build_array(c.reason, (SELECT json_build_array(b.branches, b.retired) FROM "public"."outbox_condition" b WHERE b.topic = c.name)::text))
+			FILTER (WHERE c.kind = 'branches'))
 	FROM (SELECT * FROM "public"."outbox_control" WHERE kind < 'branches'
-	UNION ALL SELECT * FROM "public"."outbox_control" WHERE kind > 'branches') c WHERE NOT (kind = 'topic' AND by = 'postrider/branches') HAVING count(*) > 0),
+	UNION ALL SELECT * FROM "public"."outbox_control" WHERE kind > 'branches') c HAVING count(*) > 0),
 	'cut', CASE WHEN (SELECT topics FROM quota) <= 1 THEN (SELECT rows FROM read) >= (SELECT rows FROM quota)
 		ELSE (SELECT rows FROM read) >= $2 OR (SELECT coalesce(bool_or(coalesce(n, 0) >= (SELECT rows FROM again)), false)
 			FROM deep LEFT JOIN (SELECT topic, count(*) AS n FROM two GROUP BY topic) g USING (topic)) END,
 	'armed', CASE WHEN $5::bigint < 0 THEN setval('"public"."outbox_bell"'::regclass, 0) <> 0
 	WHEN $5 > 0 AND NOT EXISTS (SELECT FROM one) AND pg_notification_queue_usage() <= 0.1
-	THEN setval('"public"."outbox_bell"'::regclass, (extract(epoch FROM clock_timestamp()) * 1000)::bigint + $5) > 0 END)::text, NULL
+	THEN setval('"public"."outbox_bell"'::regclass, (extract(epoch FROM clock_timestamp()) * 1000)::bigint + $5) > 0 END)::text, NULL, NULL

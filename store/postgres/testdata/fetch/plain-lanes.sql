@@ -16,10 +16,10 @@ quota AS MATERIALIZED (
 SELECT kind, id, event_id, generation, topic, CASE WHEN kind <> 4 THEN key END, CASE WHEN kind <> 4 THEN type END,
 	schema_version, subject_version,
 	CASE WHEN kind = 1 THEN payload END, CASE WHEN kind <> 4 THEN content_type END, CASE WHEN kind = 1 THEN headers END,
-	created_at, queued_at, available_at, attempts, last_error, NULL::int FROM (
+	created_at, queued_at, available_at, attempts, last_error, failures, NULL::int FROM (
 	SELECT r.* FROM topics t CROSS JOIN LATERAL (
 		SELECT o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.schema_version, o.subject_version,
-	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, CASE WHEN 200::bigint + coalesce(octet_length(payload), 0) + octet_length(key) + CASE WHEN pg_column_size(headers) > 1000 OR pg_column_compression(headers) IS NOT NULL
+	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, o.failures, CASE WHEN 200::bigint + coalesce(octet_length(payload), 0) + octet_length(key) + CASE WHEN pg_column_size(headers) > 1000 OR pg_column_compression(headers) IS NOT NULL
 	THEN octet_length(headers::text) ELSE coalesce(pg_column_size(headers), 0) END
 	+ coalesce(octet_length(type), 0) + coalesce(octet_length(content_type), 0) > $3::bigint THEN 4 WHEN CASE WHEN o.key = '' OR NOT (SELECT EXISTS (SELECT FROM "public"."outbox" h WHERE h.held IS NOT NULL)) THEN false ELSE coalesce((SELECT true FROM "public"."outbox" h WHERE h.topic = o.topic AND h.key = o.key AND h.held IS NOT NULL LIMIT 1), false) END THEN 2 ELSE 1 END AS kind FROM "public"."outbox" o
 		WHERE (o.topic, o.id) >= (t.topic, t.floor) AND o.topic <= t.topic AND held IS NULL AND (available_at IS NULL OR available_at <= queued_at) AND get_bit($6::bytea, get_byte(sha256(
@@ -45,7 +45,7 @@ SELECT 3, (SELECT rows FROM quota), NULL, NULL, NULL, NULL, NULL, NULL, NULL,
 			WHERE o.held IS NOT NULL AND o.retry_at > statement_timestamp() + $12::bigint * interval '1 microsecond'
 			ORDER BY o.retry_at DESC LIMIT 100)
 		) o
-		WHERE (held IN ('retry', 'behind') OR held = 'blocked' AND topic LIKE '%@_%' AND coalesce(retry_at, available_at) IS NOT NULL) AND o.topic NOT IN (SELECT unnest($10::text[])) AND get_bit($6::bytea, get_byte(sha256(
+		WHERE (held IN ('retry', 'behind')) AND o.topic NOT IN (SELECT unnest($10::text[])) AND get_bit($6::bytea, get_byte(sha256(
 	CASE WHEN o.key = '' THEN uuid_send(o.event_id) ELSE convert_to(o.key, 'UTF8') END), 0)) = 1
 			AND (o.key = '' OR o.id = (SELECT h.id FROM "public"."outbox" h WHERE h.held IS NOT NULL AND h.topic = o.topic
 		AND (h.key, h.id) >= (o.key, '-9223372036854775808'::bigint) AND h.key <= o.key ORDER BY h.key, h.id LIMIT 1))
@@ -64,5 +64,6 @@ SELECT 3, (SELECT rows FROM quota), NULL, NULL, NULL, NULL, NULL, NULL, NULL,
 	'paused', (SELECT json_build_object(
 		'pauses', json_agg(json_build_object('kind', c.kind, 'name', c.name, 'by', c.by, 'reason', c.reason,
 			'since', (extract(epoch FROM c.since) * 1000000)::bigint)) FILTER (WHERE c.kind <> 'branches'),
-		'records', json_object_agg(c.name, c.reason) FILTER (WHERE c.kind = 'branches'))
-	FROM "public"."outbox_control" c WHERE NOT (kind = 'topic' AND by = 'postrider/branches') HAVING count(*) > 0), 'armed', CASE WHEN $5::bigint < 0 THEN setval('"public"."outbox_bell"'::regclass, 0) <> 0 END)::text, NULL
+		'records', json_object_agg(c.name, json_build_array(c.reason, (SELECT json_build_array(b.branches, b.retired) FROM "public"."outbox_condition" b WHERE b.topic = c.name)::text))
+			FILTER (WHERE c.kind = 'branches'))
+	FROM "public"."outbox_control" c HAVING count(*) > 0), 'armed', CASE WHEN $5::bigint < 0 THEN setval('"public"."outbox_bell"'::regclass, 0) <> 0 END)::text, NULL, NULL

@@ -5,8 +5,8 @@ held AS MATERIALIZED (
 	SELECT k.place, k.floor, r.*, row_number() OVER (PARTITION BY k.place ORDER BY r.id) AS n
 	FROM keys k CROSS JOIN LATERAL (
 		SELECT o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.schema_version, o.subject_version,
-	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, o.held,
-			CASE WHEN NOT (held IN ('retry', 'behind') OR held = 'blocked' AND topic LIKE '%@_%' AND coalesce(retry_at, available_at) IS NOT NULL) THEN true
+	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, o.failures, o.held,
+			CASE WHEN NOT (held IN ('retry', 'behind')) THEN true
 				ELSE coalesce(o.retry_at > statement_timestamp()
 					AND o.retry_at <= statement_timestamp() + $4::bigint * interval '1 microsecond', false) END AS waits, o.retry_at
 		FROM (SELECT h.* FROM "public"."outbox" h WHERE h.held IS NOT NULL AND h.topic = k.topic
@@ -36,14 +36,14 @@ stops AS MATERIALIZED (
 loose AS MATERIALIZED (
 	SELECT k.place, r.* FROM keys k CROSS JOIN LATERAL (
 		(SELECT o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.schema_version, o.subject_version,
-	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error FROM "public"."outbox" o
-		WHERE o.held IS NOT NULL AND (held IN ('retry', 'behind') OR held = 'blocked' AND topic LIKE '%@_%' AND coalesce(retry_at, available_at) IS NOT NULL) AND o.topic = k.topic AND o.key = ''
+	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, o.failures FROM "public"."outbox" o
+		WHERE o.held IS NOT NULL AND (held IN ('retry', 'behind')) AND o.topic = k.topic AND o.key = ''
 			AND o.retry_at >= $9::timestamptz AND o.retry_at <= statement_timestamp()
 		ORDER BY o.retry_at LIMIT $3 + 1)
 		UNION ALL
 		(SELECT o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.schema_version, o.subject_version,
-	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error FROM "public"."outbox" o
-		WHERE o.held IS NOT NULL AND (held IN ('retry', 'behind') OR held = 'blocked' AND topic LIKE '%@_%' AND coalesce(retry_at, available_at) IS NOT NULL) AND o.topic = k.topic AND o.key = ''
+	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, o.failures FROM "public"."outbox" o
+		WHERE o.held IS NOT NULL AND (held IN ('retry', 'behind')) AND o.topic = k.topic AND o.key = ''
 			AND o.retry_at > statement_timestamp() + $4 * interval '1 microsecond'
 		ORDER BY o.retry_at DESC LIMIT $3 + 1)
 	) r
@@ -51,12 +51,12 @@ loose AS MATERIALIZED (
 ),
 rows AS (
 	SELECT place, id, event_id, generation, topic, key, type, schema_version, subject_version,
-		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error
+		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, failures
 	FROM held h JOIN stops s USING (place)
 	WHERE h.n <= $3 AND h.id < coalesce(s.waiting, 9223372036854775807) AND h.id < coalesce(s.front, 9223372036854775807)
 	UNION ALL
 	SELECT place, id, event_id, generation, topic, key, type, schema_version, subject_version,
-		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error
+		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, failures
 	FROM (SELECT *, row_number() OVER (PARTITION BY place ORDER BY id) AS n FROM loose) l WHERE n <= $3
 ),
 sized AS (
@@ -70,19 +70,19 @@ SELECT 1, place::int, NULL::int, NULL::bool, NULL::bool, NULL::bigint, NULL::boo
 	CASE WHEN true AND largest <= $6 THEN payload END,
 	CASE WHEN true AND largest <= $6 OR octet_length(content_type) <= 255 THEN content_type END,
 	CASE WHEN true AND largest <= $6 THEN headers END,
-	created_at, queued_at, available_at, attempts, last_error, CASE WHEN largest > $6 THEN largest END
+	created_at, queued_at, available_at, attempts, last_error, failures, CASE WHEN largest > $6 THEN largest END
 FROM sized WHERE total <= $5::bigint OR nth = 1
 UNION ALL
 SELECT 2, k.place::int,
 	(SELECT count(*) FROM rows r WHERE r.place = k.place)::int,
 	(SELECT true FROM "public"."outbox" h WHERE h.held IS NOT NULL AND h.topic = k.topic
 		AND (h.key, h.id) >= (k.key, $8::bigint) AND h.key <= k.key ORDER BY h.key, h.id LIMIT 1) IS NULL,
-	CASE WHEN k.key <> '' THEN (SELECT NOT (held IN ('retry', 'behind') OR held = 'blocked' AND topic LIKE '%@_%' AND coalesce(retry_at, available_at) IS NOT NULL) FROM held h WHERE h.place = k.place AND h.n = 1)
-		ELSE (SELECT true FROM (SELECT (held IN ('retry', 'behind') OR held = 'blocked' AND topic LIKE '%@_%' AND coalesce(retry_at, available_at) IS NOT NULL) AS sendable FROM "public"."outbox" h WHERE h.held IS NOT NULL AND h.topic = k.topic
+	CASE WHEN k.key <> '' THEN (SELECT NOT (held IN ('retry', 'behind')) FROM held h WHERE h.place = k.place AND h.n = 1)
+		ELSE (SELECT true FROM (SELECT (held IN ('retry', 'behind')) AS sendable FROM "public"."outbox" h WHERE h.held IS NOT NULL AND h.topic = k.topic
 		AND (h.key, h.id) >= (k.key, $8::bigint) AND h.key <= k.key ORDER BY h.key, h.id OFFSET 0) o WHERE sendable LIMIT 1) IS NULL END,
 	ceil(extract(epoch FROM CASE WHEN k.key <> ''
-		THEN (SELECT h.retry_at FROM held h WHERE h.place = k.place AND h.n = 1 AND h.waits AND (held IN ('retry', 'behind') OR held = 'blocked' AND topic LIKE '%@_%' AND coalesce(retry_at, available_at) IS NOT NULL))
-		ELSE (SELECT o.retry_at FROM "public"."outbox" o WHERE o.held IS NOT NULL AND (held IN ('retry', 'behind') OR held = 'blocked' AND topic LIKE '%@_%' AND coalesce(retry_at, available_at) IS NOT NULL) AND o.topic = k.topic AND o.key = ''
+		THEN (SELECT h.retry_at FROM held h WHERE h.place = k.place AND h.n = 1 AND h.waits AND (held IN ('retry', 'behind')))
+		ELSE (SELECT o.retry_at FROM "public"."outbox" o WHERE o.held IS NOT NULL AND (held IN ('retry', 'behind')) AND o.topic = k.topic AND o.key = ''
 			AND o.retry_at > statement_timestamp() AND o.retry_at <= statement_timestamp() + $4 * interval '1 microsecond'
 			ORDER BY o.retry_at LIMIT 1)
 		END - statement_timestamp()) * 1000000)::bigint,
@@ -90,5 +90,5 @@ SELECT 2, k.place::int,
 		SELECT bool_or(h.n > $3 OR h.id > s.front) FROM held h JOIN stops s USING (place)
 		WHERE h.place = k.place AND h.id < coalesce(s.waiting, 9223372036854775807)), false)
 		ELSE (SELECT count(*) > $3 FROM loose l WHERE l.place = k.place) END,
-	NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL
+	NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL
 FROM keys k

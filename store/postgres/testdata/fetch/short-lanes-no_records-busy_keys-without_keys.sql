@@ -3,7 +3,7 @@ WITH one AS MATERIALIZED (
 SELECT CASE WHEN 200::bigint + coalesce(octet_length(payload), 0) + octet_length(key) + CASE WHEN pg_column_size(headers) > 1000 OR pg_column_compression(headers) IS NOT NULL
 	THEN octet_length(headers::text) ELSE coalesce(pg_column_size(headers), 0) END
 	+ coalesce(octet_length(type), 0) + coalesce(octet_length(content_type), 0) <= $3::bigint THEN ROW(o.id, o.event_id, o.generation, o.topic, o.key, o.type, o.schema_version, o.subject_version,
-	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, CASE WHEN o.key = '' OR NOT (SELECT EXISTS (SELECT FROM "public"."outbox" h WHERE h.held IS NOT NULL)) THEN false ELSE CASE WHEN (o.topic, o.key) IN (
+	o.payload, o.content_type, o.headers, o.created_at, o.queued_at, o.available_at, o.attempts, o.last_error, o.failures, CASE WHEN o.key = '' OR NOT (SELECT EXISTS (SELECT FROM "public"."outbox" h WHERE h.held IS NOT NULL)) THEN false ELSE CASE WHEN (o.topic, o.key) IN (
 	SELECT topic, key FROM (
 		SELECT topic, key FROM "public"."outbox" WHERE id = ANY ($7::bigint[]) GROUP BY topic, key HAVING count(*) > 1 OFFSET 0
 	) o WHERE NOT coalesce((SELECT true FROM "public"."outbox" h WHERE h.topic = o.topic AND h.key = o.key AND h.held IS NOT NULL LIMIT 1), false)
@@ -13,8 +13,8 @@ WHERE held IS NULL AND (available_at IS NULL OR available_at <= queued_at) AND g
 UNION ALL
 SELECT ROW(o.id, o.event_id) FROM "public"."outbox" o WHERE o.id = ANY ($4::bigint[])
 UNION ALL
-SELECT ROW(c.kind, c.name, c.by, c.reason, c.since) FROM (SELECT * FROM "public"."outbox_control" WHERE kind < 'branches'
-	UNION ALL SELECT * FROM "public"."outbox_control" WHERE kind > 'branches') c WHERE NOT (kind = 'topic' AND by = 'postrider/branches')
+SELECT ROW(c.kind, c.name, c.by, c.reason, c.since, (SELECT json_build_array(b.branches, b.retired) FROM "public"."outbox_condition" b WHERE b.topic = c.name)) FROM (SELECT * FROM "public"."outbox_control" WHERE kind < 'branches'
+	UNION ALL SELECT * FROM "public"."outbox_control" WHERE kind > 'branches') c
 UNION ALL
 SELECT ROW((SELECT system_identifier FROM pg_control_system())::text || '/' || CASE WHEN pg_is_in_recovery() THEN 'recovery'
 		ELSE left(pg_walfile_name(pg_current_wal_insert_lsn()), 8) END || '@' || CASE WHEN pg_is_in_recovery() THEN 0 ELSE (pg_current_wal_flush_lsn() - '0/0')::bigint END,

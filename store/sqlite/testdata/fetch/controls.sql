@@ -1,1 +1,2 @@
-SELECT kind, name, by, reason, since FROM "main"."outbox_control" WHERE (kind <> 'topic' OR by <> 'postrider/branches') ORDER BY kind, name
+SELECT kind, name, by, reason, since, coalesce(branches, ''), coalesce(retired, '')
+		FROM "main"."outbox_control" LEFT JOIN "main"."outbox_condition" ON kind = 'branches' AND topic = name ORDER BY kind, name

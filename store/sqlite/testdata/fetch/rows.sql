@@ -6,7 +6,7 @@ SELECT o.id, CAST(o.event_id AS TEXT), CAST(o.generation AS INTEGER), CAST(o.top
 		CASE WHEN octet_length(o.content_type) <= 9223372036854775807 THEN CAST(o.content_type AS TEXT) ELSE '' END,
 		CASE WHEN octet_length(o.headers) <= 9223372036854775807 THEN o.headers END,
 		CAST(o.created_at AS INTEGER), CAST(o.queued_at AS INTEGER), CAST(coalesce(o.available_at, 0) AS INTEGER),
-		CAST(o.attempts AS INTEGER), coalesce(CAST(o.last_error AS TEXT), ''), max(coalesce(octet_length(o.payload), 0), coalesce(octet_length(o.headers), 0),
+		CAST(o.attempts AS INTEGER), coalesce(CAST(o.last_error AS TEXT), ''), coalesce(CASE WHEN typeof(o.last_error) <> 'null' THEN (SELECT failures FROM "main"."outbox_failure" WHERE failed_id = o.id) END, ''), max(coalesce(octet_length(o.payload), 0), coalesce(octet_length(o.headers), 0),
 		coalesce(octet_length(o.type), 0), coalesce(octet_length(o.content_type), 0)),
 		o.key <> '' AND EXISTS (SELECT 1 FROM "main"."outbox" h INDEXED BY "outbox_held"
 			WHERE h.held IS NOT NULL AND h.topic = o.topic AND h.key = o.key)

@@ -141,3 +141,40 @@ func (s *stage) checkNoHoles(added, retired period) {
 		}
 	}
 }
+
+// takeoverBound is the longest takeover that docs/guarantees.md names, on an overloaded machine.
+func (s *stage) takeoverBound() time.Duration {
+	if s.mongo != nil {
+		return s.plan.lease
+	}
+	return 2800 * time.Millisecond
+}
+
+// checkWaits fails if an event was first delivered more than bound after it was committed and due.
+func (s *stage) checkWaits(bound time.Duration) {
+	s.Helper()
+	facts, seen := s.committed(), map[string]bool{}
+	var slowest message
+	var longest time.Duration
+	late := 0
+	for _, m := range s.read() {
+		since, known := s.ledger.commits[m.id]
+		if !known || seen[m.id] {
+			continue
+		}
+		if seen[m.id] = true; facts[m.id].due != nil && facts[m.id].due.After(since) {
+			since = *facts[m.id].due
+		}
+		wait := m.at.Sub(since)
+		if wait > bound {
+			late++
+		}
+		if wait > longest {
+			slowest, longest = m, wait
+		}
+	}
+	s.Logf("events=%d longest_wait=%v bound=%v", len(seen), longest.Round(time.Millisecond), bound)
+	if late > 0 || len(seen) == 0 {
+		s.Errorf("%d of %d events waited for more than %v, and longest %v", late, len(seen), bound, slowest)
+	}
+}

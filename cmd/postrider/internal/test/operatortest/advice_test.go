@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
-	"github.com/postrider/postrider/internal/stored/waitnote"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
@@ -298,7 +298,8 @@ func TestAdvice_WorksWithTheFileOfALibrary(t *testing.T) {
 func TestAdvice_NoRetryOfACallThatStillRuns(t *testing.T) {
 	d := newDrill(t)
 	d.write("1")
-	d.shop.Exec(t, "UPDATE outbox SET held = 'retry', retry_at = queued_at + 60000, last_error = 'sent alone after a crash, time 1; "+waitnote.StillRunning+"'")
+	d.shop.Exec(t, "UPDATE outbox SET held = 'retry', retry_at = queued_at + 60000, last_error = '"+storeapi.StillRunning+"'")
+	d.shop.Exec(t, `INSERT INTO outbox_failure SELECT id, '{"crashes":{"sends":1},"running":true}' FROM outbox`)
 	said := d.says(d.file(toBoth), "status")
 	if !strings.Contains(said, "still runs") || strings.Contains(said, "crash") || strings.Contains(said, "postrider retry") {
 		t.Errorf("status says:\n%s", said)

@@ -37,7 +37,7 @@ func (b branchedOutbox) run(code int, command string, wants ...string) string {
 		args = append(args, b.scope...)
 	}
 	r := clitest.Exits(b.t, code, b.env, args...)
-	for _, hidden := range []string{"\x1f", `\x1f`, `\u001f`, "?@", storeapi.GuardAuthor} {
+	for _, hidden := range []string{"\x1f", `\x1f`, `\u001f`, "?@", storeapi.RecordAuthor} {
 		if strings.Contains(r.Shown(), hidden) {
 			b.t.Errorf("postrider %s shows %q:\n%s", command, hidden, r.Shown())
 		}
