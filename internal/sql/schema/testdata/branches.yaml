@@ -15,4 +15,8 @@ routes:
     branches:
       - {name: kept, destination: overruled.kept}
       - {name: skipped, destination: overruled.skipped, type: "order.*"}
+  - topic: permitted
+    branches:
+      - {name: kept, destination: permitted.kept}
+      - {name: new, destination: permitted.new}
   - topic: "*"

@@ -112,6 +112,25 @@ YAML
 	kill $!; wait
 	write overruled
 fi
+# From the ninth release on, an operator can permit a rollback. One event has a long Retry-After.
+if "$postrider" retire --help | grep -q -e --rollback; then
+	python3 "$here/receiver.py" "$tmp/port" & hook=$!
+	until [ -s "$tmp/port" ]; do sleep 1; done
+	cat >"$tmp/permitted.yaml" <<YAML
+brokers: [{url: "file:$tmp/permitted.jsonl"}, {name: hook, url: "http://127.0.0.1:$(cat "$tmp/port")/", options: {allow_private: 127.0.0.0/8}}]
+routes: [{topic: permitted, branches: [{name: kept}, {name: new}]}, {topic: asked, broker: hook}, {topic: taken, broker: hook}]
+YAML
+	write permitted
+	"$postrider" relay --config "$tmp/permitted.yaml" & relay=$!
+	write taken
+	write asked
+	until "$postrider" events --topic asked --json | grep -q '"held": "retry"'; do write taken; sleep 1; done
+	until "$postrider" events --topic taken | grep -q 'no pending'; do sleep 1; done
+	"$postrider" retire --topic permitted --branch new --rollback --by operator
+	kill $relay; wait $relay
+	kill $hook
+	write permitted
+fi
 sql 'DROP TABLE refusing'
 "$postrider" pause --topic paused --by operator --reason maintenance
 write paused

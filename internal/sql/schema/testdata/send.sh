@@ -12,6 +12,9 @@ fi
 if "$1" events --topic retiring | grep -q order.placed; then
 	"$1" resume --topic retiring --branch old
 fi
+if "$1" events --topic asked | grep -q order.placed; then
+	"$1" retry --topic asked --yes
+fi
 "$1" resume --topic paused
 "$1" retry --topic blocked --key größe/blocked --yes
 "$1" dead retry --all --yes
