@@ -15,7 +15,6 @@ export function findCommand(): string | undefined {
   const libraries = locate("postrider/package.json", starts);
   return [
     ...locate(`@postrider/bin-${platform}/${program}`, [...libraries, ...starts]),
-    ...locate(`postrider-bin/${program}`, starts), // the package's name in earlier releases
     ...libraries.map((manifest) => join(manifest, "../bin", platform, program)),
     ...(process.env.PATH ?? "").split(delimiter).filter(Boolean).map((folder) => resolve(folder, program)),
   ].find(isCommand);

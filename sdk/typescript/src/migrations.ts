@@ -1,7 +1,6 @@
 #!/usr/bin/env node
 // The command postrider-migrations. It adds the migrations that "postrider migrate print" writes
-// to a Prisma or Drizzle project, and skips those that the project already has. It also repairs
-// the files that an earlier version wrote and that cannot run.
+// to a Prisma or Drizzle project, and skips those that the project already has.
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -65,21 +64,6 @@ function addFolders(directory: string, migrations: Migration[], separator: strin
 
 const breakpoint = "\n--> statement-breakpoint\n";
 
-// An earlier version can cut the comment around a guard into several statements. No database has
-// applied such a file, because its first statements do not parse, so it is safe to replace.
-function repair(path: string, migration: Migration | undefined): void {
-  const sql = existsSync(path) ? readFileSync(path, "utf8") : "";
-  if (!sql.split(breakpoint.trim()).some((statement) => /^\/\* \$\{POSTRIDER_NEVER_SET(?![^]*\*\/)/m.test(statement))) return;
-  const repaired = migration?.statements.join(breakpoint) ?? "";
-  const namesOf = (text: string) => [...new Set(text.replace(/--.*/g, "").match(/"(?:[^"\n]|"")+"/g))];
-  if (!migration || !namesOf(sql).every((name) => repaired.includes(name))) {
-    throw new Error(`${path} cannot run, and the input is for other tables (hint: to repair it, print with the dialect, schema and names that it has)`);
-  }
-  writeFileSync(path, `${repaired}\n`);
-  console.log(path);
-  console.error(`postrider-migrations: repaired ${path}, which had an unterminated comment`);
-}
-
 function addToDrizzle(directory: string, migrations: Migration[]): void {
   const path = join(directory, "meta", "_journal.json");
   if (existsSync(path)) return addToJournal(directory, path, migrations);
@@ -88,7 +72,6 @@ function addToDrizzle(directory: string, migrations: Migration[]): void {
   if (!folders.some((folder) => existsSync(join(directory, folder, "migration.sql")))) {
     throw new Error(`${directory} has no migrations in the layout of Drizzle 0.45 or 1.0 (hint: in a new project, run "drizzle-kit generate" first, or else ${ownMigrator})`);
   }
-  for (const folder of folders) repair(join(directory, folder, "migration.sql"), migrations.find(({ name }) => folder.endsWith(name)));
   addFolders(directory, migrations, breakpoint);
 }
 
@@ -97,7 +80,6 @@ function addToJournal(directory: string, path: string, migrations: Migration[]):
     version: string;
     entries: { idx: number; version: string; when: number; tag: string; breakpoints: boolean }[];
   };
-  for (const { tag } of journal.entries) repair(join(directory, `${tag}.sql`), migrations.find(({ name }) => tag.endsWith(name)));
   for (const { name, statements } of migrations) {
     if (journal.entries.some(({ tag }) => tag.endsWith(name))) continue;
     const last = journal.entries.at(-1);

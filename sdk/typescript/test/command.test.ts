@@ -21,7 +21,7 @@ function installed() {
 
 test("the launcher prefers a package to a clone's build and to PATH, and never runs itself", () => {
   const { directory, launcher, script } = installed();
-  const places = [`node_modules/postrider/${packaged}`, packaged, "node_modules/postrider-bin/postrider", `node_modules/postrider/bin/${process.platform}-${process.arch}/postrider`, "path/postrider"];
+  const places = [`node_modules/postrider/${packaged}`, packaged, `node_modules/postrider/bin/${process.platform}-${process.arch}/postrider`, "path/postrider"];
   for (const place of places) script(place, `#!/bin/sh\necho ${place} "$1"; exit 3`);
   script("shim/postrider", `#!/bin/sh\necho ${launcher}`);
   symlinkSync(launcher, join(directory, "postrider"));

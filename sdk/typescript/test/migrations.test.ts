@@ -19,9 +19,9 @@ const load = createRequire(import.meta.url);
 const run = promisify(execFile);
 const postrider = async (...args: string[]) => (await run(setting("BINARY"), args)).stdout;
 
-/** Runs a postrider-migrations, and returns the files that it wrote. */
-async function add(tool: string, directory: string, input: string, generator = join(sdk, "dist/migrations.js")): Promise<string[]> {
-  const running = run("node", [generator, tool, directory]);
+/** Runs postrider-migrations, and returns the files that it wrote. */
+async function add(tool: string, directory: string, input: string): Promise<string[]> {
+  const running = run("node", [join(sdk, "dist/migrations.js"), tool, directory]);
   running.child.stdin!.end(input);
   return (await running).stdout.split("\n").filter(Boolean);
 }
@@ -232,55 +232,4 @@ test.each(tiered([
   await command("migrate", "up");
   await migrate(printed);
   expect(await command("relay", "--once", "--broker", "stdout:")).toContain("survivor");
-});
-
-const releases = Array.from(readFileSync(join(sdk, "../../scripts/releases.txt"), "utf8").matchAll(/^(\w+) \d+ (\w+)$/gm), ([, name, commit]) => ({ name: name!, commit: commit! }));
-const generators = new Map<string, string>();
-
-/** Runs the postrider-migrations of a release, and returns the files that it wrote. */
-async function addAsReleased(release: string, tool: string, directory: string, input: string): Promise<string[]> {
-  if (!generators.has(release)) {
-    const tree = scratch();
-    await run(join(sdk, "../../scripts/extract.sh"), [releases.find(({ name }) => name === release)!.commit, tree]);
-    const source = readFileSync(join(tree, "sdk/typescript/src/migrations.ts"), "utf8");
-    writeFileSync(join(tree, "generator.cjs"), load("typescript").transpile(source, { module: "commonjs", target: "es2022" }));
-    generators.set(release, join(tree, "generator.cjs"));
-  }
-  return add(tool, directory, input, generators.get(release));
-}
-
-const releasedCases = releases.slice(1).flatMap(({ name }) => // The first release has no generator.
-  ([["drizzle", "POSTGRES"], ["prisma", "POSTGRES"], ["drizzle", "MARIADB"], ["drizzle", "SQLITE"]] as const).map((each) => [name, ...each] as const));
-
-test.each(tiered(releasedCases, (each) => each.join() === "third,drizzle,POSTGRES"))("the %s release's generator serves %s on %s", async (release, tool, server) => {
-  const [dialect, flavor] = dialects[server];
-  const directory = tool === "drizzle" ? drizzleProject(dialect) : scratch();
-  const url = server === "SQLITE" ? `sqlite:${directory}/test.db` : await emptyDatabase(server);
-  const client = { POSTGRES: () => new pg.Client(url), MARIADB: () => mysql.createPool(url), SQLITE: () => new Database(`${directory}/test.db`) }[server]();
-  if (client instanceof pg.Client) await client.connect();
-  onTestFinished(async () => void (await ("end" in client ? client.end() : client.close())));
-  const schema = server === "POSTGRES" ? ["--schema", "postrider"] : [];
-  const printed = await postrider("migrate", "print", "--dialect", dialect, ...schema);
-
-  const files = await addAsReleased(release, tool, directory, printed);
-  if (tool === "drizzle") await drizzleMigrate(flavor, client, directory);
-  else for (const file of files) await (client as pg.Client).query(readFileSync(file, "utf8"));
-  await postrider("write", "--database", url, ...schema, "--topic", "t", "--payload", "survivor");
-  expect(await postrider("relay", "--once", "--database", url, ...schema, "--broker", "stdout:")).toContain("survivor");
-  expect(await add(tool, directory, printed), "files that may have been applied must not change").toEqual([]);
-});
-
-test("the files that the third release's generator made of the fourth release's output are repaired, or named", async () => {
-  const [broken, sound] = [drizzleProject("postgresql"), drizzleProject("postgresql")];
-  const print = (schema: string) => postrider("migrate", "print", "--dialect", "postgres", "--schema", schema);
-  const printed = await print("postrider");
-  const files = await addAsReleased("third", "drizzle", broken, printed.replaceAll("--  +goose", "-- +goose"));
-  const contents = (paths: string[]) => paths.map((path) => readFileSync(path, "utf8"));
-  const [before, journal] = [contents(files), contents([join(broken, "meta/_journal.json")])];
-
-  await expect(add("drizzle", broken, await print("other"))).rejects.toThrow(`${files[0]} cannot run`);
-  expect(contents(files)).toEqual(before);
-  expect(await add("drizzle", broken, printed)).toContain(files[0]);
-  expect(contents(files)).toEqual(contents(await add("drizzle", sound, printed)));
-  expect(contents([join(broken, "meta/_journal.json")])).toEqual(journal);
 });

@@ -11,10 +11,7 @@ An event's payload is a JSON object, whose member "postrider" is a record with t
     namespace      Its transport options that separate applications on one broker.
     eager          Alone: the signature of a task that `enqueue` ran in eager mode, for the test helpers.
 
-Earlier releases stored a bare signature. Their forwarders would pass another content type to the
-application's handler, which might ignore it. So the content type is the same, and the rest of the
-payload is a signature with an unusable router. Celery fails on that before it sends anything. The
-old forwarder takes the failure for an outage, and the event waits without using an attempt.
+A payload without that member is a bare signature, which old events can still have.
 """
 
 import re
@@ -32,7 +29,6 @@ DELAY = re.compile(r"^([01]\.){28}")  # for a quorum queue, Celery puts these bi
 
 Data = dict[str, Any]
 
-_UNSENDABLE = {"task": "postrider", "args": [], "kwargs": {}, "options": {"router": "upgrade the forwarder"}}
 _OPTIONS_OF_AN_ATTEMPT = {"retry", "retry_policy", "timeout", "confirm_timeout"}
 _OPTIONS_IN_THE_BODY = {"args", "kwargs", "chain", "chord", "link", "link_error"}
 _NAMESPACE = "global_keyprefix", "queue_name_prefix", "master_name", "region"
@@ -48,7 +44,7 @@ def decode(payload: bytes | None) -> Any:
 
 
 def payload_of(record: Data) -> bytes:
-    return encode({"postrider": record, **_UNSENDABLE})
+    return encode({"postrider": record})
 
 
 def broker_of(connection: Any) -> str:
