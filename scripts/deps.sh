@@ -19,7 +19,7 @@ need() {
 	for name; do
 		case $name in
 		all) need ci postgis pg-upgrade writers spring avro asyncapi recipes deploy rehearsal old-go ;;
-		ci) need cc servers cloudevents browser lint apidiff site ;;
+		ci) need cc servers cloudevents browser lint site ;;
 		servers) need clients postgres pgbouncer mariadb mysql mongodb kafka nats rabbitmq artemis valkey mosquitto moto ;;
 		soak)
 			need servers postgis cloudevents browser
@@ -120,7 +120,6 @@ need() {
 		site) need venv; cached site "$(digest site/requirements.txt)" from_pypi --only-binary :all: -r site/requirements.txt ;;
 		actionlint) forge actionlint "$ACTIONLINT" ;;
 		lint) need python typescript java rust actionlint; forge golangci-lint "$GOLANGCI"; npm_tools weblint admin/testdata/lint ;;
-		apidiff) cached "apidiff/$APIDIFF" installed go_install "golang.org/x/exp/cmd/apidiff@$APIDIFF" ;;
 		old-go) cached old-go "$GO_OLD" env GOWORK=off GOTOOLCHAIN="$GO_OLD" go -C outbox version ;;
 		maven) debian javac default-jdk-headless; debian mvn maven ;;
 		venv) python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv" ;;

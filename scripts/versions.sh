@@ -3,7 +3,6 @@ GO_OLD=go1.24.9                  # the outbox module also builds and tests with 
 NODE=24.16.0                     # conda-forge: nodejs
 GOLANGCI=2.12.2                  # conda-forge: golangci-lint
 ACTIONLINT=1.7.12                # conda-forge
-APIDIFF=v0.0.0-20261211212107-2c960c75c82f # golang.org/x/exp/cmd/apidiff
 POSTGRES="18.6 15.18"            # conda-forge: postgresql; 15 is for PostGIS, and Debian's comes first
 POSTGRES_UPGRADE=17.10           # the manual's pg_upgrade starts here; Debian's can be newer than our 18
 POSTGRES_SOAK="14.23 17.10"      # for "make soak" alone
