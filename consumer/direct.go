@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
@@ -93,7 +92,10 @@ func (d direct) outcome(ctx context.Context, e *Event, err error) error {
 		if markedAsOutage(err) || neverConnected(err) {
 			return calls.Excused{Err: outage}
 		}
-		return outage
+		if d.isConflict(err) {
+			return outage
+		}
+		return calls.Guessed(causeOf(err, e))
 	}
 	d.c.counts.rejected.Add(1)
 	attrs := []any{"topic", e.Topic, "type", e.Type, "key", d.c.safeKey(e), "event", e.ID, "attempt", e.Attempt, "error", conceal(r, e)}
@@ -121,12 +123,17 @@ func markedAsOutage(err error) bool {
 }
 
 // neverConnected reports whether a call has got no transaction, or no connection to another server.
+// Nothing of its event has reached that server, so the event cannot be at fault.
 func neverConnected(err error) bool {
 	network, ok := errors.AsType[*net.OpError](err)
-	return ok && network.Op == "dial" || errors.Is(err, errBegin)
+	_, unknownHost := errors.AsType[*net.DNSError](err)
+	if ok && network.Op == "dial" || unknownHost || errors.Is(err, errBegin) {
+		return true
+	}
+	return sqlcode.RefusesConnection(err)
 }
 
-// timedOut reports whether a statement, a transaction or a request has taken too long.
+// timedOut reports whether a database has ended a statement or a transaction that took too long.
 func timedOut(err error) bool {
 	if markedAsOutage(err) || neverConnected(err) {
 		return false
@@ -135,9 +142,6 @@ func timedOut(err error) bool {
 	if errors.As(err, &mongo) {
 		const maxTimeExpired = 50
 		return mongo.HasErrorCode(maxTimeExpired)
-	}
-	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
-		return true
 	}
 	return sqlcode.Of(err) == sqlcode.Timeout || sqlcode.Postgres(err).In(sqlcode.IdleTimeout, sqlcode.TransactionTimeout)
 }

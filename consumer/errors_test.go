@@ -24,6 +24,7 @@ func TestErrors_MeanWhatTheyDoInTheOtherLanguages(t *testing.T) {
 	var cases []struct {
 		Name, State, Means string
 		Number             int
+		Free               bool
 	}
 	testutil.Must(t, json.Unmarshal(text, &cases))
 	classes := map[string]inboxdb.Class{"conflict": inboxdb.Busy, "timeout": inboxdb.Unavailable, "outage": inboxdb.Unavailable, "failure": inboxdb.Refused}
@@ -34,6 +35,9 @@ func TestErrors_MeanWhatTheyDoInTheOtherLanguages(t *testing.T) {
 		}
 		if class := sqldialect.For(dialect).ClassifyHandler(failure); class != classes[c.Means] || timedOut(failure) != (c.Means == "timeout") {
 			t.Errorf("%s: class %v and timeout %t, want a %s", c.Name, class, timedOut(failure), c.Means)
+		}
+		if free := neverConnected(failure) || c.Means == "conflict"; free != c.Free {
+			t.Errorf("%s: free is %t", c.Name, free)
 		}
 		if timedOut(errclass.Unavailable(failure)) {
 			t.Errorf("%s: the handler's own mark was overruled", c.Name)

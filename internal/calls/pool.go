@@ -10,8 +10,8 @@
 // the timeout, and tries the event again later. That try joins the call, or takes the outcome that
 // has come meanwhile.
 //
-// try.go is the relay's side, places.go decides who gets a place, and timeouts.go whether a timeout
-// uses an attempt.
+// try.go is the relay's side, places.go decides who gets a place, and timeouts.go and guesses.go
+// whether a failure uses an attempt.
 package calls
 
 import (
@@ -78,6 +78,7 @@ type Pool struct {
 	ahead    list.List        // of those that wait in the library, before the queue
 	places   places
 	timeouts timeouts
+	guesses  guesses
 	closed   bool
 
 	lastTopic   string
@@ -113,6 +114,7 @@ func New(cfg Config) *Pool {
 	}
 	return &Pool{
 		cfg: cfg, byName: map[string]*call{}, places: newPlaces(cfg.Places, cap(cfg.Slots)), timeouts: timeouts{last: map[string]uint64{}},
+		guesses: guesses{kinds: map[kind]kindRecord{}, events: map[string]eventRecord{}},
 	}
 }
 
@@ -143,7 +145,7 @@ func (p *Pool) End(name string, outcome error) bool {
 	if c == nil || c.queued != nil || isClosed(c.ended) {
 		return false
 	}
-	c.outcome = p.timeouts.judge(c, outcome)
+	c.outcome = p.guesses.judge(c, p.timeouts.judge(c, outcome), p.timeouts.begun)
 	p.places.release(c)
 	if c.hasSlot.Load() {
 		<-p.cfg.Slots

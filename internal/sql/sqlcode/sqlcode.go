@@ -96,6 +96,11 @@ func IsDelay(category string) bool {
 	return slices.ContainsFunc([]Kind{Timeout, LockTimeout, Deadlock}, func(k Kind) bool { return troubles[k][0] == category })
 }
 
+// RefusesConnection reports whether a server has answered, but has given no session.
+func RefusesConnection(err error) bool {
+	return Of(err).In(LoginRefused, NoConnectionLeft, NoDatabase, DatabaseDenied) || slices.Contains([]string{"08001", "08004", "57P03"}, State(err))
+}
+
 // NoSpaceHint says what to free. Deleting rows alone gives no space back.
 const NoSpaceHint = "enlarge the database's disk or remove other files from it, and do the same for the disk of its log; then shrink the history, outbox_delivered, or follow docs/guides/disk-space.md if a backlog has filled it"
 

@@ -36,6 +36,9 @@ func (d *Dialect) Classify(err error) Class {
 // ClassifyHandler is Classify for an error of the application's code, which also reads files and
 // decodes payloads. A missing file or an early end of some input is no outage there.
 func (d *Dialect) ClassifyHandler(err error) Class {
+	if sqlcode.RefusesConnection(err) { // a missing database may be one tenant's, and is about to be restored
+		return Unavailable
+	}
 	if class, known := d.classifyAnswer(err); known {
 		return class
 	}

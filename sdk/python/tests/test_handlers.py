@@ -4,6 +4,8 @@ import asyncio
 import errno
 import smtplib
 import socket
+import ssl
+import urllib.request
 from functools import wraps
 
 import celery
@@ -11,6 +13,7 @@ import httpx
 import psycopg
 import pymysql
 import pytest
+import redis
 import sqlalchemy as sa
 from sqlalchemy import orm
 
@@ -32,6 +35,60 @@ def test_what_a_databases_error_means(case):
     outcome = outcome_of(handle, Received(id="1"))
     assert outcome["kind"] == ("failed" if case["means"] == "failure" else "retry_later")
     assert outcome.get("timeout", False) == (case["means"] == "timeout")
+    assert outcome.get("guess", False) == (case["means"] == "outage" and not case.get("free"))
+
+
+def meaning(handle):
+    outcome = outcome_of(handle, Received(id="1"))
+    if outcome["kind"] == "failed":
+        return "failure"
+    return "timeout" if outcome.get("timeout") else "guess" if outcome.get("guess") else "free"
+
+
+@pytest.mark.parametrize("server", ["postgres", "mariadb"])
+def test_a_driver_passes_on_what_an_error_means(request, server):
+    db = request.getfixturevalue(server)
+    for case in load("errors"):
+        if bool(case["number"]) != (server == "mariadb"):
+            continue
+        statement = f"DO $$ BEGIN RAISE SQLSTATE '{case['state']}'; END $$"
+        if case["number"]:
+            statement = f"SIGNAL SQLSTATE '{case['state']}' SET MYSQL_ERRNO = {case['number']}"
+        want = "free" if case.get("free") else case["means"].replace("outage", "guess")
+        assert meaning(lambda _, statement=statement: db.sql(statement)) == want, case["name"]
+
+
+def test_an_error_that_one_event_can_cause_is_a_guess(postgres):
+    def query(*arguments, **options):
+        with psycopg.connect(postgres.url, **options) as conn:
+            conn.execute(*arguments)
+
+    def fall_back(_):
+        try:
+            raise ConnectionRefusedError
+        except OSError:
+            return {}["customer"]
+
+    assert meaning(lambda _: query("SELECT 1 IN (" + ",".join(["%s"] * 66000) + ")", [1] * 66000)) == "guess"
+    assert meaning(lambda _: query("SELECT pg_terminate_backend(pg_backend_pid())")) == "guess"
+    assert meaning(fall_back) == "guess"
+    assert meaning(lambda _: query("SELECT 1", dbname="no_such_tenant")) == "free"
+
+
+def test_a_refused_connection_is_free():
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        host, port = reserved.getsockname()
+        for connect in (
+            lambda _: smtplib.SMTP(host, port, "shop"),
+            lambda _: urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{host}:{port}/"),
+            lambda _: httpx.get(f"http://{host}:{port}/", trust_env=False),
+            lambda _: psycopg.connect(host=host, port=port),
+            lambda _: pymysql.connect(host=host, port=port),
+            lambda _: sa.create_engine(f"postgresql+psycopg2://u@{host}:{port}/d").connect(),
+            lambda _: redis.Redis(host, port, retry=None).ping(),
+        ):
+            assert meaning(connect) == "free"
 
 
 @pytest.fixture
@@ -41,13 +98,7 @@ def silent_server():
         yield server.getsockname()
 
 
-def counts_as_timeout(handle):
-    outcome = outcome_of(handle, Received(id="1"))
-    assert outcome["kind"] == "retry_later"
-    return outcome.get("timeout", False)
-
-
-def test_a_request_that_gets_no_answer_in_time_is_a_timeout(silent_server):
+def test_a_request_that_gets_no_answer_in_time_is_a_guess(silent_server):
     url = "http://{}:{}/".format(*silent_server)
 
     async def read():
@@ -63,22 +114,21 @@ def test_a_request_that_gets_no_answer_in_time_is_a_timeout(silent_server):
             connection.recv(1)
 
     timeout = httpx.Timeout(None, read=0.01)
-    assert counts_as_timeout(receive)
-    assert counts_as_timeout(lambda _: httpx.get(url, timeout=timeout, trust_env=False))
-    assert counts_as_timeout(lambda _: asyncio.run(read()))
+    assert meaning(receive) == "guess"
+    assert meaning(lambda _: httpx.get(url, timeout=timeout, trust_env=False)) == "guess"
+    assert meaning(lambda _: asyncio.run(read())) == "guess"
+    assert meaning(lambda _: smtplib.SMTP(*silent_server, "shop", timeout=0.01)) == "guess"
 
 
-def test_a_connection_that_is_not_made_in_time_is_an_outage(silent_server):
-    async def connect():
-        await asyncio.Event().wait()
-
+def test_what_other_errors_of_a_connection_mean():
     def fail_with(error):
         raise error
 
-    assert not counts_as_timeout(lambda _: smtplib.SMTP(*silent_server, "shop", timeout=0.01))
-    assert not counts_as_timeout(lambda _: asyncio.run(asyncio.wait_for(connect(), 0.01)))
-    assert not counts_as_timeout(lambda _: fail_with(httpx.ConnectTimeout("planned")))
-    assert not counts_as_timeout(lambda _: fail_with(OSError(errno.ETIMEDOUT, "planned")))
+    assert meaning(lambda _: fail_with(httpx.ConnectTimeout("planned"))) == "free"
+    assert meaning(lambda _: fail_with(OSError(errno.ETIMEDOUT, "planned"))) == "free"
+    assert meaning(lambda _: fail_with(ssl.SSLEOFError())) == "guess"
+    assert meaning(lambda _: fail_with(smtplib.SMTPConnectError(421, "closing"))) == "guess"
+    assert meaning(lambda _: fail_with(smtplib.SMTPDataError(550, "no such user"))) == "failure"
 
 
 def test_a_savepoint_that_is_gone_does_not_hide_the_handlers_error(sqlite):

@@ -13,7 +13,7 @@ import { inspect, types } from "node:util";
 import { longestDelaySeconds } from "./answer.js";
 import type { ReceivedEvent, RelayedEvent } from "./cloudevent.js";
 import { NeverRetryError } from "./errors.js";
-import { StatementTimeoutError, verdictOf } from "./failure.js";
+import { GuessedOutageError, lookalikeOf, StatementTimeoutError, verdictOf } from "./failure.js";
 import { type Frame, FrameReader, type FrameWriter, type Outcome } from "./frames.js";
 import { typeRules } from "./handlers.js";
 import { type Progress, requestProgress } from "./progress.js";
@@ -228,11 +228,12 @@ function requireFinished(result: unknown): void {
 
 // The relay stores the outcome, so it gets no message that could quote the event.
 function outcomeOf(error: unknown): Outcome {
-  const verdict = verdictOf(error);
+  const verdict = verdictOf(error) ?? lookalikeOf(error);
   if (!verdict) return { kind: "failed", class: classOf(error) };
   if (verdict instanceof NeverRetryError) return { kind: "never_retry", class: classOf(error) };
   if (verdict instanceof NotForwardedError) return { kind: "unforwarded" };
   if (verdict instanceof StatementTimeoutError) return { kind: "retry_later", class: classOf(error), timeout: true };
+  if (verdict instanceof GuessedOutageError) return { kind: "retry_later", class: classOf(error), guess: true };
   const seconds = Math.min((verdict.delay ?? 0) / 1000, longestDelaySeconds);
   return { kind: "retry_later", class: classOf(error), delay: seconds > 0 ? seconds : 0 };
 }

@@ -1,4 +1,5 @@
 // Tells an outage from a failure of one event, so that an outage makes no dead letters. No driver is imported.
+// Only a conflict and a connection that was never made are certain. The relay checks any other outage.
 // The tests compare the codes with sdk/vectors/errors.json, as those of the other languages do.
 import { NeverRetryError, RetryLaterError } from "./errors.js";
 
@@ -71,16 +72,56 @@ function isTimeout(error: Fields): boolean {
   return [error.code, error.originalCode, error.errno].some((code) => sqlTimeouts.has(String(code))) || driverTimeouts.test(String(error.message));
 }
 
-/** Returns what an error or its causes say about a retry, or undefined for an ordinary failure. */
-export function verdictOf(error: unknown): RetryLaterError | NeverRetryError | undefined {
+const certainCodes = [
+  /^E(CONNREFUSED|NOTFOUND|AI_AGAIN|ADDRNOTAVAIL|(HOST|NET)(UNREACH|DOWN))$/,
+  /^(0800[14]|28...|3D000|53300|57P03|4000[13]|40P01|55P03)$/,
+  /^(1040|1044|1045|1049|1129|1203|1020|1205|1213|3058|3101|45012|45028)$/,
+  /^((UND_ERR_)?CONNECT_TIMEOUT|SQLITE_(BUSY|LOCKED).*|P(100[0-3]|1010|2024|2034|2037)|DatabaseNotReachable|TooManyConnections)$/,
+  /^(Mongo(ose)?ServerSelection|MongoWaitQueueTimeout|SequelizeConnectionAcquireTimeout)Error$/,
+];
+const certainMongoCodes = new Set<unknown>([18, 24, 112, 251]);
+const certainMessages = /^(timeout exceeded when trying to connect|Knex: Timeout acquiring|Reached the max retries per request)|database is locked$/;
+
+/** Reports whether an error is a conflict, or says that no connection was made. */
+function isCertain(error: Fields): boolean {
+  if ("errmsg" in error) return certainMongoCodes.has(error.code);
+  const values = [error.code, error.errorCode, error.originalCode, error.kind, error.errno, error.name].map(String);
+  return error.syscall === "connect" || certainMessages.test(String(error.message)) ||
+    values.some((value) => certainCodes.some((pattern) => pattern.test(value)));
+}
+
+/** A server may be down, or the event may cause the error. The relay decides that by what other events do. */
+export class GuessedOutageError extends RetryLaterError {}
+
+/** Returns an error and all that it wraps, outermost first. */
+function causesOf(error: unknown): Fields[] {
   const chain = new Set([error]); // The loop also visits what it adds, and nothing twice.
+  const causes: Fields[] = [];
   for (const each of chain) {
-    if (each instanceof RetryLaterError || each instanceof NeverRetryError) return each;
     if (typeof each !== "object" || each === null) continue;
-    if (isOutage(each as Fields)) return isTimeout(each as Fields) ? new StatementTimeoutError() : new RetryLaterError();
+    causes.push(each as Fields);
     // Each ORM keeps the driver's error under another name.
     const { cause, errors, original, driverError, meta, driverAdapterError } = each as Fields;
     for (const inner of [cause, errors, original, driverError, meta, driverAdapterError].flat()) chain.add(inner);
   }
+  return causes;
+}
+
+/** Returns what an error or its causes say about a retry, or undefined for an ordinary failure. */
+export function verdictOf(error: unknown): RetryLaterError | NeverRetryError | undefined {
+  const causes = causesOf(error);
+  for (const each of causes) {
+    if (each instanceof RetryLaterError || each instanceof NeverRetryError) return each;
+    if (!isOutage(each)) continue;
+    if (isTimeout(each)) return new StatementTimeoutError();
+    return causes.some(isCertain) ? new RetryLaterError() : new GuessedOutageError();
+  }
   return undefined;
+}
+
+/** Returns a guess for a client's own deadline or SMTP's 421. Behind an HTTP endpoint, no relay could check it. */
+export function lookalikeOf(error: unknown): GuessedOutageError | undefined {
+  const looksLikeOutage = ({ name, code, responseCode }: Fields) =>
+    name === "TimeoutError" || /^UND_ERR_(HEADERS|BODY)_TIMEOUT$/.test(String(code)) || responseCode === 421;
+  return causesOf(error).some(looksLikeOutage) ? new GuessedOutageError() : undefined;
 }

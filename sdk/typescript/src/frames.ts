@@ -14,6 +14,8 @@ export interface Outcome {
   delay?: number;
   /** Says that a statement or the call itself has run out of time. */
   timeout?: boolean;
+  /** Says that the error only looks like an outage. */
+  guess?: boolean;
 }
 
 /** One entry of a table of handlers. */

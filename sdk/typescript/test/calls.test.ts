@@ -76,7 +76,7 @@ test.each<[string, Handler, string, string, number?]>([
   ["a bug", () => Promise.reject(new RangeError("private")), "failed", "RangeError"],
   ["a thrown value", () => Promise.reject({ name: "privateError" }), "failed", "Object"],
   ["a rejection without a reason", () => Promise.reject(), "failed", "undefined"],
-  ["a timeout of fetch", () => Promise.reject(new DOMException("private", "TimeoutError")), "failed", "TimeoutError"],
+  ["a DOMException", () => Promise.reject(new DOMException("private", "DataError")), "failed", "DataError"],
   ["an ignored failure of the inbox", () => reportProgress("started"), "failed", "TypeError"],
   ["a generator that nobody runs", function* () { yield; }, "failed", "TypeError"],
   ["an asynchronous generator that nobody runs", async function* () { yield; }, "failed", "TypeError"],
@@ -89,6 +89,11 @@ test.each<[string, Handler, string, string, number?]>([
   const { call, log } = serve(handler);
   expect(await call()).toEqual({ call: "c", kind, class: name, delay });
   expect(log).toHaveBeenCalledOnce();
+});
+
+test("a timeout of fetch is a guess, which the relay checks", async () => {
+  const { call } = serve(() => Promise.reject(new DOMException("private", "TimeoutError")));
+  expect(await call()).toEqual({ call: "c", kind: "retry_later", class: "TimeoutError", guess: true });
 });
 
 test("a call that fails after its signal has aborted has timed out", async () => {

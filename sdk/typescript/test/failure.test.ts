@@ -7,10 +7,10 @@ import { MongoClient, MongoServerError } from "mongodb";
 import { RetryLaterError } from "postrider";
 import { Inbox } from "postrider/mongodb";
 import { afterAll, expect, onTestFinished, test } from "vitest";
-import { verdictOf } from "../src/failure.js";
+import { GuessedOutageError, lookalikeOf, StatementTimeoutError, verdictOf } from "../src/failure.js";
 import { concealed } from "../src/mongo-session.js";
 import { database, drivers } from "./drivers.js";
-import { setting, tiered } from "./world.js";
+import { setting, tiered, vectors } from "./world.js";
 
 // pg also emits a lost connection as an event, which ends a process that has no listener.
 for (const { Client, Pool } of ["pg", "pg-old"].map((name) => createRequire(import.meta.url)(name))) {
@@ -98,4 +98,35 @@ test("anything can be thrown", () => {
   const circular = new Error();
   circular.cause = circular;
   for (const error of [circular, undefined, null, "text"]) expect(verdictOf(error)).toBeUndefined();
+});
+
+function meaning(error: unknown): string {
+  const verdict = verdictOf(error) ?? lookalikeOf(error);
+  if (!verdict) return "failure";
+  if (verdict instanceof StatementTimeoutError) return "timeout";
+  return verdict instanceof GuessedOutageError ? "guess" : "free";
+}
+
+const plainDrivers = drivers.filter(({ name, server }) => name === "pg" || (name === "mysql2" && server === "MARIADB"));
+
+test.each(plainDrivers)("$name on $server passes on what an error means", async ({ open, server }) => {
+  const d = await open();
+  onTestFinished(async () => void (await d.close()));
+  for (const { name, state, number, means, free } of vectors("errors")) {
+    if (Boolean(number) === (server === "POSTGRES")) continue;
+    const statement = number ? `SIGNAL SQLSTATE '${state}' SET MYSQL_ERRNO = ${number}` : `DO $$ BEGIN RAISE SQLSTATE '${state}'; END $$`;
+    expect(meaning(await failureOf(d.query(d.pool, statement))), name).toBe(free ? "free" : means.replace("outage", "guess"));
+  }
+});
+
+test("a refused request is free, and one without an answer is a guess", async () => {
+  const server = createServer((socket) => socket.on("data", (request) => String(request).includes("/reset") && socket.destroy()));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  expect(meaning(await failureOf(fetch(`${url}/reset`)))).toBe("guess");
+  expect(meaning(await failureOf(fetch(url, { signal: AbortSignal.timeout(20) })))).toBe("guess");
+  server.close();
+  const closed = await proxyTo(url);
+  closed.stop();
+  expect(meaning(await failureOf(fetch(closed.url)))).toBe("free");
 });

@@ -106,6 +106,9 @@ func outcomeOf(m *message, pool *calls.Pool) error {
 		if m.Timeout {
 			return calls.TimedOut(&raised{m})
 		}
+		if m.Guess {
+			return calls.Guessed(&raised{m})
+		}
 		seconds := math.Ceil(min(max(m.DelaySeconds, 0), longestDelay.Seconds()))
 		return relay.RetryAfter(&raised{m}, time.Duration(seconds)*time.Second)
 	case kindNeverRetry:

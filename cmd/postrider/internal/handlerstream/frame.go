@@ -53,6 +53,7 @@ type message struct {
 	Cause        string  `json:"cause"`
 	DelaySeconds float64 `json:"delay"`
 	Timeout      bool    `json:"timeout"`
+	Guess        bool    `json:"guess"`
 }
 
 func (m *message) validate() error {

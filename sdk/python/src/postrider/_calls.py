@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable, Iterable, Iterator
 
 from ._errors import NeverRetryError
-from ._failure import StatementTimeoutError, verdict
+from ._failure import GuessedOutageError, StatementTimeoutError, lookalike, verdict
 from ._frames import FrameWriter, Head, event_of, read_frames
 from ._tasks import NotForwardedError, forwarders_cause, require_forwarding
 from ._wire import Received
@@ -131,7 +131,7 @@ def outcome_of(handler: Callable[[Received], object], event: Received) -> Head:
 
 
 def _failure(error: BaseException, event: Received) -> Head:
-    found = verdict(error) if isinstance(error, Exception) else None
+    found = verdict(error) or lookalike(error) if isinstance(error, Exception) else None
     if found is None:
         _log.error("the handler failed for event %s", event.id, exc_info=error)
         return {"kind": "failed", "cause": forwarders_cause(error)}
@@ -144,8 +144,10 @@ def _failure(error: BaseException, event: Received) -> Head:
     if cause := forwarders_cause(found):  # the forwarder logs its outages
         return {"kind": "retry_later", "cause": cause}
     if isinstance(found, StatementTimeoutError):
-        _log.warning("a statement or a request timed out for event %s", event.id, exc_info=error)
+        _log.warning("a statement timed out for event %s", event.id, exc_info=error)
         return {"kind": "retry_later", "timeout": True}
     _log.warning("an event cannot be applied now and will be retried", exc_info=error)
+    if isinstance(found, GuessedOutageError):
+        return {"kind": "retry_later", "guess": True}
     delay = min(found.delay or 0, _LONGEST_DELAY)
     return {"kind": "retry_later", "delay": float(delay) if delay > 0 else 0}

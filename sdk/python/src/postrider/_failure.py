@@ -1,5 +1,8 @@
 """Tells an outage from a failure of one event, so that an outage makes no dead letters.
 
+Only a conflict and a connection that was never made are certain. Any other outage is a guess, which the
+relay checks against the other events of the type.
+
 The exceptions' classes alone cannot tell. For example, PyMySQL raises OperationalError both for a
 lost connection and for a violated CHECK constraint. No driver is imported.
 The tests compare the codes with sdk/vectors/errors.json, as those of the other languages do.
@@ -8,7 +11,6 @@ The tests compare the codes with sdk/vectors/errors.json, as those of the other 
 import errno
 import re
 import socket
-import traceback
 from collections.abc import Iterator
 from typing import Any
 
@@ -29,8 +31,34 @@ _MYSQL_CODES = {
 }
 _SQL_TIMEOUTS = "57014", "25P03", "25P04", 1969, 3024
 _MONGODB_TIMEOUT = 50
-_HTTP_TIMEOUTS = {"httpx.ReadTimeout", "httpx.WriteTimeout", "httpx2.ReadTimeout", "httpx2.WriteTimeout"}
-_CONNECTING = re.compile("(^|_)(connect|create_connection|acquire)(_|$)")
+_CERTAIN_CODES = {
+    *("08001", "08004", "28000", "28P01", "3D000", "53300", "57P03"),
+    *("40001", "40003", "40P01", "55P03"),
+    *(1040, 1044, 1045, 1049, 1129, 1203, 2002, 2003, 2005),
+    *(1020, 1205, 1213, 3058, 3101),
+}
+_CERTAIN_MONGODB_CODES = 18, 24, 112, 251  # no login, or a conflict
+_CERTAIN_CLASSES = {
+    "builtins.ConnectionRefusedError",
+    "httpx.ConnectError",
+    "httpx.ConnectTimeout",
+    "httpx2.ConnectError",
+    "httpx2.ConnectTimeout",
+    "psycopg.ConnectionTimeout",
+    "psycopg_pool.PoolTimeout",
+    "psycopg2.PoolError",
+    "pymongo.ServerSelectionTimeoutError",
+    "socket.gaierror",
+    "sqlalchemy.TimeoutError",
+}
+# libpq gives no SQLSTATE for a failed connection, and asyncio joins the errors of a host's addresses into one text.
+_CERTAIN_MESSAGES = re.compile(
+    "^(connection (failed|is bad|to server at|to server on)|could not (connect|translate)|failed to resolve)"
+    "|Connect call failed|^database (table )?is locked"
+)
+# These are an outage only as a guess. Behind an HTTP endpoint, no relay could check that.
+_LOOKALIKES = {"aiohttp.ClientConnectionError", "http.IncompleteRead", "smtplib.SMTPServerDisconnected", "ssl.SSLError"}
+_SMTP_CLOSING = 421
 _SQLITE_MESSAGES = re.compile("is locked|readonly database|disk I/O|disk is full|unable to open database")
 _CLASSES = {
     "asyncio.TimeoutError",
@@ -66,14 +94,27 @@ class StatementTimeoutError(RetryLaterError):
     """A server or the event may be too slow. The relay decides that by what other events do."""
 
 
+class GuessedOutageError(RetryLaterError):
+    """A server may be down, or the event may cause the error. The relay decides that in the same way."""
+
+
 def verdict(error: BaseException) -> RetryLaterError | NeverRetryError | None:
     """Return what an exception or its causes say about a retry, or None for an ordinary failure."""
     for cause in causes(error):
         if isinstance(cause, RetryLaterError | NeverRetryError):
             return cause
         if _is_outage(cause):
-            too_slow = _is_timeout(cause) and not _was_connecting(error)
-            return StatementTimeoutError() if too_slow else RetryLaterError()
+            if _is_timeout(cause):
+                return StatementTimeoutError()
+            return RetryLaterError() if any(map(_is_certain, _reasons(error))) else GuessedOutageError()
+    return None
+
+
+def lookalike(error: BaseException) -> GuessedOutageError | None:
+    """Return a guess for an ordinary failure that a server's outage also causes."""
+    for cause in causes(error):
+        if _kinds(cause) & _LOOKALIKES or getattr(cause, "smtp_code", None) == _SMTP_CLOSING:
+            return GuessedOutageError()
     return None
 
 
@@ -84,6 +125,15 @@ def causes(error: BaseException | None) -> Iterator[BaseException]:
         seen.add(id(error))
         yield error
         error = error.__cause__ if error.__suppress_context__ else error.__context__
+
+
+def _reasons(error: BaseException) -> Iterator[BaseException]:
+    """Yield the causes up to one that was only raised while the next was handled, as by a failing fallback."""
+    for cause in causes(error):
+        yield cause
+        wraps = cause.__cause__ is not None or any(arg is cause.__context__ for arg in cause.args)
+        if not wraps and not _is_outage(cause):
+            return
 
 
 def _kinds(error: BaseException) -> set[str]:
@@ -111,24 +161,31 @@ def _is_outage(error: BaseException) -> bool:
     return unanswered or getattr(error, "connection_invalidated", False) is True
 
 
-def _is_timeout(outage: BaseException) -> bool:
-    """Report whether a statement, a transaction or a request has taken too long."""
-    kinds = _kinds(outage)
-    if kinds & _HTTP_TIMEOUTS:
+def _is_certain(error: BaseException) -> bool:
+    """Report whether an error is a conflict, or says that no connection was made."""
+    if _kinds(error) & _CERTAIN_CLASSES:
         return True
-    if kinds & {"builtins.TimeoutError", "asyncio.TimeoutError"}:
-        return getattr(outage, "errno", None) != errno.ETIMEDOUT  # with that, the connection has failed
+    if not _is_outage(error):
+        return False
+    if isinstance(error, OSError) and error.errno in (*_UNREACHABLE, errno.ETIMEDOUT):
+        return True
+    if hasattr(error, "has_error_label"):
+        return _mongodb_code(error) in _CERTAIN_MONGODB_CODES
+    return any(code in _CERTAIN_CODES for code in _sql_codes(error)) or bool(_CERTAIN_MESSAGES.search(str(error)))
+
+
+def _is_timeout(outage: BaseException) -> bool:
+    """Report whether a database has ended a statement or a transaction that took too long."""
     error: Any = getattr(outage, "orig", None) or outage  # SQLAlchemy wraps the driver's error
     if hasattr(error, "has_error_label"):
         return _mongodb_code(error) == _MONGODB_TIMEOUT
-    state = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
-    return any(code in _SQL_TIMEOUTS for code in (state, *error.args[:1]))
+    return any(code in _SQL_TIMEOUTS for code in _sql_codes(error))
 
 
-def _was_connecting(error: BaseException) -> bool:
-    """A failed connection and a slow answer are both a TimeoutError. Only the traceback tells them apart."""
-    frames = (frame for cause in causes(error) for frame, _ in traceback.walk_tb(cause.__traceback__))
-    return any(_CONNECTING.search(frame.f_code.co_name) for frame in frames)
+def _sql_codes(error: BaseException) -> list[str | int]:
+    """Return PostgreSQL's SQLSTATE or MySQL's number, if the error has one."""
+    codes = getattr(error, "sqlstate", None), getattr(error, "pgcode", None), *error.args[:1]
+    return [code for code in codes if isinstance(code, str | int)]
 
 
 def _mongodb_code(error: BaseException) -> object:

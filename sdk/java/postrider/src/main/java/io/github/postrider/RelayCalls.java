@@ -8,6 +8,7 @@ import java.io.InputStream;
 import java.lang.System.Logger.Level;
 import java.util.HashMap;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -41,14 +42,15 @@ final class RelayCalls implements AutoCloseable {
   }
 
   /** How a call has ended. An exception's message could quote the event, so only the log gets it. */
-  private record Outcome(String kind, String exception, long delaySeconds, boolean timeout) {
+  record Outcome(String kind, String exception, long delaySeconds, boolean timeout, boolean guess) {
     Outcome(String kind) {
-      this(kind, "", 0, false);
+      this(kind, "", 0, false, false);
     }
 
     String head(String call) {
       return "{\"kind\":" + Json.quote(kind) + ",\"call\":" + Json.quote(call)
           + ",\"class\":" + Json.quote(exception) + ",\"delay\":" + delaySeconds
+          + (guess ? ",\"guess\":true" : "")
           + (timeout ? ",\"timeout\":true}" : "}");
     }
   }
@@ -135,17 +137,20 @@ final class RelayCalls implements AutoCloseable {
     }
   }
 
-  // An exception means the same here as in a webhook, except that the relay decides whether a timeout counts.
-  private static Outcome failed(String id, Throwable failure) {
+  // An exception means the same here as in a webhook, except that the relay decides whether a timeout or a guess counts.
+  static Outcome failed(String id, Throwable failure) {
     FailureResponse response = FailureResponse.of(failure);
     String exception = failure.getClass().getName();
     boolean timeout = Outages.timedOut(failure);
-    if (response.status() == 503 || timeout) {
+    List<Throwable> causes = Outages.causes(failure);
+    boolean lookalike = response.status() == 500 && causes.stream().anyMatch(Outages::isLookalike);
+    if (response.status() == 503 || timeout || lookalike) {
       Relay.LOG.log(Level.WARNING, "event " + id + " will be retried: " + failure);
       long delay = Long.parseLong(response.headers().getOrDefault("Retry-After", "0"));
-      return new Outcome("retry_later", exception, delay, timeout);
+      boolean guess = !timeout && causes.stream().noneMatch(Outages::isCertain);
+      return new Outcome("retry_later", exception, delay, timeout, guess);
     }
     Relay.LOG.log(Level.ERROR, "event " + id + " failed", failure);
-    return new Outcome(response.status() == 413 ? "never_retry" : "failed", exception, 0, false);
+    return new Outcome(response.status() == 413 ? "never_retry" : "failed", exception, 0, false, false);
   }
 }

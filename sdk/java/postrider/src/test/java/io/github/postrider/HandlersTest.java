@@ -1,11 +1,21 @@
 package io.github.postrider;
 
+import static java.net.http.HttpResponse.BodyHandlers.discarding;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.fasterxml.jackson.databind.JsonNode;
+import java.io.EOFException;
 import java.io.IOException;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.net.URI;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpTimeoutException;
 import java.sql.SQLException;
+import java.time.Duration;
 import java.util.Set;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
@@ -21,7 +31,67 @@ class HandlersTest {
       String means = vector.path("means").asText();
       assertEquals(Set.of("conflict", "outage").contains(means) ? 503 : 500, FailureResponse.of(failure).status());
       assertEquals(means.equals("timeout"), Outages.timedOut(failure));
+      assertEquals(expected(vector), meaning(failure));
     });
+  }
+
+  @TestFactory
+  Stream<DynamicTest> aDriverPassesOnWhatAnErrorMeans() throws IOException {
+    return Vectors.each("errors", vector -> {
+      int number = vector.path("number").asInt();
+      String state = vector.path("state").asText();
+      String statement = number == 0
+          ? "DO $$ BEGIN RAISE SQLSTATE '" + state + "'; END $$"
+          : "SIGNAL SQLSTATE '" + state + "' SET MYSQL_ERRNO = " + number;
+      for (Database database : Database.all()) {
+        if (database.name().equals(number == 0 ? "POSTGRES" : "MARIADB")) {
+          try (var connection = database.begin(); var sql = connection.createStatement()) {
+            assertEquals(expected(vector), meaning(assertThrows(SQLException.class, () -> sql.execute(statement))));
+          }
+        }
+      }
+    });
+  }
+
+  @Test
+  void aRefusedRequestIsFreeAndOneWithoutAnAnswerIsAGuess() throws IOException {
+    int port;
+    try (var server = new ServerSocket(0, 9, InetAddress.getByName("127.0.0.1"))) {
+      port = server.getLocalPort();
+      var hangUps = new Thread(() -> {
+        for (int i = 0; i < 2; i++) {
+          try (var socket = server.accept()) {
+            socket.getInputStream().read(new byte[9999]);
+          } catch (IOException e) {
+            return;
+          }
+        }
+      });
+      hangUps.start();
+      assertEquals("guess", meaningOfPost("http", port));
+      assertEquals("guess", meaningOfPost("https", port));
+    }
+    assertEquals("free", meaningOfPost("http", port));
+    assertEquals("guess", meaning(new HttpTimeoutException("request timed out")));
+    assertEquals("failure", meaning(new EOFException()));
+  }
+
+  private static String meaningOfPost(String scheme, int port) {
+    var request = HttpRequest.newBuilder(URI.create(scheme + "://127.0.0.1:" + port))
+        .timeout(Duration.ofMinutes(1)).POST(HttpRequest.BodyPublishers.noBody()).build();
+    return meaning(assertThrows(IOException.class, () -> HttpClient.newHttpClient().send(request, discarding())));
+  }
+
+  private static String expected(JsonNode vector) {
+    return vector.path("free").asBoolean() ? "free" : vector.path("means").asText().replace("outage", "guess");
+  }
+
+  private static String meaning(Throwable failure) {
+    var outcome = RelayCalls.failed("1", failure);
+    if (outcome.kind().equals("failed")) {
+      return "failure";
+    }
+    return outcome.timeout() ? "timeout" : outcome.guess() ? "guess" : "free";
   }
 
   @Test
