@@ -106,8 +106,9 @@ const (
 // Observe takes a result as evidence about the destination.
 func (j *Judge[ID]) Observe(r *Result[ID], c Call) {
 	rec, closed := j.records[r.ID], j.State() == Closed
+	firstTry := rec == nil && !r.Attempted && r.Failures == 0
 	if r.Type != "" {
-		j.Types.Observe(r.Type, r.Kind, c)
+		j.Types.observe(r.Type, r.Kind, r.Err, firstTry && r.RetryAfter == 0, c)
 	}
 	switch r.Kind {
 	case Behind:
@@ -125,7 +126,6 @@ func (j *Judge[ID]) Observe(r *Result[ID], c Call) {
 	if retry := rec != nil || r.Failures > 0; retry && closed { // a probe would count only if it passed
 		j.retried(r.Kind >= Failed)
 	}
-	firstTry := rec == nil && !r.Attempted && r.Failures == 0
 	if firstTry && r.Kind != Refused {
 		j.controls.add(r.Kind == Accepted, c)
 	}
@@ -166,8 +166,10 @@ func (j *Judge[ID]) Decide(r *Result[ID], c Call, moreProbes bool) (v Verdict) {
 	if paused && !j.Asked() && othersMayPass {
 		j.Reschedule(instant.Earlier(j.Until(), c.Now.Add(mixedPause)))
 	}
-	if v.Paused = paused; paused {
+	v.Paused = paused
+	if paused {
 		j.controls.wentDown()
+		j.Types.handlerDown()
 	}
 	soleSuspect := known && len(j.records) == 1 && r.Kind == Ambiguous
 	if v.Paused && probe && soleSuspect {

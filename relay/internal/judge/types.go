@@ -1,17 +1,35 @@
 package judge
 
-import "time"
+import (
+	"cmp"
+	"math/rand/v2"
+	"time"
+)
 
 // Types tells an outage of a handler from that of a server which only some types of its events need.
 // The zero value is ready for use.
 //
 // A type's failure is confined if another type has passed since this one began to fail, did so
-// recently, and has not failed since. Each such event then waits alone, and the circuit stays closed.
-// Until there is that evidence, the circuit opens as usual, so a backlog behind a real outage costs
-// nothing. Its probes prefer the types that have not failed.
+// recently, and has not failed since. The handler's circuit then stays closed, and the type has a circuit
+// of its own. Until there is that evidence, the handler's circuit opens as usual, so a backlog behind
+// an outage of all types costs no writes. Its probes prefer the types that have not failed.
+//
+// A type's circuit opens after a run of failed first tries. Its events are then held without a call,
+// except for one probe at a time. Any answer closes it.
 type Types struct {
-	failingSince map[string]uint64 // as Call.Ended
-	passed       map[string]Call   // the types whose last result was a success
+	failing map[string]*failingType
+	passed  map[string]Call // the types whose last result was a success
+}
+
+type failingType struct {
+	first Call
+	cause error
+	run   int // the first tries that have failed since the last answer
+
+	opened  time.Time // zero while the circuit is closed
+	probed  time.Time // when the last probe began
+	probing bool      // that probe has not failed yet
+	failed  time.Time
 }
 
 const (
@@ -21,42 +39,108 @@ const (
 	evidenceLife = time.Minute
 	// mixedPause is the longest pause while some type may be healthy, or after a doubted refusal.
 	mixedPause = 3 * time.Second
+	// typePause is the least time between two probes of a type, and how long its events wait in
+	// memory for a probe's result.
+	typePause = time.Second
 )
 
-// Observe takes the result of an event.
-func (t *Types) Observe(name string, kind Kind, c Call) {
-	if t.passed == nil || max(len(t.passed), len(t.failingSince)) >= keptTypes {
-		t.failingSince, t.passed = map[string]uint64{}, map[string]Call{}
+// observe takes the result of an event. counts says that a failure lengthens the run.
+func (t *Types) observe(name string, kind Kind, err error, counts bool, c Call) {
+	if t.passed == nil || max(len(t.passed), len(t.failing)) >= keptTypes {
+		t.failing, t.passed = map[string]*failingType{}, map[string]Call{}
 	}
+	f := t.failing[name]
 	switch {
 	case kind == Accepted:
-		delete(t.failingSince, name)
+		delete(t.failing, name)
 		t.passed[name] = c
-	case kind >= Failed && !t.Fails(name):
-		delete(t.passed, name)
-		t.failingSince[name] = c.Ended
+	case kind == Refused && f != nil:
+		*f = failingType{first: f.first}
+	case kind >= Failed:
+		if f == nil {
+			f = &failingType{first: c}
+			delete(t.passed, name)
+			t.failing[name] = f
+		}
+		f.cause, f.failed, f.probing = err, c.Now, false
+		if counts {
+			f.run++
+		}
 	}
 }
 
 // Fails reports whether no event of a type has passed since one has failed.
-func (t *Types) Fails(name string) bool {
-	_, fails := t.failingSince[name]
-	return fails
-}
+func (t *Types) Fails(name string) bool { return t.failing[name] != nil }
 
 // Mixed reports whether some types fail, and another has not.
-func (t *Types) Mixed() bool { return len(t.failingSince) > 0 && len(t.passed) > 0 }
+func (t *Types) Mixed() bool { return len(t.failing) > 0 && len(t.passed) > 0 }
 
 // Confined reports whether a type's failure says nothing about the destination.
 func (t *Types) Confined(name string, now time.Time) bool {
-	since, fails := t.failingSince[name]
-	if !fails {
+	f := t.failing[name]
+	if f == nil {
 		return false
 	}
 	for _, other := range t.passed {
-		if other.follows(since) && now.Sub(other.Now) < evidenceLife {
+		if other.follows(f.first.Ended) && now.Sub(other.Now) < evidenceLife {
 			return true
 		}
 	}
 	return false
+}
+
+// Sending is told of each event that is sent. If its type is down, that is a probe. Slow failures
+// take long to make a whole run, so a shorter one counts once the type has failed for a while.
+func (t *Types) Sending(name string, now time.Time) {
+	f := t.failing[name]
+	if f != nil && (f.run >= outageRun || f.run >= ProbesPerRound && now.Sub(f.first.Now) >= outageSilence) {
+		f.opened, f.probed, f.probing = cmp.Or(f.opened, now), now, true
+	}
+}
+
+// handlerDown closes the circuits of the types, because the end of that outage may be the end of theirs.
+func (t *Types) handlerDown() {
+	for _, f := range t.failing {
+		f.opened = time.Time{}
+	}
+}
+
+// Novelty orders the events that could probe a type.
+type Novelty int
+
+// Each of these waits one typePause longer than the one before, so that it gets only the probes which that leaves.
+const (
+	New Novelty = iota + 1
+	Untried
+	Tried
+)
+
+// Gate says what a type's circuit does with an event. The zero value lets it be sent.
+type Gate struct {
+	// AwaitsProbe is the time until which it stays in memory, because a probe may close the circuit.
+	AwaitsProbe time.Time
+	// Hold is how long it waits in the table, because of Cause.
+	Hold  time.Duration
+	Cause error
+}
+
+// Gate returns what happens to an event of a type now. A hold lasts up to as long as the circuit has been open, and is
+// random, so that events keep falling due as probes.
+func (t *Types) Gate(name string, n Novelty, now time.Time) Gate {
+	f := t.failing[name]
+	if f == nil || f.opened.IsZero() {
+		return Gate{}
+	}
+	nextProbe := f.failed.Add(time.Duration(n) * typePause)
+	if f.probing {
+		nextProbe = f.probed.Add(longestPause)
+	}
+	switch until := f.probed.Add(typePause); {
+	case f.probing && now.Before(until):
+		return Gate{AwaitsProbe: until}
+	case now.Before(nextProbe):
+		hold := min(max(now.Sub(f.opened), typePause), longestWait)
+		return Gate{Hold: hold/2 + rand.N(hold), Cause: f.cause}
+	}
+	return Gate{}
 }

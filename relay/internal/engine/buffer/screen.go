@@ -23,6 +23,7 @@ import (
 //	expired                    a dead letter
 //	asked to wait              held for a further step
 //	handled elsewhere          held until its lane moves (types.go)
+//	its type is down           held until it may be a probe (typegate.go)
 type Screen struct {
 	*env.Env
 	connection *storeconn.Connection
@@ -51,7 +52,7 @@ func (s *Screen) Stops(it *Item) bool {
 	if _, found := s.handledElsewhere(it); found {
 		return true
 	}
-	return BeyondLimits(&it.Row) || s.Expired(it) || s.waits(it)
+	return BeyondLimits(&it.Row) || s.Expired(it) || s.waits(it) || it.TypeGate().Hold > 0
 }
 
 // BeyondLimits reports whether a row is too large or has a flaw.
@@ -89,6 +90,9 @@ func (s *Screen) Verdict(it *Item) Verdict {
 	}
 	if until := row.Failures.Wait.Until; !until.IsZero() && onlyWaits {
 		return Verdict{Mark: s.HoldUntil(it, until, it.Unchanged())}
+	}
+	if onlyWaits {
+		return Verdict{Mark: s.awaitType(it, it.TypeGate())}
 	}
 	if !BeyondLimits(row) {
 		cause := fmt.Sprintf("not delivered within %v (expire_after)", it.Queue.Topic.Route.ExpireAfter)

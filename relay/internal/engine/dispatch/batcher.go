@@ -183,6 +183,10 @@ func (s *batcher) waits(it *buffer.Item) bool {
 	if s.slowStart.awaitsTrial(it) {
 		return true
 	}
+	if until := it.TypeGate().AwaitsProbe; !until.IsZero() {
+		s.Loop.WakeBy(until)
+		return true
+	}
 	return it.Unhandled() && !s.lease.KnowsRelaysOf(&it.Row, it.Added())
 }
 
@@ -203,6 +207,9 @@ func (s *batcher) take(b *batch, d *destinations.Destination, retries bool, at, 
 	taken := s.buffer.Take(d, retries, at, n, s.taken)
 	if keyed {
 		b.turns = max(b.turns, len(taken))
+	}
+	if len(taken) > 0 && d.Outlet.Handler != nil && d.IsClosed() && !s.Loop.IsDrain() { // a Drain tries each event
+		d.Judge.Types.Sending(taken[0].Type(), time.Now())
 	}
 	b.Add(taken...)
 	clear(taken) // the queue's array would keep these rows alive, and all that were fetched with them
