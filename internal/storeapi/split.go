@@ -148,6 +148,21 @@ const (
 // DroppedNote is the last_error that the history has for a row of [Settlement].Dropped.
 const DroppedNote = "dropped by its route"
 
+// IgnoredNote is the same for a row of [Settlement].Ignored.
+const IgnoredNote = "its handler ignores the type"
+
+// Notes returns the last_error of each row that does not keep its own in the history.
+func (s Settlement) Notes() map[Ref]string {
+	notes := make(map[Ref]string, len(s.Dropped)+len(s.Ignored))
+	for _, ref := range s.Dropped {
+		notes[ref] = DroppedNote
+	}
+	for _, ref := range s.Ignored {
+		notes[ref] = IgnoredNote
+	}
+	return notes
+}
+
 type withoutRecordsKey struct{}
 
 // WithoutRecords returns a context with which a fetch or a stream need not list the records of branches.

@@ -284,6 +284,8 @@ type Settlement struct {
 	// Dropped are those of Delivered that their route has dropped. A store that keeps a history
 	// gives them [DroppedNote] as their last error there.
 	Dropped []Ref
+	// Ignored are those of Delivered whose type a handler has ignored. They get [IgnoredNote] in the same way.
+	Ignored []Ref
 	// Marks change the relay's own columns of rows that stay.
 	Marks []Mark
 	// Dead rows leave the outbox for the dead letters. While those are locked, a store

@@ -11,19 +11,15 @@ import (
 
 // settle is one transaction. A row is touched only if it is as named in full.
 func (t *tables) settle(b storeapi.Settlement, now time.Time) (out storeapi.Settled) {
-	dropped := make(map[storeapi.RowID]bool, len(b.Dropped))
-	for _, ref := range b.Dropped {
-		dropped[ref.ID] = true
-	}
+	notes := b.Notes()
 	for _, ref := range b.Delivered {
 		r := t.find(ref)
 		if r == nil {
 			out.Missed++
 			continue
 		}
-		if t.remove(r); dropped[ref.ID] {
-			r.LastError = storeapi.DroppedNote
-		}
+		t.remove(r)
+		r.LastError = cmp.Or(notes[ref], r.LastError)
 		t.delivered = append(t.delivered, Delivered{r.Row, now})
 	}
 	for _, m := range b.Marks {

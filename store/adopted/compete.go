@@ -286,6 +286,7 @@ func (c *claim) refs() []storeapi.Ref {
 func only(batch storeapi.Settlement, has func(storeapi.RowID) bool) storeapi.Settlement {
 	batch.Delivered = slices.DeleteFunc(slices.Clone(batch.Delivered), func(r storeapi.Ref) bool { return !has(r.ID) })
 	batch.Dropped = slices.DeleteFunc(slices.Clone(batch.Dropped), func(r storeapi.Ref) bool { return !has(r.ID) })
+	batch.Ignored = slices.DeleteFunc(slices.Clone(batch.Ignored), func(r storeapi.Ref) bool { return !has(r.ID) })
 	batch.Marks = slices.DeleteFunc(slices.Clone(batch.Marks), func(m storeapi.Mark) bool { return !has(m.ID) })
 	batch.Dead = slices.DeleteFunc(slices.Clone(batch.Dead), func(d storeapi.Death) bool { return !has(d.ID) })
 	return batch

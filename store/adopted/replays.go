@@ -143,6 +143,9 @@ func ownPart(batch storeapi.Settlement) storeapi.Settlement {
 	for i := range own.Dropped {
 		own.Dropped[i].ID.Hi = 0
 	}
+	for i := range own.Ignored {
+		own.Ignored[i].ID.Hi = 0
+	}
 	for i := range own.Marks {
 		own.Marks[i].ID.Hi = 0
 	}

@@ -159,9 +159,9 @@ func (w *settlement) run(ctx context.Context, tx *sql.Tx) error {
 	if err := w.saveHolds(ctx, changed); err != nil {
 		return err
 	}
-	for _, ref := range w.batch.Dropped {
+	for ref, note := range w.batch.Notes() {
 		if row := w.find(ref); row != nil && row.Held != heldSent {
-			row.LastError = storeapi.DroppedNote
+			row.LastError = note
 		}
 	}
 	if err := w.keepHistory(ctx, gone); err != nil {

@@ -29,7 +29,7 @@ const (
 
 // overlap settles what it can of a large batch, and returns the delivered rows that are left.
 func (se *settler) overlap(ctx context.Context, c *conn, batch storeapi.Settlement, history bool) ([]storeapi.Ref, error) {
-	if len(batch.Delivered) < overlapRows || len(batch.Dropped)+len(batch.Marks)+len(batch.Dead) > 0 {
+	if len(batch.Delivered) < overlapRows || len(batch.Dropped)+len(batch.Ignored)+len(batch.Marks)+len(batch.Dead) > 0 {
 		return batch.Delivered, nil
 	}
 	rows := slices.Clone(batch.Delivered)

@@ -28,7 +28,7 @@ type rangeSettlement struct {
 
 // planRanges reports false unless the batch has only delivered rows, at least half of them in ranges.
 func planRanges(batch storeapi.Settlement) (rangeSettlement, bool) {
-	if len(batch.Delivered) <= minRange || len(batch.Dropped)+len(batch.Marks)+len(batch.Dead) > 0 {
+	if len(batch.Delivered) <= minRange || len(batch.Dropped)+len(batch.Ignored)+len(batch.Marks)+len(batch.Dead) > 0 {
 		return rangeSettlement{}, false
 	}
 	rows := inLockOrder(batch.Delivered)

@@ -61,7 +61,7 @@ func (se *settler) probe(ctx context.Context, c *conn, batch storeapi.Settlement
 		if time.Since(began) > probeTime {
 			return rows, missed, errWasFull
 		}
-		out, err := se.attempt(ctx, c, storeapi.Settlement{Delivered: rows[:1], Dropped: batch.Dropped}, true)
+		out, err := se.attempt(ctx, c, storeapi.Settlement{Delivered: rows[:1], Dropped: batch.Dropped, Ignored: batch.Ignored}, true)
 		if err != nil {
 			return rows, missed, err
 		}

@@ -297,6 +297,10 @@ func splitSettlement(batch storeapi.Settlement) map[uint64]*storeapi.Settlement 
 		part := of(ref.ID)
 		part.Dropped = append(part.Dropped, ref)
 	}
+	for _, ref := range batch.Ignored {
+		part := of(ref.ID)
+		part.Ignored = append(part.Ignored, ref)
+	}
 	for _, mark := range batch.Marks {
 		part := of(mark.ID)
 		part.Marks = append(part.Marks, mark)

@@ -265,13 +265,16 @@ func (se *settler) copyStatement(batch storeapi.Settlement) statement {
 
 // historyParams makes the parameters of queryKeep.
 func (se *settler) historyParams(batch storeapi.Settlement) []param {
-	dropped := make([]storeapi.RowID, len(batch.Dropped))
-	for i, ref := range batch.Dropped {
-		dropped[i] = ref.ID
+	return append(runsOf(batch.Delivered).params(), float8Param(se.db.cfg.slotWidth().Seconds()), boundsParam(batch.Dropped), boundsParam(batch.Ignored))
+}
+
+func boundsParam(refs []storeapi.Ref) param {
+	ids := make([]storeapi.RowID, len(refs))
+	for i, ref := range refs {
+		ids[i] = ref.ID
 	}
-	bounds := runBounds(dropped)
-	return append(runsOf(batch.Delivered).params(),
-		float8Param(se.db.cfg.slotWidth().Seconds()), int8Array(len(bounds), func(i int) int64 { return bounds[i] }))
+	bounds := runBounds(ids)
+	return int8Array(len(bounds), func(i int) int64 { return bounds[i] })
 }
 
 // longestGap is the most ids that a run may pass over. Reading a few rows in vain costs less

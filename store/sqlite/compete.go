@@ -198,6 +198,7 @@ func limitTo(st storeapi.Settlement, own []int64) storeapi.Settlement {
 		return !ok
 	}
 	st.Delivered = slices.DeleteFunc(slices.Clone(st.Delivered), foreign)
+	st.Ignored = slices.DeleteFunc(slices.Clone(st.Ignored), foreign)
 	st.Dropped = slices.DeleteFunc(slices.Clone(st.Dropped), foreign)
 	st.Marks = slices.DeleteFunc(slices.Clone(st.Marks), func(m storeapi.Mark) bool { return foreign(m.Ref) })
 	st.Dead = slices.DeleteFunc(slices.Clone(st.Dead), func(d storeapi.Death) bool { return foreign(d.Ref) })

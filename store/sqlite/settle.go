@@ -106,11 +106,14 @@ func (se *settler) settleIn(ctx context.Context, tx transaction, st storeapi.Set
 	if err != nil {
 		return out, err
 	}
-	dropped, delivered := found.takeAll(st.Dropped), found.takeAll(st.Delivered)
+	dropped, ignored, delivered := found.takeAll(st.Dropped), found.takeAll(st.Ignored), found.takeAll(st.Delivered)
 	if err := se.deliver(ctx, tx, delivered, history, ""); err != nil {
 		return out, err
 	}
 	if err := se.deliver(ctx, tx, dropped, history, storeapi.DroppedNote); err != nil {
+		return out, err
+	}
+	if err := se.deliver(ctx, tx, ignored, history, storeapi.IgnoredNote); err != nil {
 		return out, err
 	}
 	buried, err := se.deadLetter(ctx, tx, st, found)
@@ -118,7 +121,7 @@ func (se *settler) settleIn(ctx context.Context, tx transaction, st storeapi.Set
 		return out, err
 	}
 	marked, err := se.mark(ctx, tx, st.Marks, found)
-	out.Missed = len(st.Delivered) - len(delivered) - len(dropped) + len(st.Dead) - buried + len(st.Marks) - marked
+	out.Missed = len(st.Delivered) - len(delivered) - len(dropped) - len(ignored) + len(st.Dead) - buried + len(st.Marks) - marked
 	return out, err
 }
 

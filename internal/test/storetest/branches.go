@@ -164,17 +164,22 @@ var branchCases = []testcase{
 		}
 		same(t, "recalled", got, copiesFor("a", rows[0]))
 	}},
-	{"dropped rows have the note in the history, and others keep their last error", func(t *testing.T, d *desk) {
+	{"dropped and ignored rows have their note in the history, and others keep their last error", func(t *testing.T, d *desk) {
 		rows := d.write(t, events("t", "", 100)...)
 		d.mark(t, rows[1], storeapi.HeldRetry, 0)
 		d.mark(t, rows[2], storeapi.HeldRetry, 0)
 		dropped := []storeapi.Row{rows[0], rows[2], rows[3], rows[99]}
-		if out := d.settle(t, storeapi.Settlement{Delivered: refs(rows), Dropped: refs(dropped)}); out.Missed != 0 {
+		if out := d.settle(t, storeapi.Settlement{Delivered: refs(rows), Dropped: refs(dropped), Ignored: refs(rows[4:6])}); out.Missed != 0 {
 			t.Errorf("missed %d", out.Missed)
 		}
-		if x := d.hasDropped(t, rows, dropped); !d.Caps.Adopted && x.Delivered[1].LastError != "refused" {
+		x := d.hasDropped(t, rows, dropped)
+		if d.Caps.Adopted {
+			return
+		}
+		if x.Delivered[1].LastError != "refused" {
 			t.Errorf("the last error is %q", x.Delivered[1].LastError)
 		}
+		same(t, "ignored", slices.DeleteFunc(x.Delivered, func(r storeapi.Row) bool { return r.LastError != storeapi.IgnoredNote }), rows[4:6])
 	}},
 	{"a competing claim can drop rows", func(t *testing.T, d *desk) {
 		c := d.claimer(t)

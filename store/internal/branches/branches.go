@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // Record returns the reason that the record of these branches has.
@@ -47,13 +46,4 @@ func Digest(stored string) uint64 {
 	}
 	sum := sha256.Sum256([]byte(stored))
 	return binary.BigEndian.Uint64(sum[:])
-}
-
-// Dropped returns the set of a settlement's dropped rows.
-func Dropped(s storeapi.Settlement) map[storeapi.Ref]bool {
-	set := make(map[storeapi.Ref]bool, len(s.Dropped))
-	for _, ref := range s.Dropped {
-		set[ref] = true
-	}
-	return set
 }

@@ -84,6 +84,9 @@ func (o *Outcomes) Settlement(fence driver.Fence) storeapi.Settlement {
 	s := storeapi.Settlement{Fence: fence, Marks: lastMarks(o.marks), Dead: o.dead, Delivered: make([]storeapi.Ref, len(o.delivered))}
 	for i, it := range o.delivered {
 		s.Delivered[i] = it.Row.Ref
+		if it.Unhandled() {
+			s.Ignored = append(s.Ignored, it.Row.Ref)
+		}
 	}
 	for _, it := range o.untaken {
 		s.Delivered = append(s.Delivered, it.Row.Ref)
