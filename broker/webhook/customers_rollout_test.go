@@ -129,3 +129,39 @@ func TestCustomers_ABacklogIsExcusedOnlyIfItsCustomerCausesIt(t *testing.T) {
 		})
 	}
 }
+
+func TestCustomers_AnEventDoesNotExpireBehindAnotherCustomers(t *testing.T) {
+	t.Parallel()
+	for _, restart := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			expiring := threeDays
+			expiring.ExpireAfter, expiring.Retry = 10*time.Minute, relay.Route{}.Retry
+			w, stop := start(t, forCustomers, expiring, func(r *request) int {
+				if strings.Contains(r.url, "dead") {
+					return 503
+				}
+				return 200
+			})
+			stop()
+			for _, customer := range strings.Fields("dead healthy dead dead healthy") {
+				endpoint := map[string]string{"endpoint": "https://" + customer + ".example/#1"}
+				w.db.Insert(relay.Row{Key: relay.Key{Topic: "webhooks", Key: "order-1"}, Payload: []byte(customer), Headers: endpoint})
+			}
+			r, stop := w.join(forCustomers, expiring)
+			time.Sleep(5 * time.Minute)
+			if got := r.Status(t.Context()).Databases[0].Report.Topics[0]; got.HeldUpSeconds < 200 {
+				t.Errorf("the wait does not count as late: %+v", got)
+			}
+			if restart {
+				stop()
+				time.Sleep(time.Hour)
+				_, stop = w.join(forCustomers, expiring)
+			}
+			w.drained(6 * time.Minute)
+			stop()
+			if delivered, dead := len(w.db.Delivered()), len(w.db.Dead()); delivered != 2 || dead != 3 {
+				t.Errorf("%d events were delivered, and %d are dead letters", delivered, dead)
+			}
+		})
+	}
+}

@@ -1,6 +1,10 @@
 package scenariotest
 
 import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,5 +33,60 @@ func TestHandlerCrash_TheLastTrialRunsAlone(t *testing.T) {
 		jobs.results <- nil
 		w.drained(5 * time.Second)
 		w.check(append(keys(5), "suspect"), 1)
+	})
+}
+
+func TestHandlerCrash_QuickEventsGoOnWhileTheLastTrialAwaitsALongCall(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w, running := newWorld(t, memory.ServerConfig{}), new(atomic.Int64)
+		v := w.version("*")
+		v.work = func(_ context.Context, e relay.Event) error {
+			defer running.Add(-1)
+			if running.Add(1) > 1 && e.Type == "image" {
+				t.Error("the last trial does not run alone")
+			}
+			time.Sleep(map[string]time.Duration{"report": 2 * time.Minute, "job": 3 * time.Second}[e.Type])
+			return nil
+		}
+		rows := w.db.Insert(relay.Row{Key: relay.Key{Topic: "images", Key: "suspect"}, Type: "image", Payload: []byte("suspect 0")})
+		marker := storeapi.Mark{
+			Ref: rows[0].Ref, Held: storeapi.HeldRetry, After: 20 * time.Second,
+			Error: "sent alone", Failures: storeapi.Failures{Crashes: storeapi.Crashes{Sends: 3, Waited: true}},
+		}
+		_, err := w.db.Settle(t.Context(), relay.Settlement{Marks: []storeapi.Mark{marker}})
+		testutil.Must(t, err)
+		w.instance(v, handlerRoute(2), forAnHour)
+		w.writeType("report", []string{"long"}, 0)
+		for n := 0; !w.has("suspect 0"); n++ { // the jobs overlap, so that some call always runs
+			if n > 130 {
+				t.Fatal("the trial has not begun after the long call")
+			}
+			w.writeType("job", []string{""}, n)
+			w.writeType("placed", []string{"quick"}, n)
+			w.until(5*time.Second, fmt.Sprint("order ", n), func() bool { return w.has(fmt.Sprint("quick ", n)) })
+			time.Sleep(time.Second)
+			if n == 60 && (len(w.db.Pending()) > 6 || !strings.Contains(fmt.Sprint(w.report().Remarks), "last try")) {
+				t.Errorf("%d events wait, and the remarks are %v", len(w.db.Pending()), w.report().Remarks)
+			}
+		}
+		w.drained(time.Minute)
+	})
+}
+
+func TestHandlerCrash_ACleanDeployIsNone(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		old := w.instance(w.version("*"))
+		time.Sleep(5 * time.Second)
+		w.instance(w.version("*"))
+		time.Sleep(5 * time.Second)
+		old.stop()
+		w.writeType("placed", keys(40), 0)
+		w.drained(5 * time.Second)
+		for _, d := range w.db.Delivered() {
+			if d.LastError != "" {
+				t.Fatalf("the history says %q", d.LastError)
+			}
+		}
 	})
 }

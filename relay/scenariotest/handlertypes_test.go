@@ -224,3 +224,37 @@ func TestHandlerTypes_ATypeThatNoInstanceHandlesIsIgnoredSoon(t *testing.T) {
 		})
 	}
 }
+
+func TestHandlerTypes_ATypeOutlivesItsLastInstanceForAWhile(t *testing.T) {
+	t.Parallel()
+	for _, end := range []func(*node){func(n *node) { n.stop() }, (*node).kill} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, memory.ServerConfig{})
+			ignoring, handling := []string{"placed", "-paid"}, []string{"placed", "paid"}
+			old, canary := w.instance(w.version(ignoring...)), w.instance(w.version(handling...))
+			time.Sleep(10 * time.Second)
+			end(canary)
+			w.writeType("paid", keys(20), 0)
+			time.Sleep(time.Minute)
+			w.instance(w.version(ignoring...)) // it has never seen the canary
+			time.Sleep(10 * time.Second)
+			old.stop()
+			time.Sleep(3 * time.Minute)
+			if said := fmt.Sprint(w.report().Remarks); len(w.db.Pending()) != 20 || !strings.Contains(said, "may be restarting") {
+				t.Fatalf("%d of 20 events wait, and the remarks are %s", len(w.db.Pending()), said)
+			}
+			canary = w.instance(w.version(handling...))
+			w.drained(10 * time.Second)
+			w.check(keys(20), 1)
+
+			end(canary)
+			w.writeType("paid", []string{"late"}, 0)
+			w.drained(5*time.Minute + 20*time.Second)
+			time.Sleep(5 * time.Second)
+			history, said := w.db.Delivered(), fmt.Sprint(w.report().Remarks)
+			if note := history[len(history)-1].LastError; note != storeapi.IgnoredNote || !strings.Contains(said, `"paid" is now ignored`) {
+				t.Errorf("the history says %q, and the remarks are %s", note, said)
+			}
+		})
+	}
+}

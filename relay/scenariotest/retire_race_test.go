@@ -128,7 +128,6 @@ func TestRetire_FailsIfOnlyItsEffectChangesMeanwhile(t *testing.T) {
 	})
 }
 
-
 func TestRetire_FailsIfTheRecordKeepsChanging(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c, calls := newContested(t), 0

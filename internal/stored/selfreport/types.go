@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"time"
 )
 
 // TypeRule is one entry of an application's table of handlers.
@@ -21,6 +22,14 @@ type Types struct {
 	Digest string `json:"digest"`
 	// Rules are in the order in which they are matched. They are nil if they did not fit in the report.
 	Rules []TypeRule `json:"rules,omitempty"`
+}
+
+// FormerTypes is the table of an instance that a relay has seen running.
+type FormerTypes struct {
+	Types Types  `json:"types"`
+	Host  string `json:"host"`
+	// Seen is by the database's clock.
+	Seen time.Time `json:"seen"`
 }
 
 // NewTypes describes a table.

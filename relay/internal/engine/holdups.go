@@ -18,13 +18,13 @@ func (p *pump) holdups(now time.Time) (all []selfreport.Holdup) {
 	if !p.membership.Delivers() {
 		return nil
 	}
-	behind := p.behindSchedule(now)
+	behind, blocked := p.behindSchedule(now), p.screen.BlockedTopics(p.membership.OwnsRow, now)
 	for t := range p.router.Topics() {
 		if t.Route == nil || !destination.ServesCustomers(t.Route.Adapter) {
 			continue
 		}
 		locked := slices.ContainsFunc(locks, func(l selfreport.Lock) bool { return l.Topic == t.Name })
-		if !locked && !p.router.Waits(t) && !behind[t] {
+		if !locked && !p.router.Waits(t) && !behind[t] && !blocked[t.Name] {
 			continue
 		}
 		p.waitingSince[t.Name] = cmp.Or(before[t.Name], now)

@@ -26,8 +26,8 @@ type Member struct {
 
 // Detector owns what this relay has seen of the other relays. It is not safe for concurrent use.
 type Detector struct {
-	// Wary asks for a slow start whenever lanes are gained beside other relays. They may pass on
-	// the lanes of a relay whose crash this one has not seen.
+	// Wary asks for a slow start whenever lanes are gained, because another relay has seen a crash. That
+	// relay may pass on lanes whose crash this one has not seen.
 	Wary bool
 
 	lease  time.Duration
@@ -37,6 +37,8 @@ type Detector struct {
 	blindUntil time.Time
 	// crashed says that the next lanes that this relay gains may be those of a crashed relay.
 	crashed bool
+	// crashSeen is the look at which this relay last found a crash.
+	crashSeen time.Time
 	// inherits says that this relay has just freed the lanes of a dead one.
 	inherits bool
 }
@@ -60,6 +62,8 @@ const (
 	RenewalsPerLease = 5
 	// absentFor leaves a live relay the time to replace a broken connection.
 	absentFor = time.Second
+	// crashNews covers the restart of a process that keeps crashing, which Kubernetes delays for up to that long.
+	crashNews = 5 * time.Minute
 )
 
 // New returns a detector for relays whose leases have the given length.
@@ -101,7 +105,9 @@ func (d *Detector) Look(others []Member, now time.Time) (dead int, again time.Ti
 			delete(d.seen, instance)
 			// A relay that leaves in good order beats until then. This one was evicted by a peer.
 			evicted := h.abandoned || now.Sub(h.since) > h.lease/2
-			d.crashed = d.crashed || h.hadLanes && evicted
+			if h.hadLanes && evicted {
+				d.crashed, d.crashSeen = true, now
+			}
 		}
 	}
 	return dead, again
@@ -148,7 +154,7 @@ func (d *Detector) LooksAlive(m Member, now time.Time) bool {
 // Evicted is told that this relay has evicted m.
 func (d *Detector) Evicted(m Member) {
 	if m.HasLanes {
-		d.crashed, d.inherits = true, true
+		d.crashed, d.inherits, d.crashSeen = true, true, d.looked
 	}
 }
 
@@ -158,7 +164,12 @@ func (d *Detector) Forget(instance string) { delete(d.seen, instance) }
 // TakeCrash reports, once, that lanes which were just gained call for a slow start.
 func (d *Detector) TakeCrash() (crashed bool) {
 	crashed, d.crashed = d.crashed, false
-	return crashed || d.Wary && len(d.seen) > 0
+	return crashed || d.Wary
+}
+
+// SawCrash reports whether this relay has found a crash so lately that its lanes may still be moving.
+func (d *Detector) SawCrash(now time.Time) bool {
+	return !d.crashSeen.IsZero() && now.Sub(d.crashSeen) < crashNews
 }
 
 // TakeInheritance reports, once, that this relay has freed the lanes of a dead one.

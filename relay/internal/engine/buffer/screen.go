@@ -32,11 +32,16 @@ type Screen struct {
 
 	awaitedType  string
 	warnedOfType time.Time
+	ignoredTypes map[string]bool // those that had a handler
+	abandoned    error           // describes the last of them
+	abandonedAt  time.Time
+
+	blocked map[storeapi.Key]blockedKey
 }
 
 // NewScreen returns a screen that goes by the clock of a connection's database.
 func NewScreen(c *storeconn.Connection, share *routing.Share) *Screen {
-	return &Screen{Env: c.Env, connection: c, share: share}
+	return &Screen{Env: c.Env, connection: c, share: share, ignoredTypes: map[string]bool{}, blocked: map[storeapi.Key]blockedKey{}}
 }
 
 const (
@@ -49,7 +54,7 @@ const (
 
 // Stops reports whether a row must not be sent.
 func (s *Screen) Stops(it *Item) bool {
-	if _, found := s.handledElsewhere(it); found {
+	if s.handledElsewhere(it) != nil {
 		return true
 	}
 	return BeyondLimits(&it.Row) || s.Expired(it) || s.waits(it) || it.TypeGate().Hold > 0
@@ -64,7 +69,7 @@ func BeyondLimits(r *storeapi.Row) bool {
 // Expired reports whether a row is to become a dead letter because of its age.
 func (s *Screen) Expired(it *Item) bool {
 	left, expires := s.TimeLeft(it)
-	return expires && left <= 0 && !BeyondLimits(&it.Row)
+	return expires && left <= 0 && !BeyondLimits(&it.Row) && !s.waitedForAnother(it)
 }
 
 // TimeLeft returns the time until a row expires, if it ever does. A replayed row of an adopted
@@ -85,8 +90,8 @@ func (s *Screen) TimeLeft(it *Item) (left time.Duration, expires bool) {
 func (s *Screen) Verdict(it *Item) Verdict {
 	row := &it.Row
 	onlyWaits := !BeyondLimits(row) && !s.Expired(it)
-	if host, found := s.handledElsewhere(it); found && onlyWaits {
-		return Verdict{Mark: s.awaitHandler(it, host)}
+	if cause := s.handledElsewhere(it); cause != nil && onlyWaits {
+		return Verdict{Mark: s.awaitHandler(it, cause)}
 	}
 	if until := row.Failures.Wait.Until; !until.IsZero() && onlyWaits {
 		return Verdict{Mark: s.HoldUntil(it, until, it.Unchanged())}

@@ -180,7 +180,7 @@ func (s *batcher) takeFrom(b *batch, d *destinations.Destination, retries bool, 
 
 // waits reports whether an event lets other keys go first.
 func (s *batcher) waits(it *buffer.Item) bool {
-	if s.slowStart.awaitsTrial(it) {
+	if s.slowStart.awaitsTrial(it) || s.slowStart.wouldDelayTrial(it) {
 		return true
 	}
 	if until := it.TypeGate().AwaitsProbe; !until.IsZero() {

@@ -43,10 +43,15 @@ type slowStart struct {
 	left   int // the events to deliver until the slow start ends; 0 while it is off
 	marked map[*batch]*markedSend
 
-	trials    []*batch // waiting for their turn
-	trial     *batch
-	shared    bool // other batches run beside that trial
-	nextTrial time.Time
+	trials     []*batch // waiting for their turn
+	trial      *batch
+	shared     bool // other batches run beside that trial
+	trialSince time.Time
+	nextTrial  time.Time
+
+	// While a trial waits for long calls, oldestCall and running have their ages (lasttrial.go).
+	oldestCall    time.Duration
+	took, running callTimes
 }
 
 // markedSend is a batch with a crash marker that the relay has not outlived yet.
@@ -61,7 +66,7 @@ type markedSend struct {
 const survivalTime = 100 * time.Millisecond
 
 func newSlowStart(cfg Settings, rows int, settler *settle.Settler) *slowStart {
-	s := &slowStart{Env: settler.Env, cfg: cfg, batch: rows, settler: settler}
+	s := &slowStart{Env: settler.Env, cfg: cfg, batch: rows, settler: settler, took: callTimes{}, running: callTimes{}}
 	s.reset()
 	settler.OnDelivered(func(rows int) { s.left = max(s.left-rows, 0) })
 	return s
@@ -77,7 +82,7 @@ func (s *slowStart) reset() {
 func (s *slowStart) active() bool { return s.left > 0 }
 
 // onTrial reports whether a trial keeps other batches from beginning.
-func (s *slowStart) onTrial() bool { return s.trial != nil && !s.shared }
+func (s *slowStart) onTrial() bool { return s.trial != nil && !s.shared && s.oldestCall == 0 }
 
 // limit returns the most events for a destination's next batch, and whether it is ramping up.
 func (s *slowStart) limit(d *destinations.Destination) (events int, ramping bool) {
@@ -151,6 +156,8 @@ func (s *slowStart) withholds(b *batch) bool {
 
 // step notes the sends that the relay has outlived, and conducts the trials.
 func (s *slowStart) step(now time.Time, inFlight map[*batch]time.Time) {
+	s.oldestCall = 0
+	clear(s.running)
 	for b, m := range s.marked {
 		if !m.sent.IsZero() && s.outlived(b, m.sent, now) {
 			delete(s.marked, b)
@@ -166,13 +173,18 @@ func (s *slowStart) step(now time.Time, inFlight map[*batch]time.Time) {
 	})
 	if s.trial == nil && len(s.trials) > 0 && s.Loop.Reached(s.nextTrial, now) {
 		s.trial, s.trials = s.trials[0], s.trials[1:]
-		s.shared = s.sharesTrial(s.trial)
+		s.shared, s.trialSince = s.sharesTrial(s.trial), now
+		if it := s.trial.Items[0]; !s.shared && s.isHandler(it.Dest) {
+			s.Log.Warn("other events wait: a suspect's last try runs alone", naming.TopicAttr(it.Row.Topic), "event", it.Row.EventID)
+		}
 	}
 	if m := s.marked[s.trial]; m == nil || m.noted {
 		return
 	}
 	if s.shared || s.quiet(now, inFlight) {
 		s.note(s.trial)
+	} else {
+		s.awaitCalls(now, inFlight)
 	}
 }
 

@@ -112,6 +112,7 @@ func (h *HeldKeys) take(k *heldKey, r *storeapi.KeyRead) {
 		return
 	}
 	t, more := h.router.Topic(k.Topic), r.More
+	var taken []*buffer.Item
 	for i := range r.Rows {
 		row := &r.Rows[i]
 		if h.buffer.Locked.Has(row) { // it has no key, so no other row waits for it
@@ -125,8 +126,10 @@ func (h *HeldKeys) take(k *heldKey, r *storeapi.KeyRead) {
 			it := new(buffer.NewItem(row, false))
 			k.count(it)
 			h.buffer.Add(it, t, true)
+			taken = append(taken, it)
 		}
 	}
+	h.buffer.NoteRead(k.Key, taken, more)
 	switch {
 	case k.items > 0:
 		k.wantRead = true

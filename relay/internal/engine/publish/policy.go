@@ -112,6 +112,7 @@ func (p *Policy) observe(b *Batch, errs []error) {
 		r := resultOf(it, err)
 		switch {
 		case err == nil && it.Unhandled(): // an ignored event passes in any outage
+			p.screen.NoteIgnored(it)
 			continue
 		case err == nil:
 		case errclass.Postponed(err), errclass.Refused(err) && errclass.Panicked(err): // the destination was not asked
