@@ -43,6 +43,7 @@ func TestLocal_OnlyASlowEventUsesAttemptsAtItsTimeout(t *testing.T) {
 		"a slow read":            {handle: atTimeout(&net.OpError{Op: "read", Err: errDisconnected}), counts: true},
 		"its own deadline":       {handle: atOnce(&url.Error{Op: "Post", Err: context.DeadlineExceeded}), counts: true},
 		"a socket's deadline":    {handle: atOnce(&net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}), counts: true},
+		"a lost connection":      {handle: atOnce(&net.OpError{Op: "read", Err: errDisconnected}), counts: true},
 		"a dialer's deadline":    {handle: atOnce(&net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded})},
 		"a lasting conflict":     {handle: lockTimeout},
 		"a failed connection":    {handle: atTimeout(&net.OpError{Op: "dial", Err: errDisconnected})},

@@ -81,7 +81,9 @@ def test_a_refused_connection_is_free():
         host, port = reserved.getsockname()
         for connect in (
             lambda _: smtplib.SMTP(host, port, "shop"),
-            lambda _: urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://{host}:{port}/"),
+            lambda _: urllib.request.build_opener(urllib.request.ProxyHandler({})).open(
+                f"http://{host}:{port}/"
+            ),
             lambda _: httpx.get(f"http://{host}:{port}/", trust_env=False),
             lambda _: psycopg.connect(host=host, port=port),
             lambda _: pymysql.connect(host=host, port=port),

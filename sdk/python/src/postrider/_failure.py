@@ -51,13 +51,18 @@ _CERTAIN_CLASSES = {
     "socket.gaierror",
     "sqlalchemy.TimeoutError",
 }
-# libpq gives no SQLSTATE for a failed connection, and asyncio joins the errors of a host's addresses into one text.
+# libpq gives no SQLSTATE for a failed connection, and asyncio joins several errors into one text.
 _CERTAIN_MESSAGES = re.compile(
     "^(connection (failed|is bad|to server at|to server on)|could not (connect|translate)|failed to resolve)"
     "|Connect call failed|^database (table )?is locked"
 )
 # These are an outage only as a guess. Behind an HTTP endpoint, no relay could check that.
-_LOOKALIKES = {"aiohttp.ClientConnectionError", "http.IncompleteRead", "smtplib.SMTPServerDisconnected", "ssl.SSLError"}
+_LOOKALIKES = {
+    "aiohttp.ClientConnectionError",
+    "http.IncompleteRead",
+    "smtplib.SMTPServerDisconnected",
+    "ssl.SSLError",
+}
 _SMTP_CLOSING = 421
 _SQLITE_MESSAGES = re.compile("is locked|readonly database|disk I/O|disk is full|unable to open database")
 _CLASSES = {
@@ -128,7 +133,7 @@ def causes(error: BaseException | None) -> Iterator[BaseException]:
 
 
 def _reasons(error: BaseException) -> Iterator[BaseException]:
-    """Yield the causes up to one that was only raised while the next was handled, as by a failing fallback."""
+    """Yield the causes up to one that was only raised while the next was handled, as in a fallback."""
     for cause in causes(error):
         yield cause
         wraps = cause.__cause__ is not None or any(arg is cause.__context__ for arg in cause.args)
@@ -171,7 +176,7 @@ def _is_certain(error: BaseException) -> bool:
         return True
     if hasattr(error, "has_error_label"):
         return _mongodb_code(error) in _CERTAIN_MONGODB_CODES
-    return any(code in _CERTAIN_CODES for code in _sql_codes(error)) or bool(_CERTAIN_MESSAGES.search(str(error)))
+    return bool(_CERTAIN_CODES.intersection(_sql_codes(error)) or _CERTAIN_MESSAGES.search(str(error)))
 
 
 def _is_timeout(outage: BaseException) -> bool:
