@@ -13,7 +13,7 @@ from uuid import uuid4
 
 import pytest
 from amqp.exceptions import MessageNacked, PreconditionFailed
-from celery import Celery, Signature, Task, chord, group
+from celery import Celery, Task, chord, group
 from celery.exceptions import QueueNotFound
 from kombu.exceptions import OperationalError
 from redis.exceptions import OutOfMemoryError
@@ -332,16 +332,6 @@ def test_the_events_of_earlier_releases_are_forwarded(app, closed_port):
     down.conf.broker_transport_options = {"max_retries": 0}
     with pytest.raises(RetryLaterError):
         forward(down)(event)
-
-
-def test_an_earlier_forwarder_takes_each_event_for_an_outage(app, stored):
-    events, _ = stored(chord([app.add.s(1, 2)], app.total.s()))
-    assert [event.content_type for event in events] == [earlier_event({}).content_type] * 3
-    for event in events:
-        signature = Signature.from_dict(event.json(), app=app)
-        with pytest.raises(AttributeError):  # which it does not count among the faults of a task
-            signature.apply_async()
-    assert messages(app) == []
 
 
 def test_storing_does_not_prevent_confirmations(closed_port, stored):

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/stored/protocol"
 )
 
 func TestStatus_ShowsASilentRelay(t *testing.T) {
@@ -16,23 +17,25 @@ func TestStatus_ShowsASilentRelay(t *testing.T) {
 		env := append(d.Env(), "POSTRIDER_RELAY__LEASE=1h")
 		clitest.Must(t, env, "migrate", "up")
 		renewed := func(ago time.Duration) int64 { return time.Now().Add(-ago).UnixMilli()*2 + 1 }
-		for instance, beat := range map[string]int64{"killed": renewed(40 * time.Minute), "slow": renewed(20 * time.Minute), "new": 0, "older": 7} {
+		for instance, beat := range map[string]int64{"killed": renewed(40 * time.Minute), "slow": renewed(20 * time.Minute), "new": 0, "older": renewed(0)} {
 			d.Exec(t, fmt.Sprintf("INSERT INTO outbox_relay (instance, epoch, beat, host, version) VALUES ('%s', 1, %d, 'h', 'v')", instance, beat))
 		}
+		d.Exec(t, fmt.Sprintf(`UPDATE outbox_relay SET protocol = %d, report = '{"read":"poll","fleet":{}}' WHERE instance <> 'older'`, protocol.Number))
 		d.Exec(t, "UPDATE outbox_lane SET owner = 'slow'")
 		text := clitest.Must(t, env, "status")
-		for _, line := range []string{`RELAY .* READ +STATE`, `killed .* silent for 4\dm.*`, `slow .* alive`, `new .* alive`, `older .* unknown`} {
+		for _, line := range []string{`RELAY .* READ +STATE`, `killed .* silent for 4\dm.*`, `slow .* alive`, `new .* alive`, `older .* unknown +alive`} {
 			if !regexp.MustCompile(`(?m)^  ` + line + `$`).MatchString(text) {
 				t.Errorf("no line %q in:\n%s", line, text)
 			}
 		}
+		clitest.Contains(t, text, "it is of another release")
 		var got struct{ Databases []inspect.Status }
 		clitest.DecodeJSON(t, clitest.Must(t, d.Env(), "status", "--json"), &got) // with the default lease
 		relays := map[string]inspect.Relay{}
 		for _, r := range got.Databases[0].Relays {
 			relays[r.Instance] = r
 		}
-		if slow, older := relays["slow"], relays["older"]; !slow.Silent || slow.SilentSeconds < 1199 || older.Silent || older.SilentSeconds != 0 {
+		if slow := relays["slow"]; !slow.Silent || slow.SilentSeconds < 1199 {
 			t.Errorf("relays %+v", relays)
 		}
 	})
