@@ -21,6 +21,8 @@ func TestFloors_S06_NothingIsProvenWhileAWriterIsOpen(t *testing.T) {
 	must(t, err)
 	defer late.Rollback()
 	const insert = `INSERT INTO {{outbox}} (topic, key) VALUES ('t', 'k') RETURNING id`
+	_, err = late.Exec("SET CONSTRAINTS ALL IMMEDIATE") // so the event keeps its low id
+	must(t, err)
 	var lower int64
 	must(t, late.QueryRow(s.names.Expand("postgres", insert)).Scan(&lower))
 	seen := storeapi.IntID(int64(s.Count(t, insert)))

@@ -104,6 +104,7 @@ func TestTail(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, *setup){
 			"S118 stream and fetch make the same events":    tailMakesTheSameEvents,
 			"rows come in commit order, within the bounds":  tailKeepsCommitOrder,
+			"a renumbered event is sent once, in its place": tailFollowsARenumbering,
 			"the table decides what is sent":                tailAsksTheTable,
 			"rows and waits keep to the limits":             tailKeepsToLimits,
 			"a row that the table has otherwise is a gap":   tailLeavesChangedRows,
@@ -348,6 +349,29 @@ func (r served) expect(t *testing.T, want ...string) {
 	eventually(t, "the last event", func() bool { return slices.Contains(r.sent(), want[len(want)-1]) })
 	if got := r.sent(); !slices.Equal(got, want) {
 		t.Errorf("sent %q, want %q", got, want)
+	}
+}
+
+func tailFollowsARenumbering(t *testing.T, s *setup) {
+	x := whole(t, s.open(t))
+	const insert = `INSERT INTO {{outbox}} (topic, key, payload) VALUES ('t', 'k', $1)`
+	overtaken, err := s.DB.BeginTx(t.Context(), nil)
+	must(t, err)
+	defer overtaken.Rollback()
+	_, err = overtaken.Exec(s.names.Expand(outbox.Postgres, insert), "second")
+	must(t, err)
+	s.Exec(t, insert, "first")
+	must(t, overtaken.Commit())
+	s.Exec(t, insert, "third")
+	x.rung(t, 3)
+	rows := x.next(t).Rows
+	slices.SortFunc(rows, func(a, b storeapi.Row) int { return int(a.ID.Int() - b.ID.Int()) })
+	var got []string
+	for _, row := range rows {
+		got = append(got, string(row.Payload))
+	}
+	if want := []string{"first", "second", "third"}; !slices.Equal(got, want) {
+		t.Errorf("the stream has %q, want %q", got, want)
 	}
 }
 

@@ -79,6 +79,7 @@ export const prefixTails = [
   "write_row",
   "bell",
   "ring",
+  "commit_order",
   "hot",
   "held",
   "retry",

@@ -29,10 +29,19 @@ func (m *Migrator) WithTriggers(t dbapi.Triggers) *Migrator {
 	return m
 }
 
+// firePending lets a tool run these steps in a transaction that has written an event.
+const firePending = `    BEGIN
+        SET CONSTRAINTS {{outbox_commit_order}} IMMEDIATE;
+    EXCEPTION WHEN undefined_object THEN
+        NULL;
+    END;
+`
+
 const removeTriggers = `DO $postrider$ BEGIN
     SET LOCAL lock_timeout = '3s';
-    DROP TRIGGER IF EXISTS {{name:outbox_check}} ON {{outbox}};
+` + firePending + `    DROP TRIGGER IF EXISTS {{name:outbox_check}} ON {{outbox}};
     DROP TRIGGER IF EXISTS {{name:outbox_bell}} ON {{outbox}};
+    DROP TRIGGER IF EXISTS {{name:outbox_commit_order}} ON {{outbox}};
 END $postrider$`
 
 // restoreTriggers takes the condition for the doorbell.
@@ -40,8 +49,11 @@ const restoreTriggers = `DO $postrider$
 DECLARE invalid bigint;
 BEGIN
     SET LOCAL lock_timeout = '3s';
-    CREATE OR REPLACE TRIGGER {{name:outbox_check}} BEFORE INSERT ON {{outbox}}
+` + firePending + `    CREATE OR REPLACE TRIGGER {{name:outbox_check}} BEFORE INSERT ON {{outbox}}
         FOR EACH ROW EXECUTE FUNCTION {{check}}();
+    DROP TRIGGER IF EXISTS {{name:outbox_commit_order}} ON {{outbox}};
+    CREATE CONSTRAINT TRIGGER {{name:outbox_commit_order}} AFTER INSERT ON {{outbox}}
+        DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION {{outbox_commit_order}}();
     IF %s THEN
         CREATE OR REPLACE TRIGGER {{name:outbox_bell}} AFTER INSERT ON {{outbox}}
             FOR EACH STATEMENT EXECUTE FUNCTION {{ring}}();

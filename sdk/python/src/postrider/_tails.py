@@ -44,6 +44,7 @@ TAILS = (
     "write_row",
     "bell",
     "ring",
+    "commit_order",
     "hot",
     "held",
     "retry",

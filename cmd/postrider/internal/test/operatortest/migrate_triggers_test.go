@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
-const bothTriggers = "outbox_bell outbox_check"
+const allTriggers = "outbox_bell outbox_check outbox_commit_order"
 
 func wantTriggers(t *testing.T, d clitest.Database, want string) {
 	t.Helper()
@@ -37,9 +37,9 @@ func TestNoTriggers_LastsUntilItIsUndone(t *testing.T) {
 	wantTriggers(t, d, "")
 	clitest.Must(t, env, "cancel", "--id", "1", "--yes")
 	clitest.Must(t, append(env, "POSTRIDER_DATABASES__0__DOORBELL=off"), "migrate", "up", "--triggers")
-	wantTriggers(t, d, "outbox_check")
+	wantTriggers(t, d, "outbox_check outbox_commit_order")
 	clitest.Contains(t, clitest.Must(t, env, "migrate", "up", "--triggers"), "ran triggers")
-	wantTriggers(t, d, bothTriggers)
+	wantTriggers(t, d, allTriggers)
 	clitest.Exits(t, clitest.ExitFailed, env, "migrate", "status", "--no-triggers")
 	if out := clitest.Must(t, env, "migrate", "status") + clitest.Program(t, env, "doctor").Out; strings.Contains(out, "no-triggers") {
 		t.Error(out)
@@ -61,7 +61,7 @@ func TestNoTriggers_IsPrinted(t *testing.T) {
 	d.Exec(t, printed("goose", "--no-triggers"))
 	wantTriggers(t, d, "")
 	d.Exec(t, printed("sql", "--triggers"))
-	wantTriggers(t, d, bothTriggers)
+	wantTriggers(t, d, allTriggers)
 	// The numbered files keep their checksums.
 	clitest.Contains(t, printed("flyway", "--no-triggers"), printed("flyway", "--no-triggers=false")+"\n-- file: R__triggers.sql")
 }
