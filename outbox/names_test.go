@@ -141,7 +141,7 @@ func TestNameTails_AreThoseOfTheMigrations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hubTails := []string{"note", "noting"} // a migration upgrades these where a hub has them, and creates neither
+	hubTails := []string{"note", "noting", "schema"} // a migration changes these where a hub or the command has made them
 	for _, c := range []struct {
 		used  map[string]bool
 		tails []string

@@ -27,7 +27,7 @@ func TestGoose_QuotedNames(t *testing.T) {
 				if db.dialect == outbox.SQLite {
 					dialect = goose.DialectSQLite3
 				}
-				dir, err := outbox.Migrations(db.dialect, n, outbox.MigrationOptions{Doorbell: outbox.DoorbellOn})
+				dir, err := outbox.Migrations(db.dialect, n, outbox.MigrationOptions{Doorbell: outbox.DoorbellOn, DropEvents: true})
 				testutil.Must(t, err)
 				provider, err := goose.NewProvider(dialect, db.DB, dir, goose.WithTableName("other_versions"))
 				testutil.Must(t, err)

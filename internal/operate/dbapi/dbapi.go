@@ -39,6 +39,8 @@ type MigrateOptions struct {
 	Tail bool
 	// Triggers removes or restores the outbox's triggers.
 	Triggers Triggers
+	// DropEvents lets printed migrations go down while events wait.
+	DropEvents bool
 }
 
 // Triggers says whether an outbox should have the triggers that check a row and wake a relay.

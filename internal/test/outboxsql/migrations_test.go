@@ -112,7 +112,7 @@ func TestMigrations_QuotedNamesWork(t *testing.T) {
 				if n := db.count(t, `SELECT count(*) FROM {{health}} WHERE topic = 't' AND pending_events = 1`); n != 1 {
 					t.Errorf("%+v: not in the health view", db.names)
 				}
-				if err := db.run(t, half(t, db, outbox.MigrationOptions{}, true)); err != nil {
+				if err := db.run(t, half(t, db, outbox.MigrationOptions{DropEvents: true}, true)); err != nil {
 					t.Errorf("%+v: %v", n, err)
 				}
 			}
@@ -164,7 +164,7 @@ func TestS50_AMigrationDoesNotQueueWritersBehindALock(t *testing.T) {
 	db := openStdlib(t, outbox.Names{})
 	reader := beginPgx(t, connect(t, db.url, pgx.QueryExecModeExec))
 	must(t, reader.exec(`LOCK TABLE outbox IN ACCESS SHARE MODE`))
-	down := half(t, db, outbox.MigrationOptions{}, true)
+	down := half(t, db, outbox.MigrationOptions{DropEvents: true}, true)
 	failed := make(chan error, 1)
 	go func() { failed <- db.run(t, down) }()
 	waitForLock(t, db)

@@ -98,7 +98,7 @@ def test_the_tables_are_created_when_migrations_are_disabled(db, request):
             assert process(db, names) is first
         manage("flush", db)
         assert process(db, names)
-    db.migrate(down=True, names=names)
+    db.migrate(down=True, names=names, drop_events=True)
 
 
 DATA_MIGRATION = """
@@ -119,7 +119,7 @@ def test_a_data_migration_that_comes_first_can_write(db, tmp_path, monkeypatch):
     (folder / "__init__.py").touch()
     (folder / "0001_announce.py").write_text(DATA_MIGRATION)
     monkeypatch.syspath_prepend(tmp_path)
-    project = {"names": Names(prefix="early", inbox="early_inbox")}
+    project = {"names": Names(prefix="early", inbox="early_inbox"), "drop_events": True}
     with override_settings(INSTALLED_APPS=["postrider.django", name], POSTRIDER=project):
         manage("migrate", db)
         try:

@@ -6,6 +6,7 @@ import runpy
 import shutil
 import sqlite3
 import subprocess
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -118,7 +119,7 @@ def test_alembic(conn):
 
         both = postrider.alembic.include_object(then=postrider.alembic.include_object(ODD))
         assert proposals(include_object=both) == {("remove_table", "changes")}
-        postrider.alembic.downgrade(LATEST, 0, names=ODD)
+        postrider.alembic.downgrade(LATEST, 0, names=ODD, drop_events=True)
     assert table_names(conn) == before
 
 
@@ -161,10 +162,11 @@ def test_a_tool_and_the_command_take_turns(db, conn, tool):
 
     def move(start, end):
         if tool == "django":
-            with override_settings(POSTRIDER={"names": names}):
+            with override_settings(POSTRIDER={"names": names, "drop_events": True}):
                 call_command("migrate", "postrider", f"{end:04}" if end else "zero", database=db.name)
         else:
-            change = postrider.alembic.upgrade if start < end else postrider.alembic.downgrade
+            down = partial(postrider.alembic.downgrade, drop_events=True)
+            change = postrider.alembic.upgrade if start < end else down
             with conn.begin(), Operations.context(MigrationContext.configure(conn)):
                 change(start, end, names=names)
 
@@ -222,3 +224,25 @@ def test_an_applications_table_does_not_skip_a_step(postgres):
         postgres.sql("CREATE TABLE mine_audit (id integer)")
         with pytest.raises(Exception, match='"mine_audit" already exists'):
             postgres.migrate(names=Names(prefix="mine"))
+
+
+@pytest.mark.parametrize("table", ["outbox", "dead"])
+def test_no_step_down_loses_an_event(db, table):
+    names = Names(prefix="kept", inbox="kept_inbox")
+    db.migrate(names=names)
+    db.sql("INSERT INTO kept (topic) VALUES ('t')")
+    if table == "dead":
+        key = "`key`" if db.dialect == "mysql" else "key"
+        columns = f"id, event_id, generation, topic, {key}, content_type, created_at, queued_at, attempts"
+        db.sql(f"INSERT INTO kept_dead ({columns}, cause_class, cause) SELECT {columns}, 'c', 'c' FROM kept")
+        db.sql("DELETE FROM kept")
+
+    def undo(step):
+        for statement in statements(db.dialect, step, down=True, names=names):
+            db.sql(statement)
+
+    for step in 1, 13, LATEST:
+        with pytest.raises(Exception, match="would be lost"):
+            undo(step)
+    assert db.column("SELECT topic FROM kept UNION ALL SELECT topic FROM kept_dead") == ["t"]
+    db.migrate(down=True, names=names, drop_events=True)

@@ -65,6 +65,9 @@ func newMigrateCommand(a *app) *cobra.Command {
 		newMigratePrintCommand(a),
 	)
 	for _, sub := range cmd.Commands() {
+		if sub.Name() == "print" {
+			sub.Flags().Bool("drop-events", false, "let goose migrate down while events or dead letters wait, as tests may need")
+		}
 		switch sub.Name() {
 		case "up", "print":
 			sub.Flags().Bool("no-triggers", false, "include the removal of the outbox's triggers, which makes inserts cheaper (PostgreSQL)")
@@ -80,6 +83,7 @@ func newMigrateCommand(a *app) *cobra.Command {
 // migrateOptions combines the flags with the settings of a database.
 func migrateOptions(cmd *cobra.Command, plugin plugins.Database, d config.Database) (o dbapi.MigrateOptions, err error) {
 	o.Doorbell, o.Hub = d.Doorbell, d.Hub
+	o.DropEvents, _ = cmd.Flags().GetBool("drop-events")
 	asked, _ := cmd.Flags().GetBool("tail")
 	if o.Tail, err = wantsTail(plugin, d, asked); err != nil {
 		return o, err

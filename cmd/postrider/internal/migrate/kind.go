@@ -23,6 +23,8 @@ type kind struct {
 
 	// explain adds the cause to an error, such as a server that is too old.
 	explain func(ctx context.Context, db *sql.DB, err error) error
+	// makeSchema creates the schema of the tables if it is missing.
+	makeSchema func(m *Migrator, ctx context.Context) error
 	// holders describes the sessions that keep the tables locked.
 	holders func(m *Migrator, ctx context.Context) string
 	// laterTraces adds the applied migrations up to schema version 4 that created no table.

@@ -17,6 +17,7 @@ var postgresKind = kind{
 	guard:        guardPostgres,
 	guardFailed:  func(err error) bool { return strings.Contains(err.Error(), "events came meanwhile") },
 	exclusively:  (*Migrator).exclusivelyPostgres,
+	makeSchema:   (*Migrator).makeSchema,
 	holders:      (*Migrator).holders,
 	laterTraces:  (*Migrator).traceLater,
 	fitsVersion5: hasAllLater,
@@ -38,6 +39,16 @@ DO $guard$ BEGIN
 END $guard$;
 -- +goose StatementEnd
 `
+
+// makeSchema looks first, because IF NOT EXISTS needs the privilege to create a schema too.
+func (m *Migrator) makeSchema(ctx context.Context) error {
+	var there bool
+	err := m.db.QueryRowContext(ctx, "SELECT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname = $1)", m.names.Schema).Scan(&there)
+	if err == nil && !there {
+		_, err = m.db.ExecContext(ctx, m.names.Expand(m.dialect, "CREATE SCHEMA IF NOT EXISTS {{schema}}"))
+	}
+	return err
+}
 
 // exclusivelyPostgres holds an advisory lock in a transaction of its own.
 func (m *Migrator) exclusivelyPostgres(ctx context.Context, f func() error) error {

@@ -26,20 +26,6 @@ func (m *Migrator) WithHub(hub string) *Migrator {
 
 func (m *Migrator) isHub() bool { return m.hub != "" && m.hub == m.names.Schema }
 
-// makeHub makes the schema of a hub. It looks first: IF NOT EXISTS needs the right to
-// make one too.
-func (m *Migrator) makeHub(ctx context.Context) error {
-	if !m.isHub() {
-		return nil
-	}
-	var there bool
-	err := m.db.QueryRowContext(ctx, "SELECT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname = $1)", m.hub).Scan(&there)
-	if err == nil && !there {
-		_, err = m.db.ExecContext(ctx, m.names.Expand(m.dialect, "CREATE SCHEMA IF NOT EXISTS {{schema}}"))
-	}
-	return err
-}
-
 // selectAttached tells whether both triggers of a schema are at work, and how many other
 // schemas use the hub.
 const selectAttached = `

@@ -61,7 +61,7 @@ func (k SQLDriver) publicationOf(d config.Database, tail bool) *outbox.Publicati
 }
 
 func (k SQLDriver) printMigrations(w io.Writer, d config.Database, format outbox.Format, o dbapi.MigrateOptions) error {
-	options := outbox.MigrationOptions{Doorbell: outbox.Doorbell(o.Doorbell)}
+	options := outbox.MigrationOptions{Doorbell: outbox.Doorbell(o.Doorbell), DropEvents: o.DropEvents}
 	err := outbox.Print(w, format, k.dialect, NamesOf(d), options)
 	if err == nil {
 		err = migrate.PrintTriggers(w, format, o.Triggers, NamesOf(d), options)

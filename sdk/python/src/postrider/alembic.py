@@ -32,9 +32,14 @@ def upgrade(
     _run(range(start + 1, end + 1), names=names, doorbell=doorbell, inbox_only=inbox_only)
 
 
-def downgrade(start: int, end: int, *, names: Names | None = None, inbox_only: bool = False) -> None:
-    """Take the tables from step `start` back to step `end`. Step 0 drops them, with their events."""
-    _run(range(start, end, -1), down=True, names=names, inbox_only=inbox_only)
+def downgrade(
+    start: int, end: int, *, names: Names | None = None, inbox_only: bool = False, drop_events: bool = False
+) -> None:
+    """Take the tables from step `start` back to step `end`. Step 0 drops them.
+
+    It fails while events or dead letters wait, unless `drop_events` is set.
+    """
+    _run(range(start, end, -1), down=True, names=names, inbox_only=inbox_only, drop_events=drop_events)
 
 
 def _run(steps: Iterable[int], **options: Any) -> None:

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from importlib.resources import files
 from typing import Literal
 
+from ._keep_events import KEEP_EVENTS
 from ._names import Dialect, Names, bare, expand
 from ._repeatable import repeatable
 
@@ -44,12 +45,13 @@ def statements(
     names: Names | None = None,
     doorbell: Doorbell = "auto",
     inbox_only: bool = False,
+    drop_events: bool = False,
 ) -> list[str]:
     """Return the statements that apply a step, or that undo it. Run them in one transaction.
 
     `doorbell` says whether PostgreSQL gets the trigger that wakes an idle relay. `inbox_only`
     leaves the outbox out, for a database that only consumes. A step that another tool has applied
-    changes nothing.
+    changes nothing. A step down fails while events or dead letters wait, unless `drop_events` is set.
     """
     if not 1 <= step <= LATEST:
         raise ValueError(f"step {step}: this release of postrider has the steps 1 to {LATEST}")
@@ -65,6 +67,8 @@ def statements(
         return []
     if down:
         found = _split(sections[step][1]) + ([] if _is_inbox(step) else [_DROP_RECORD])
+        if not (drop_events or _is_inbox(step)):
+            found = KEEP_EVENTS[dialect] + found
     else:
         found = repeatable(dialect, _split(sections[step][0]), "".join(up for up, _ in sections.values()))
         if dialect == "postgres" and names.schema and step == min(sections):

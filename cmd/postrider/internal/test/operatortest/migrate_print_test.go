@@ -81,10 +81,10 @@ func TestMigratePrint_PlainSQLUpgradesAndCanBeRepeated(t *testing.T) {
 }
 
 // runGoose returns goose with the printed migrations and its own record.
-func runGoose(t *testing.T, d clitest.Database) *goose.Provider {
+func runGoose(t *testing.T, d clitest.Database, flags ...string) *goose.Provider {
 	t.Helper()
 	dir := fstest.MapFS{}
-	for _, file := range strings.Split(clitest.Must(t, d.Env(), "migrate", "print"), "-- file: ")[1:] {
+	for _, file := range strings.Split(clitest.Must(t, d.Env(), append([]string{"migrate", "print"}, flags...)...), "-- file: ")[1:] {
 		name, text, _ := strings.Cut(file, "\n")
 		dir[name] = &fstest.MapFile{Data: []byte(text)}
 	}
@@ -100,7 +100,7 @@ func runGoose(t *testing.T, d clitest.Database) *goose.Provider {
 func TestMigratePrint_GooseAndTheCommandTakeTurns(t *testing.T) {
 	t.Parallel()
 	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
-		provider := runGoose(t, d.Migrated(t))
+		provider := runGoose(t, d.Migrated(t), "--drop-events")
 		clitest.Must(t, d.Env(), "write", "--topic", "t", "--payload", "x")
 		thenTheCommand := func(_ []*goose.MigrationResult, err error) {
 			t.Helper()
@@ -114,6 +114,9 @@ func TestMigratePrint_GooseAndTheCommandTakeTurns(t *testing.T) {
 		thenTheCommand(provider.UpTo(t.Context(), 4))            // the files of an earlier release
 		d.Exec(t, "DELETE FROM outbox_schema WHERE version > 4") // the record of an earlier release
 		thenTheCommand(provider.Up(t.Context()))
+		if _, err := runGoose(t, d).DownTo(t.Context(), 0); err == nil || !strings.Contains(err.Error(), "would be lost") {
+			t.Fatalf("goose goes down with %v, want a refusal", err)
+		}
 		thenTheCommand(provider.DownTo(t.Context(), 4))
 		thenTheCommand(provider.Up(t.Context()))
 	})

@@ -130,6 +130,49 @@ BEGIN
 END $postrider$;
 -- +goose StatementEnd
 
+-- Default privileges can give every new table to PUBLIC, or to the roles of a database's HTTP API.
+-- They lose what those privileges grant. An outbox or an inbox that has been written keeps INSERT,
+-- because the application may rely on it. This step follows all that create a table.
+-- +goose StatementBegin
+DO $postrider$
+DECLARE
+    named regclass[] := ARRAY(SELECT to_regclass(name) FROM unnest(ARRAY[
+        $name${{outbox}}$name$, $name${{delivered}}$name$, $name${{dead}}$name$, $name${{relay}}$name$,
+        $name${{lane}}$name$, $name${{control}}$name$, $name${{version}}$name$, $name${{health}}$name$,
+        $name${{bell}}$name$, $name${{hold}}$name$, $name${{delivered_0}}$name$, $name${{delivered_1}}$name$,
+        $name${{delivered_2}}$name$, $name${{delivered_3}}$name$, $name${{delivered_4}}$name$, $name${{delivered_5}}$name$,
+        $name${{delivered_6}}$name$, $name${{delivered_7}}$name$, $name${{outbox_operation}}$name$, $name${{outbox_operation_item}}$name$,
+        $name${{outbox_audit}}$name$, $name${{outbox_progress}}$name$, $name${{outbox_tracked}}$name$, $name${{outbox_release}}$name$,
+        $name${{outbox_history_gap}}$name$, $name${{outbox_condition}}$name$, $name${{outbox_note}}$name$, $name${{outbox_schema}}$name$,
+        $name${{inbox}}$name$, $name${{inbox_version}}$name$, $name${{inbox_crash}}$name$, $name${{inbox_dead}}$name$]) AS name);
+    written  regclass[];
+    relation regclass;
+    holder   text;
+    rights   text;
+BEGIN
+    IF pg_sequence_last_value(pg_get_serial_sequence($name${{outbox}}$name$, 'id')::regclass) IS NOT NULL THEN
+        written := ARRAY[to_regclass($name${{outbox}}$name$)];
+    END IF;
+    IF pg_relation_size(to_regclass($name${{inbox}}$name$)) > 0 THEN
+        written := written || to_regclass($name${{inbox}}$name$);
+    END IF;
+    FOR relation, holder, rights IN
+        SELECT c.oid, coalesce(quote_ident(r.rolname), 'PUBLIC'), string_agg(DISTINCT a.privilege_type, ', ')
+        FROM pg_class c CROSS JOIN aclexplode(c.relacl) a LEFT JOIN pg_roles r ON r.oid = a.grantee
+        WHERE (c.oid = ANY (named) OR c.relkind = 'S' AND c.oid IN (SELECT objid FROM pg_depend WHERE refobjid = ANY (named) AND deptype = 'i'))
+          AND pg_has_role(c.relowner, 'USAGE') AND a.grantee <> c.relowner
+          AND (a.grantee = 0 OR r.rolname IN ('anon', 'anonymous', 'authenticated', 'web_anon'))
+          AND (a.privilege_type = 'INSERT' AND c.oid = ANY (written)) IS NOT TRUE
+          AND EXISTS (SELECT FROM pg_default_acl d, aclexplode(d.defaclacl) e
+              WHERE d.defaclnamespace IN (0, c.relnamespace) AND d.defaclobjtype = CASE c.relkind WHEN 'S' THEN 'S' ELSE 'r' END
+                AND e.grantee = a.grantee AND e.privilege_type = a.privilege_type)
+        GROUP BY 1, 2
+    LOOP
+        EXECUTE format('REVOKE %s ON %s FROM %s CASCADE', rights, relation, holder);
+    END LOOP;
+END $postrider$;
+-- +goose StatementEnd
+
 UPDATE {{version}} SET version = 8 WHERE version < 8;
 
 -- +goose Down

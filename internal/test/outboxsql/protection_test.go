@@ -1,0 +1,62 @@
+package outboxsql
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/outbox"
+)
+
+func TestDown_KeepsWaitingEvents(t *testing.T) {
+	each(t, servers, func(t *testing.T, db *database) {
+		db.write(t, outbox.Config{}, outbox.Event{Topic: "t"})
+		downs := half(t, db, outbox.MigrationOptions{}, true)
+		for _, down := range []string{downs[len(downs)-1], downs[0]} {
+			if _, err := db.sql.ExecContext(t.Context(), down); err == nil || !strings.Contains(err.Error(), "would be lost") {
+				t.Fatalf("got %v, want a refusal", err)
+			}
+		}
+		if len(db.read(t)) != 1 {
+			t.Fatal("the event is gone")
+		}
+		db.exec(t, db.spell("DELETE FROM {{outbox}}"))
+		db.exec(t, downs[0])
+	})
+}
+
+func TestDown_FiresThePendingTrigger(t *testing.T) {
+	t.Parallel()
+	db := openStdlib(t, outbox.Names{})
+	downs := half(t, db, outbox.MigrationOptions{DropEvents: true}, true)
+	tx := beginPgx(t, connect(t, db.url, pgx.QueryExecModeSimpleProtocol))
+	must(t, tx.exec(writeTo("outbox", "pending")))
+	must(t, tx.exec(downs[0]))
+}
+
+func TestUp_RevokesDefaultPrivileges(t *testing.T) {
+	t.Parallel()
+	const public = `SELECT coalesce(string_agg(relname || ' ' || privilege_type, ', ' ORDER BY relname), '')
+		FROM pg_class, aclexplode(relacl) WHERE relnamespace = 'public'::regnamespace AND grantee = 0`
+	for use, want := range map[string]string{
+		"": "",
+		writeTo("outbox", "a") + "SELECT inbox_claim('c', '1')": "inbox INSERT, outbox INSERT",
+	} {
+		pg := testenv.Postgres(t)
+		url, app := pg.Database(t), pg.Role(t, "")
+		for _, kind := range []string{"TABLES", "SEQUENCES"} {
+			pg.Exec(t, url, "ALTER DEFAULT PRIVILEGES GRANT ALL ON "+kind+" TO PUBLIC, "+app)
+		}
+		ups := half(t, &database{dialect: outbox.Postgres}, outbox.MigrationOptions{}, false)
+		pg.Exec(t, url, strings.Join(ups[:13], "")+use)
+		pg.Exec(t, url, strings.Join(ups[13:], ""))
+		var got string
+		must(t, connect(t, url, pgx.QueryExecModeSimpleProtocol).QueryRow(t.Context(), public).Scan(&got))
+		if got != want {
+			t.Errorf("PUBLIC has %q, want %q", got, want)
+		}
+		pg.Exec(t, url, "SET ROLE "+app+"; SELECT outbox_write('t', 'k', 'type', '{}'); SELECT FROM outbox")
+	}
+}

@@ -1,0 +1,31 @@
+package outbox
+
+// A framework's rollback runs the Down sections without asking. Each section of the outbox therefore
+// begins with a check, so the way down fails at its first step, from whichever version it starts.
+// Released migrations never change, so the check is added here. The Python library has the same check.
+
+const eventsWait = "postrider: events or dead letters would be lost. Deliver them first. A test can set drop_events."
+
+// keepEvents has the statements that fail while the outbox or the dead letters have a row. Only
+// PostgreSQL can raise an error outside a procedure or a trigger, so the others make one that quotes the text.
+var keepEvents = map[Dialect]string{
+	Postgres: `-- +goose StatementBegin
+DO $postrider$ BEGIN
+    PERFORM set_config('lock_timeout', '3s', true);
+    LOCK TABLE {{outbox}}, {{dead}} IN SHARE MODE;
+    IF EXISTS (SELECT FROM {{outbox}}) OR EXISTS (SELECT FROM {{dead}}) THEN
+        RAISE '` + eventsWait + `';
+    END IF;
+END $postrider$;
+-- +goose StatementEnd
+`,
+	MySQL: `SET @postrider_mode = IF(EXISTS (SELECT 1 FROM {{outbox}}) OR EXISTS (SELECT 1 FROM {{dead}}),
+    '` + eventsWait + `', @@session.sql_mode);
+SET SESSION sql_mode = @postrider_mode;
+`,
+	SQLite: `CREATE TEMP TABLE IF NOT EXISTS postrider_waiting (
+    n INTEGER CONSTRAINT "` + eventsWait + `" CHECK (n = 0));
+INSERT INTO postrider_waiting SELECT EXISTS (SELECT 1 FROM {{outbox}}) OR EXISTS (SELECT 1 FROM {{dead}});
+DROP TABLE postrider_waiting;
+`,
+}

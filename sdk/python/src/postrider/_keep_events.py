@@ -1,0 +1,27 @@
+"""The check that begins each step down. The Go package outbox has the same check."""
+
+from ._names import Dialect
+
+_EVENTS_WAIT = (
+    "postrider: events or dead letters would be lost. Deliver them first. "
+    "A test can set drop_events."
+)
+_ANY = "EXISTS (SELECT 1 FROM {{outbox}}) OR EXISTS (SELECT 1 FROM {{dead}})"
+
+# Only PostgreSQL can raise an error here, so the others make one that quotes the text.
+KEEP_EVENTS: dict[Dialect, list[str]] = {
+    "postgres": [
+        "DO $postrider$ BEGIN SET LOCAL lock_timeout = '3s'; LOCK TABLE {{outbox}}, {{dead}} IN SHARE MODE; "
+        f"IF {_ANY} THEN RAISE '{_EVENTS_WAIT}'; END IF; END $postrider$",
+    ],
+    "mysql": [
+        f"SET @postrider_mode = IF({_ANY}, '{_EVENTS_WAIT}', @@session.sql_mode)",
+        "SET SESSION sql_mode = @postrider_mode",
+    ],
+    "sqlite": [
+        "CREATE TEMP TABLE IF NOT EXISTS postrider_waiting "
+        f'(n INTEGER CONSTRAINT "{_EVENTS_WAIT}" CHECK (n = 0))',
+        f"INSERT INTO postrider_waiting SELECT {_ANY}",
+        "DROP TABLE postrider_waiting",
+    ],
+}
