@@ -6,4 +6,6 @@ databases:
     url: ${DATABASE}
     table: outboxevent
     prefix: postrider
-    columns: debezium
+    columns:
+      preset: debezium
+      accept_disorder: true # the ids are random; "postrider import debezium" keeps the order

@@ -30,7 +30,7 @@ func UUID() Table {
 		NeedsID: true,
 		Mapping: adopted.Mapping{
 			ID: "event_id", Topic: "aggregate_type", Key: "{aggregate_type}/{aggregate_id}", Type: "event_type", Payload: "payload",
-			CreatedAt: "created_at", Sent: adopted.Sent{Column: "processed_at"},
+			CreatedAt: "created_at", Sent: adopted.Sent{Column: "processed_at"}, AcceptDisorder: true,
 		},
 	}
 }

@@ -155,6 +155,7 @@ func (w *world) adopt(columns, tail string, m adopted.Mapping) {
 		w.exec("GRANT SELECT, UPDATE, DELETE ON theirs TO " + w.role)
 	}
 	m.ID, m.Topic, m.Key, m.Type, m.Payload, m.CreatedAt = "id", "topic", "key", "type", "payload", "created"
+	m.AcceptDisorder = true
 	w.mapping, w.store = &m, nil
 	w.Outbox = ok(w.open().(*adopted.Store).Operate(false))(w)
 	w.Database = w.Backend.(sqlops.Backend).Database

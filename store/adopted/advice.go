@@ -12,20 +12,14 @@ import (
 const captureHint = "in PostgreSQL, MySQL or MariaDB, capture the table instead (docs/guides/capture.md)"
 
 // IsAdvice reports whether a finding of [Store.Open] names a risk that the table need not have.
-// For example, ids that are no integers still give an order if they are UUIDv7 or ULID.
+// For example, an application may keep the rows of a table that has Debezium's columns.
 func (*Store) IsAdvice(f driver.Finding) bool { return strings.HasSuffix(f.Hint, captureHint) }
 
 // captureFindings reports the signs of a table that was made for a reader of the database's log.
-// Such a reader needs no column for the order, and sees rows that were deleted before the commit.
+// Such a reader sees rows that were deleted before the commit.
 func (sess *session) captureFindings(ctx context.Context) (out []driver.Finding, _ error) {
 	t := sess.table
 	unnumbered := !t.ID.Integers() && !t.ID.Composite() && t.Mapping.OrderBy == ""
-	if unnumbered && !t.ByTime && t.Mapping.Key != "" {
-		out = append(out, driver.Finding{
-			Problem: "table " + t.Source + " is ordered by ids that are no integers: if they are random, the events of one key are sent out of order",
-			Hint:    "map a rising column as order_by; or, " + captureHint,
-		})
-	}
 	if !t.Deletes() && !t.ReadOnly() { // a column that marks sent rows shows that rows are meant to stay
 		return out, nil
 	}

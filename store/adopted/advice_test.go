@@ -12,7 +12,7 @@ func TestOpen_WarnsOfATableThatWasMadeForALogReader(t *testing.T) {
 	d.create(t, "events", "CREATE TABLE %s (id uuid PRIMARY KEY, seq bigserial, aggregatetype text, aggregateid text, type text, payload jsonb)", "SELECT, UPDATE, DELETE")
 	c := Config{Table: "events", Mapping: Debezium()}
 	server, err := d.store(t, c).Open(t.Context())
-	if text := fmt.Sprint(server.Findings); err != nil || !strings.Contains(text, "out of order") || !strings.Contains(text, "never sent") {
+	if text := fmt.Sprint(server.Findings); err != nil || !strings.Contains(text, "never sent") {
 		t.Errorf("Debezium's table: %s, %v", text, err)
 	}
 

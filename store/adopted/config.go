@@ -42,8 +42,7 @@ type Config struct {
 	// Names are those of our tables, as Own has them. None may be the table's. Default
 	// prefix outbox.
 	Names outbox.Names
-	// Database is the name of the database in the identity of events that have no
-	// uuid, so it must be unique among all that send to the same consumers.
+	// Database is the name of the database in the identity of events that have no uuid.
 	Database string
 	// Schema and Table name the table. Default schema public, in SQLite main.
 	Schema, Table string

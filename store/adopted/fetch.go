@@ -99,6 +99,11 @@ func (fe *fetcher) fetch(ctx context.Context, q storeapi.FetchQuery, out *storea
 		return err
 	}
 	outdated, err := fe.cursor.Verify(ctx)
+	if err == nil && len(rows) > 0 {
+		var passed bool
+		passed, err = fe.leftOut.check(ctx, slowCheck)
+		outdated = outdated || passed
+	}
 	if err == nil && outdated {
 		rows, more, err = fe.lowest(ctx, out.Now, q)
 	}
@@ -207,6 +212,7 @@ func (fe *fetcher) selectPending(way query.Scan, now time.Time, q storeapi.Fetch
 	}
 	fe.table.AddTopics(st, fe.table.Topic(), without)
 	fe.table.AddKeys(st, q.WithoutKeys)
+	st.Add(fe.leftOut.and())
 	if q.Lanes != nil && fe.table.Catalog.Lanes {
 		st.Add(" AND ", fe.table.Lane(), " IN (", laneList(*q.Lanes), ")")
 	}

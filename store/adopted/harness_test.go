@@ -42,14 +42,15 @@ func TestMain(m *testing.M) {
 
 // database is a team's database with our tables beside theirs.
 type database struct {
-	*sql.DB // the team's own connection
-	dialect outbox.Dialect
-	names   outbox.Names
-	url     string
-	quote   func(string) string
-	connect func(t testing.TB) *sql.DB // as a relay does
-	schemas *atomic.Int64
-	role    string // the relay's
+	needsProofs bool // mappings accept no risk unless they say so
+	*sql.DB          // the team's own connection
+	dialect     outbox.Dialect
+	names       outbox.Names
+	url         string
+	quote       func(string) string
+	connect     func(t testing.TB) *sql.DB // as a relay does
+	schemas     *atomic.Int64
+	role        string // the relay's
 }
 
 // newPostgres makes a database. Its relays have a role of their own.
@@ -173,6 +174,13 @@ func (d *database) create(t testing.TB, name, script, rights string) {
 	}
 }
 
+// withoutOrigin makes the tables those of an adoption from before schema 8.
+func (d *database) withoutOrigin(t testing.TB) *database {
+	t.Helper()
+	d.exec(t, "DELETE FROM "+d.table("postrider_origin"))
+	return d
+}
+
 // table is a table's name for statements.
 func (d *database) table(name string) string { return d.quote(d.names.Schema) + "." + d.quote(name) }
 
@@ -222,6 +230,9 @@ func (d *database) store(t testing.TB, c Config) *Store {
 	}
 	must(t, err)
 	c.Dialect, c.Names, c.DB = d.dialect, d.names, d.connect(t)
+	if !d.needsProofs {
+		c.Mapping.AcceptDisorder, c.Mapping.AcceptSkips = true, true
+	}
 	c.Database, c.PublishTimeout = cmp.Or(c.Database, "shop"), cmp.Or(c.PublishTimeout, patience)
 	s, err := New(c)
 	must(t, err)

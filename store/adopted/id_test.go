@@ -128,7 +128,7 @@ func TestIDs_CompositeKeys(t *testing.T) {
 		if d.dialect != outbox.SQLite {
 			tier.Full(t)
 		}
-		eachMode(t, d, `CREATE TABLE %s (stream varchar(20) NOT NULL, version int NOT NULL, payload text, sent int DEFAULT 0, PRIMARY KEY (stream, version))`, func(m Mapping) {
+		eachMode(t, d.withoutOrigin(t), `CREATE TABLE %s (stream varchar(20) NOT NULL, version int NOT NULL, payload text, sent int DEFAULT 0, PRIMARY KEY (stream, version))`, func(m Mapping) {
 			d.fill(t, "stream, version, payload", "'a/%2F', 9, 'p'", "'a/%2F', 10, 'p'", "'b', 9, 'p'", "'b', 10, 'p'", "'b', 11, 'p'")
 			m.IDOf = []string{"stream", "version"}
 			prefix := "shop/" + d.names.Schema + ".events/"
@@ -153,7 +153,7 @@ func TestIDs_AKeyWithATime(t *testing.T) {
 
 func TestIDs_UUIDsAreNormalisedUnlessTheyAreText(t *testing.T) {
 	t.Parallel()
-	d := newSQLite(t)
+	d := newSQLite(t).withoutOrigin(t)
 	d.create(t, "events", `CREATE TABLE %s (n INTEGER PRIMARY KEY, id TEXT UNIQUE, payload TEXT, sent INT)`, "")
 	d.fill(t, "id, payload", "'0190C8E2000070008000000000000001', 'p'", "'evt_2', 'p'")
 	m := Mapping{ID: "id", Topic: "=t", Payload: "payload", Sent: Sent{Column: "sent", As: SentFlag}}

@@ -54,6 +54,7 @@ func (s *Store) beginRelaying(ctx context.Context, sess *session) error {
 func (s *Store) fingerprint() string {
 	m := s.cfg.Mapping
 	m.Sent.Prune, m.Start, m.Status.TakeOver, m.Status.Ignore = "", Start{}, false, nil // relays agree on events without these
+	m.AcceptDisorder, m.AcceptSkips = false, false
 	sum := sha256.Sum256([]byte(s.source + "\n" + m.YAML() + "\n" + s.cfg.Where))
 	return fmt.Sprintf("%x", sum[:4])
 }

@@ -87,6 +87,11 @@ type Mapping struct {
 	// OrderBy is an integer column that orders the rows in place of Order, such as a
 	// sequence beside a uuid. It need not be unique. Default none.
 	OrderBy string
+	// AcceptDisorder relays a table with a Key although no sequence proves the order of its rows.
+	AcceptDisorder bool
+	// AcceptSkips relays a table with SentCursor although the database does not assign the values
+	// that order its rows. A new row with a low value is then never sent.
+	AcceptSkips bool
 	// Sent is how a row shows that its event was sent. Required, unless Status says it.
 	Sent Sent
 	// Status is a column whose values say what state a row is in. Default none.
@@ -208,6 +213,7 @@ func (m Mapping) spec() mapping.Spec {
 		Headers: m.Headers, HeadersOf: m.HeadersOf, ExtraHeaders: m.ExtraHeaders,
 		CreatedAt: m.CreatedAt, AvailableAt: m.AvailableAt, RetryAt: m.RetryAt, SentAt: m.SentAt, UpdatedAt: m.UpdatedAt,
 		TimeZone: m.TimeZone, Attempts: m.Attempts, LastError: m.LastError, Order: string(m.Order), OrderBy: m.OrderBy,
+		AcceptDisorder: m.AcceptDisorder, AcceptSkips: m.AcceptSkips,
 		Sent:   mapping.Sent{Column: m.Sent.Column, As: mapping.SentAs(m.Sent.As), Prune: string(m.Sent.Prune)},
 		Status: mapping.Status(m.Status), OnSent: m.OnSent, OnDead: m.OnDead,
 		Start: mapping.Start{From: string(m.Start.From), After: m.Start.After},

@@ -66,10 +66,13 @@ on_dead: {note: "=gave up"}
 	}, {
 		map[string]any{
 			"id": "id", "id_as": "text", "topic": "=t", "payload": "p", "payload_as": "large_object", "headers": []any{"h"}, "order": "id",
-			"sent": map[string]any{"as": "cursor"}, "start": map[string]any{"after": 17},
+			"sent": map[string]any{"as": "cursor"}, "start": map[string]any{"after": 17}, "accept_disorder": true, "accept_skips": true,
 		},
-		Mapping{ID: "id", IDAs: IDText, Topic: "=t", Payload: "p", PayloadAs: PayloadLargeObject, HeadersOf: []string{"h"}, Order: OrderID, Sent: Sent{As: SentCursor}, Start: Start{After: "17"}},
-		"sent: {as: cursor}\nstart: {after: 17}\n",
+		Mapping{
+			ID: "id", IDAs: IDText, Topic: "=t", Payload: "p", PayloadAs: PayloadLargeObject, HeadersOf: []string{"h"}, Order: OrderID, Sent: Sent{As: SentCursor}, Start: Start{After: "17"},
+			AcceptDisorder: true, AcceptSkips: true,
+		},
+		"accept_disorder: true\naccept_skips: true\nsent: {as: cursor}\nstart: {after: 17}\n",
 	}}
 	for _, c := range cases {
 		if got, err := ParseMapping(c.tree); err != nil || !reflect.DeepEqual(got, c.want) {

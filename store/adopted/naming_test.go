@@ -28,7 +28,7 @@ type numbered struct {
 }
 
 func newNumbered(t *testing.T, d *database) *numbered {
-	d.create(t, "events", "CREATE TABLE %s (id int NOT NULL PRIMARY KEY, k varchar(9) DEFAULT 'k', payload text, at "+d.timeType()+
+	d.withoutOrigin(t).create(t, "events", "CREATE TABLE %s (id int NOT NULL PRIMARY KEY, k varchar(9) DEFAULT 'k', payload text, at "+d.timeType()+
 		", sent "+d.timeType()+", done int NOT NULL DEFAULT 0)", "SELECT, UPDATE, DELETE")
 	if d.dialect == outbox.SQLite { // without AUTOINCREMENT, deleting needs created_at
 		d.exec(t, "DROP TABLE events; CREATE TABLE events (id INTEGER PRIMARY KEY AUTOINCREMENT, k DEFAULT 'k', payload, at, sent, done int NOT NULL DEFAULT 0)")

@@ -100,16 +100,21 @@ func (o *operated) search(ctx context.Context, q sqldialect.Querier, s operate.S
 		}
 	}
 	read := func(texts []string) ([]operate.Event, error) {
-		st := o.selectEvents(s.State).Add(" AND ", recent)
-		o.narrow(st, s)
-		if s.Named() {
-			o.addNamed(st, s.Filter, texts)
-		}
 		order := o.sortColumns()
 		if o.table.ID.Created != nil {
 			order = append(order, o.table.Ref(o.table.Mapping.CreatedAt))
 		}
-		st.Add(sqlops.OrderBy(s, order...))
+		scan := o.table.Sorted
+		if s.Named() {
+			scan = o.table.SortedFew
+		}
+		way := scan(o.inState(s.State)+" AND "+recent, order...)
+		st := o.selectEvents(s.State, way.From)
+		o.narrow(st, s)
+		if s.Named() {
+			o.addNamed(st, s.Filter, texts)
+		}
+		st.Add(sqlops.OrderBy(s, way.Terms...))
 		if s.Limit > 0 {
 			st.Add(" LIMIT ", strconv.Itoa(s.Limit))
 		}
@@ -180,9 +185,8 @@ func (o *operated) translate(e *operate.Event) {
 	}
 }
 
-// selectEvents begins a query for the sent rows, or for the unsent ones; conditions follow.
-// For operate.Dead it selects the sent rows and those that are marked as dead letters.
-func (o *operated) selectEvents(state operate.State) *dialect.Stmt {
+// selectEvents begins a query for the events among some rows of a state; conditions follow.
+func (o *operated) selectEvents(state operate.State, from string) *dialect.Stmt {
 	m, st := o.table.Mapping, o.table.Dialect.NewStmt()
 	size := o.reader.Payload.Estimate
 	st.Add("SELECT ", strings.Join([]string{
@@ -190,15 +194,23 @@ func (o *operated) selectEvents(state operate.State) *dialect.Stmt {
 		o.table.Topic(), o.table.Key(), o.table.Value(m.Type), "coalesce(" + size + ", 0), ",
 	}, ", "))
 	if !ended(state) {
-		return st.Add(o.holds.Lookup("h.held"), ", ", o.holds.Lookup("h.retry_at"), ", ", o.holds.Lookup(o.holds.Note()), " FROM ", o.table.Name, " t WHERE ", o.backlog.Eligible())
+		return st.Add(o.holds.Lookup("h.held"), ", ", o.holds.Lookup("h.retry_at"), ", ", o.holds.Lookup(o.holds.Note()), from, o.table.AndValid())
 	}
-	marked := o.table.State.Delivered()
-	if o.cursor != nil {
-		marked = "NOT " + o.backlog.Unsent()
-	} else if state == operate.Dead {
-		marked = o.table.State.Ended()
+	return st.Add("NULL, NULL, NULL", from, o.table.AndValid())
+}
+
+// inState returns the condition that a row is sent, or that it is unsent. For operate.Dead, it holds
+// for the sent rows and those that are marked as dead letters.
+func (o *operated) inState(state operate.State) string {
+	switch {
+	case !ended(state):
+		return o.backlog.Filtered()
+	case o.cursor != nil:
+		return "NOT " + o.backlog.Unsent() + o.table.AndWhere()
+	case state == operate.Dead:
+		return o.table.State.Ended() + o.table.AndWhere()
 	}
-	return st.Add("NULL, NULL, NULL FROM ", o.table.Name, " t WHERE ", marked, o.table.AndValid(), o.table.AndWhere())
+	return o.table.State.Delivered() + o.table.AndWhere()
 }
 
 func ended(state operate.State) bool { return state == operate.Delivered || state == operate.Dead }

@@ -153,13 +153,13 @@ func (w *settlement) named(ref operate.Ref) *settledRow {
 
 func errUnchanged() error { return errclass.Hint(errSilent, "see the triggers and rules of the table") }
 
-// lockMarked locks and returns those of the rows that selectEvents selects for the state
+// lockMarked locks and returns those of the rows that inState selects for the state
 // and that meet a further condition.
 func (o *operated) lockMarked(ctx context.Context, tx *sql.Tx, state operate.State, also string, refs []operate.Ref) (locked []operate.Event, err error) {
 	if len(refs) == 0 {
 		return nil, nil
 	}
-	st := o.selectEvents(state).Add(" AND ", also)
+	st := o.selectEvents(state, " FROM "+o.table.Name+" t WHERE "+o.inState(state)).Add(" AND ", also)
 	st.Add(" AND ", o.table.ID.Among(st, relayRefs(refs)))
 	switch join := o.table.ID.JoinList("SELECT 1", relayRefs(refs)); {
 	case o.cursor != nil: // the lock on the progress serves

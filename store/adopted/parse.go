@@ -12,7 +12,8 @@ import (
 )
 
 // Debezium is the mapping of the table that Debezium's outbox event router reads
-// by default; in the configuration columns: debezium.
+// by default; in the configuration preset: debezium. Its ids prove no order, so it needs
+// OrderBy or AcceptDisorder.
 func Debezium() Mapping {
 	return Mapping{
 		ID: "id", Topic: "aggregatetype", Key: "aggregateid", Type: "type", Payload: "payload",
@@ -25,17 +26,21 @@ func Debezium() Mapping {
 // Validate does.
 func ParseMapping(tree any) (Mapping, error) {
 	if preset, ok := tree.(string); ok {
-		if preset == "debezium" {
-			return Debezium(), nil
-		}
-		return Mapping{}, errclass.Misconfigured(fmt.Errorf("%q is no preset: there is debezium", preset))
+		tree = map[string]any{"preset": preset}
 	}
 	fields, ok := tree.(map[string]any)
 	if !ok {
 		return Mapping{}, errclass.Misconfigured(errors.New("neither fields nor the name of a preset"))
 	}
 	var m Mapping
+	var preset string
 	r := reader{fields: fields}
+	r.text("preset", &preset)
+	if preset == "debezium" {
+		m = Debezium()
+	} else if preset != "" {
+		return Mapping{}, errclass.Misconfigured(fmt.Errorf("%q is no preset: there is debezium", preset))
+	}
 	r.textOrList("id", &m.ID, &m.IDOf)
 	r.text("id_as", (*string)(&m.IDAs))
 	r.text("event_id", &m.EventID)
@@ -57,6 +62,8 @@ func ParseMapping(tree any) (Mapping, error) {
 	r.text("time_zone", &m.TimeZone)
 	r.text("order", (*string)(&m.Order))
 	r.text("order_by", &m.OrderBy)
+	r.boolean("accept_disorder", &m.AcceptDisorder)
+	r.boolean("accept_skips", &m.AcceptSkips)
 	r.nested("sent", "{column: NAME, as: time}, {column: NAME, as: flag}, {as: delete} or {as: cursor}", func(r *reader) {
 		r.text("column", &m.Sent.Column)
 		r.text("as", (*string)(&m.Sent.As))

@@ -216,7 +216,7 @@ func TestS51_TenantsAreApart(t *testing.T) {
 	db := newPostgres(t)
 	db.exec(t, `ALTER ROLE `+db.quote(db.role)+` SET search_path = ''`)
 	for _, tenant := range []*database{db.schema(t), db.schema(t)} {
-		tenant.create(t, "events", plain, "SELECT, UPDATE")
+		tenant.withoutOrigin(t).create(t, "events", plain, "SELECT, UPDATE")
 		tenant.exec(t, fmt.Sprintf(`INSERT INTO %s (id, subject, payload) VALUES (1, 'k', '%s')`, tenant.table("events"), tenant.names.Schema))
 		s := tenant.open(t, Config{Table: "events", Mapping: plainMapping})
 		rows := fetch(t, s, storeapi.FetchQuery{}).Rows

@@ -114,7 +114,7 @@ func TestDelete_RowsWaitBehindAHeldReplay(t *testing.T) {
 func TestDelete_CompetingClaimsSendReplaysToo(t *testing.T) {
 	t.Parallel()
 	everyKind(t, func(t *testing.T, d *database) {
-		s := d.open(t, deletingTable(t, d))
+		s := d.withoutOrigin(t).open(t, deletingTable(t, d))
 		claim := func() (sent []string) {
 			for n := 1; n > 0; {
 				var err error
@@ -137,7 +137,7 @@ func TestDelete_CompetingClaimsSendReplaysToo(t *testing.T) {
 // A dead letter of schema 2 has the id of its row in its event id, and no headers of ours.
 func TestDelete_AnOlderDeadLetterKeepsItsIdentity(t *testing.T) {
 	t.Parallel()
-	d := newSQLite(t)
+	d := newSQLite(t).withoutOrigin(t)
 	s := d.open(t, deletingTable(t, d))
 	d.exec(t, `INSERT INTO postrider_dead (id, event_id, generation, topic, key, payload, content_type, created_at, queued_at, attempts, cause_class, cause)
 		VALUES (17, '00000000-0000-0000-0000-000000000011', 0, 't', 'k', CAST('p' AS BLOB), 'application/json', 1700000000000, 1700000000000, 1, 'rejected', 'no')`)

@@ -316,10 +316,12 @@ type Preview struct {
 	LeftOut int64
 	// Estimated says that a count stopped at its bound and is a lower bound.
 	Estimated bool
+	// Skips and Disorder say why [Store.Open] needs Mapping.AcceptSkips or Mapping.AcceptDisorder, or are empty.
+	Skips, Disorder string
 }
 
 // Check refuses what [Store.Open] would refuse about the table and the mapping, apart from
-// missing privileges, and counts the rows. It only reads. It needs neither Config.Own nor
+// missing privileges and the risks in its result, and counts the rows. It only reads. It needs neither Config.Own nor
 // Postrider's tables, and leaves Config.DB open.
 func Check(ctx context.Context, c Config) (Preview, error) {
 	d, err := dialect.Of(c.Dialect)
@@ -340,7 +342,7 @@ func (s *Store) check(ctx context.Context) (p Preview, err error) {
 	if err != nil {
 		return p, err
 	}
-	sess, err := s.newSession(t)
+	sess, err := s.newSession(t, "")
 	if err != nil {
 		return p, err
 	}
@@ -349,6 +351,7 @@ func (s *Store) check(ctx context.Context) (p Preview, err error) {
 			return p, err
 		}
 	}
+	p.Skips, p.Disorder = sess.riskOfSkips(), sess.riskOfDisorder()
 	unsent, sent := sess.table.State.Pending(), sess.table.State.Delivered()
 	if unreadable := sess.table.State.Unreadable(); unreadable != "" {
 		sent += " AND NOT (" + unreadable + ")"

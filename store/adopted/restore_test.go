@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
@@ -68,31 +69,33 @@ func TestRestore_RelaysWaitForOneThatRemembers(t *testing.T) {
 	})
 }
 
-func TestRestore_ALoneDrainWarnsAndGoesOn(t *testing.T) {
+// The witness is gone, so nothing tells c from a row of the backup that was sent afterwards.
+func TestRestore_ALoneRelayHoldsWhatItFindsAndRenamesTheRest(t *testing.T) {
 	tier.Full(t)
-	t.Parallel()
-	for _, db := range []spec.Database{{Claim: spec.ClaimLanes}, {Claim: spec.ClaimCompeting}} {
-		t.Run(fmt.Sprint(db.Claim), func(t *testing.T) {
-			afterRestore(t, func(t *testing.T, n *numbered, _, _ *Store) {
-				n.exec(t, "DELETE FROM "+n.table("postrider_relay"))
-				var log strings.Builder
-				r, err := relay.New(spec.Config{
-					Databases: []spec.Database{{Name: "shop", Store: n.store(t, n.config), Claim: db.Claim}},
-					Brokers:   map[string]driver.Broker{"default": new(discardingBroker)}, Routes: []spec.Route{{}},
-					Logger: slog.New(slog.NewTextHandler(&log, nil)),
-				})
-				must(t, err)
-				if report, err := r.Drain(t.Context()); err != nil || report.Delivered != 1 {
-					t.Fatalf("Drain = %+v, %v; want one delivery", report, err)
-				}
-				if !strings.Contains(log.String(), "set the table's sequence") {
-					t.Errorf("the log has no warning:\n%s", &log)
-				}
-				n.write(3, "d")
-				n.deliver(n.relay(), "d") // later relays do not wait
-			})
+	afterRestore(t, func(t *testing.T, n *numbered, _, _ *Store) {
+		n.exec(t, "DELETE FROM "+n.table("postrider_relay"))
+		n.write(3, "d")
+		r, err := relay.New(spec.Config{
+			Databases: []spec.Database{{Name: "shop", Store: n.store(t, n.config)}},
+			Brokers:   map[string]driver.Broker{"default": new(discardingBroker)}, Routes: []spec.Route{{}},
+			Logger: slog.New(slog.DiscardHandler),
 		})
-	}
+		must(t, err)
+		if report, _ := r.Drain(t.Context()); report.Delivered != 0 {
+			t.Fatalf("Drain = %+v, want no delivery", report)
+		}
+
+		s := n.relay() // later relays do not wait
+		n.fill(t, "id, k, payload", "4, 'other', 'new'")
+		n.deliver(s, "new")
+		if !strings.Contains(n.identity["new"], "@") {
+			t.Errorf("a row from after the restore is named %s, as one before it may have been", n.identity["new"])
+		}
+		expect(t, "retried", act(t, s, operate.Retry), "1")
+		reads, err := s.ReadKeys(t.Context(), []storeapi.Key{{Topic: "t", Key: "k"}}, 10)
+		must(t, err)
+		n.receive(reads[0].Rows, "c d")
+	})
 }
 
 func TestRestore_OptimizeTableIsNoRestore(t *testing.T) {
@@ -171,8 +174,8 @@ func TestRestore_IsNotTakenForOptimizeTable(t *testing.T) {
 			n.exec(t, "OPTIMIZE TABLE "+n.table("postrider_progress"))
 			n.write(1002, "c")
 			f, err := s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10})
-			if !errors.Is(err, ledger.ErrMoved) || !strings.Contains(errclass.HintOf(err), "set the table's sequence") {
-				t.Errorf("fetched %q (%v; %s), want a warning of a restore", payloads(f.Rows), err, errclass.HintOf(err))
+			if !errors.Is(err, ledger.ErrMoved) {
+				t.Errorf("fetched %q (%v), want it to wait", payloads(f.Rows), err)
 			}
 		})
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -155,12 +156,13 @@ func (r *rivalDetector) compare(rows []query.Row) {
 func newestRows(ctx context.Context, sess *session) ([]query.Row, error) {
 	m := sess.table.Mapping
 	order := sess.table.Ref(cmp.Or(sess.table.OrderColumn(), sess.table.ID.Key[0].Name))
+	way := sess.table.Sorted(order+" IS NOT NULL"+sess.table.AndWhere(), order)
 	text := fmt.Sprintf("SELECT %s, %s, %s, %s, %s, CASE WHEN %s THEN '' WHEN %s THEN 'dead' ELSE '%s' END"+
-		" FROM (SELECT * FROM %s t WHERE %s IS NOT NULL%s ORDER BY %[10]s DESC LIMIT %[12]d) t ORDER BY %[10]s DESC",
+		" FROM (SELECT t.*%s ORDER BY %s DESC LIMIT %d) t",
 		sess.table.ID.Raw(), sess.table.Text(m.EventID), sess.table.TimeText(m.CreatedAt), sess.table.Text(m.OrderBy),
 		sess.table.Key(), sess.table.State.Undelivered(), sess.table.IsDead(), labelSent,
-		sess.table.Name, order, sess.table.AndWhere()+sess.table.AndValid(), sampleRows)
-	return pool.Collect(ctx, sess.pool, text, nil, func(scan sqldialect.Scan) (f query.Row, err error) {
+		way.From+sess.table.AndValid(), way.Order, sampleRows)
+	rows, err := pool.Collect(ctx, sess.pool, text, nil, func(scan sqldialect.Scan) (f query.Row, err error) {
 		var event string
 		if err := scan(&f.RawID, &event, &f.CreatedText, &f.Ordinal, &f.Key.Key, &f.Label); err != nil {
 			return f, err
@@ -170,4 +172,6 @@ func newestRows(ctx context.Context, sess *session) ([]query.Row, error) {
 		sess.table.Locate(&f)
 		return f, nil
 	})
+	slices.SortFunc(rows, func(a, b query.Row) int { return query.Compare(&b, &a) })
+	return rows, err
 }

@@ -150,7 +150,7 @@ func TestStatus_EachKindOfColumn(t *testing.T) {
 			check := c
 			check.DB, check.Dialect, check.Names, check.Database = d.DB, d.dialect, d.names, "shop"
 			preview, err := Check(t.Context(), check)
-			expect(t, typ+": preview", fmt.Sprintf("%+v %v", preview, err), "{Send:3 Sent:1 Ignored:2 Processing:1 LeftOut:1 Estimated:false} <nil>")
+			expect(t, typ+": preview", fmt.Sprintf("%+v %v", preview, err), "{Send:3 Sent:1 Ignored:2 Processing:1 LeftOut:1 Estimated:false Skips: Disorder:} <nil>")
 
 			s := d.open(t, c)
 			rows := fetch(t, s, storeapi.FetchQuery{}).Rows

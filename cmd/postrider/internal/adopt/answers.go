@@ -32,6 +32,8 @@ type Answers struct {
 	Delete, ReadOnly  bool
 	Start, StartAfter string
 
+	AcceptDisorder, AcceptSkips bool
+
 	Where  []string
 	Unused []string
 }
@@ -50,6 +52,8 @@ func (a *Answers) Register(f *pflag.FlagSet) {
 	f.StringVar(&a.AvailableAt, "available-at", "", "column with the time before which a row must not be sent")
 	f.StringVar(&a.RetryAt, "retry-at", "", "column for the time of a failed row's next attempt")
 	f.StringVar(&a.OrderBy, "order-by", "", "integer column that orders the rows")
+	f.BoolVar(&a.AcceptDisorder, "accept-disorder", false, "accept that the events of a key may be sent out of order")
+	f.BoolVar(&a.AcceptSkips, "accept-skips", false, "accept that --read-only never sends a new row that sorts before its position")
 	f.StringVar(&a.TimeZone, "time-zone", "", "zone of times that are stored without one: a name or an offset")
 	f.StringVar(&a.SentColumn, "sent-column", "", "timestamp or boolean column that marks a row as sent")
 	f.StringVar(&a.StatusColumn, "status-column", "", "column that holds the status of a row")
@@ -177,6 +181,7 @@ func (t *Table) noColumn(name string) error {
 // override puts the given event id, order and times into a mapping.
 func (a Answers) override(t *Table, m *adopted.Mapping) {
 	m.CreatedAt, m.OrderBy = cmp.Or(a.CreatedAt, m.CreatedAt), cmp.Or(a.OrderBy, m.OrderBy)
+	m.AcceptDisorder, m.AcceptSkips = a.AcceptDisorder, a.AcceptSkips
 	m.AvailableAt, m.RetryAt = cmp.Or(a.AvailableAt, m.AvailableAt), cmp.Or(a.RetryAt, m.RetryAt)
 	if a.RetryAt != "" && m.AvailableAt == a.RetryAt { // a preset's
 		m.AvailableAt = ""

@@ -46,7 +46,7 @@ func lookMySQL(ctx context.Context, db *sql.DB, schema, name string) (*Table, er
 	}
 	rights := ""
 	err = sqldialect.Each(ctx, db, mysqlColumns, []any{t.Schema, t.Name}, func(scan func(...any) error) error {
-		c := Column{Cache: 1}
+		var c Column
 		var collation string
 		if err := scan(&c.Name, &c.Type, &collation, &c.Nullable, &c.Default, &c.Sequence, &c.Generated, &rights); err != nil {
 			return err

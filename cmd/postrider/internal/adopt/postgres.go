@@ -22,7 +22,7 @@ SELECT json_build_object(
 			'Nullable', NOT a.attnotnull, 'Default', coalesce(pg_get_expr(d.adbin, d.adrelid), ''),
 			'Generated', a.attgenerated <> '',
 			'Labels', (SELECT json_agg(e.enumlabel ORDER BY e.enumsortorder) FROM pg_enum e WHERE e.enumtypid IN (y.oid, y.typbasetype)),
-			'Sequence', s.seqrelid IS NOT NULL, 'Cache', coalesce(s.seqcache, 1)) ORDER BY a.attnum)
+			'Sequence', s.seqrelid IS NOT NULL) ORDER BY a.attnum)
 		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid
 		LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
 		LEFT JOIN pg_sequence s ON s.seqrelid = coalesce(

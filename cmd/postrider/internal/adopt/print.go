@@ -134,6 +134,9 @@ func (t *Table) Summary(p Proposal, counts adopted.Preview) []string {
 	if counts.LeftOut > 0 {
 		count("left out", counts.LeftOut, " with an unknown status, or without a usable id, topic or key")
 	}
+	if counts.Processing+counts.LeftOut > 0 && m.Key != "" {
+		add("held", "the later rows of their keys, until those that are left out are sent, corrected or ignored")
+	}
 	add("topic", m.Topic)
 	if m.Key != "" {
 		add("key", m.Key)

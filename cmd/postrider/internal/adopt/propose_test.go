@@ -23,7 +23,7 @@ func table(name string, columns ...string) *Table {
 		typ, initial, _ := strings.Cut(typ, " = ")
 		typ = strings.Replace(typ, "varchar", "character varying", 1)
 		typ, required := strings.CutSuffix(typ, "!")
-		t.Columns = append(t.Columns, Column{Name: name, Type: typ, kind: postgresKind(typ), Nullable: !required, Default: initial, Cache: 1})
+		t.Columns = append(t.Columns, Column{Name: name, Type: typ, kind: postgresKind(typ), Nullable: !required, Default: initial})
 	}
 	t.Columns[0].Nullable = false
 	t.Indexes = []Index{{Columns: []string{t.Columns[0].Name}, Unique: true, Primary: true}}
@@ -79,14 +79,13 @@ func TestPropose_RefusesATableWithoutAKey(t *testing.T) {
 func TestWeaknesses(t *testing.T) {
 	t.Parallel()
 	weak := withSequence(table("outbox", "id integer", "topic text!", "key text", "payload jsonb", "created_at timestamp(0) without time zone!", "sent_at timestamp with time zone"), "id")
-	weak.column("id").Cache = 32
 	weak.Rights, weak.Role, weak.Secured, weak.Unlogged = []string{"SELECT"}, "app", true, true
 	for name, c := range map[string]struct {
 		table *Table
 		want  []string
 	}{
 		"all at once": {weak, []string{
-			"SET LOGGED", "BYPASSRLS", "SET CACHE 1", "CREATE INDEX CONCURRENTLY ON public.outbox (id) WHERE sent_at IS NULL",
+			"SET LOGGED", "BYPASSRLS", "CREATE INDEX CONCURRENTLY ON public.outbox (id) WHERE sent_at IS NULL",
 			"GRANT SELECT, UPDATE ON public.outbox TO app", "TYPE timestamptz", "sorts keys", "runs out",
 		}},
 		"always empty": {

@@ -40,7 +40,10 @@ func (q Question) Lines() []string {
 		lines = append(lines, "  seen: "+seen)
 	}
 	for i, o := range q.Options {
-		lines = append(lines, fmt.Sprintf("  %d. %s", i+1, o.Meaning), "       "+shell(o.Args...))
+		lines = append(lines, fmt.Sprintf("  %d. %s", i+1, o.Meaning))
+		if o.Args != nil {
+			lines = append(lines, "       "+shell(o.Args...))
+		}
 	}
 	return lines
 }

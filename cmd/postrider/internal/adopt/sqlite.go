@@ -37,7 +37,7 @@ func lookSQLite(ctx context.Context, db *sql.DB, schema, name string) (*Table, e
 	t.Checks = []string{create}
 	var primary []string
 	err = sqldialect.Each(ctx, db, `SELECT name, type, "notnull", coalesce(dflt_value, ''), pk, hidden > 1 FROM pragma_table_xinfo(?) WHERE hidden <> 1 ORDER BY cid`, []any{t.Name}, func(scan func(...any) error) error {
-		c := Column{Cache: 1}
+		var c Column
 		var required bool
 		var key int
 		if err := scan(&c.Name, &c.Type, &required, &c.Default, &key, &c.Generated); err != nil {

@@ -44,7 +44,6 @@ type Column struct {
 	Nullable   bool
 	Default    string   // an expression, "" if there is none
 	Sequence   bool     // its numbers are drawn from one
-	Cache      int64    // how many a session draws at once
 	Generated  bool     // the database computes it
 	Labels     []string // the values of an enum
 	kind       kind

@@ -47,7 +47,7 @@ func (t *Table) Weaknesses(m adopted.Mapping) []Weakness {
 	}
 	w := newWeak(t, m)
 	w.rows()
-	w.order()
+	w.identity()
 	w.index()
 	w.rights()
 	w.precision()
@@ -119,37 +119,13 @@ func (w *weak) rows() {
 	}
 }
 
-func (w *weak) order() {
-	if w.m.OrderBy != "" {
+func (w *weak) identity() {
+	if w.m.OrderBy != "" || !w.integerID() {
 		return
-	}
-	if !w.integerID() {
-		cure := fmt.Sprintf("ALTER TABLE %s %s (it rewrites the table), then order_by: seq", w.table(), w.sql().addSequence())
-		if w.Dialect == outbox.SQLite {
-			cure = "make the table anew with seq INTEGER PRIMARY KEY AUTOINCREMENT, then order_by: seq"
-		}
-		ids := "uuids"
-		if w.m.IDOf != nil || w.m.IDAs == adopted.IDText {
-			ids = "these ids"
-		}
-		what := ids + " are in no order: events of one key may be sent in another than they were written in"
-		if w.time {
-			what = fmt.Sprintf("%s and %s cannot promise order: the rows of one transaction, or of two at once, may have the same time or times the wrong way round", w.m.CreatedAt, ids)
-		}
-		w.add(w.orCapture(cure), "%s", what)
-		return
-	}
-	if w.id.Cache > 1 {
-		w.fault(fmt.Sprintf("ALTER TABLE %s ALTER COLUMN %s SET CACHE 1 (or ALTER SEQUENCE … CACHE 1)", w.table(), w.sql().quoted(w.id.Name)),
-			"each session draws %d ids at once: a later event may have a lower id and be sent first", w.id.Cache)
-	}
-	if !w.id.Sequence {
-		w.add("draw them from a sequence (in MySQL AUTO_INCREMENT, in SQLite INTEGER PRIMARY KEY AUTOINCREMENT)", "no sequence gives the ids of %s: one that comes back, or comes late, is another event's or out of order", w.id.Name)
 	}
 	if w.m.EventID == "" {
 		w.list = append(w.list, Weakness{
-			Problem: "events have no uuid: their identity is NAME/SCHEMA.TABLE/ID, so the database's name must be unique among those of its consumers, " +
-				"and a restore can give a new event an old identity",
+			Problem: "events have no uuid: their identity is made of the row's id, so after a restore some rows wait for an operator",
 			Cure:    "add a NOT NULL column with a new uuid for each row and map it as event_id, which needs no record of used ids; deliver the backlog first, because all rows get new identities",
 			Advised: true,
 		})

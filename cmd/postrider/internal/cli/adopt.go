@@ -19,6 +19,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/store/adopted"
 )
 
 // adoptCommand proposes the configuration for an existing outbox table.
@@ -78,47 +79,61 @@ func (c *adoptCommand) run(ctx context.Context) error {
 	if err != nil {
 		return explain(d, fmt.Errorf("table %q: %w", d.Table, err))
 	}
-	proposal, err := c.decide(ctx, adopter, table)
+	proposal, counts, err := c.decide(ctx, adopter, table)
 	if err != nil {
 		return explain(d, fmt.Errorf("table %q: %w", d.Table, err))
-	}
-	prefix := cmp.Or(c.loader.flags.prefix, table.Prefix())
-	if prefix == table.Name {
-		return wrong("--prefix: %q is the name of the table", prefix)
-	}
-	counts, err := adopter.TryProposal(ctx, table, proposal, prefix)
-	if err != nil {
-		return explain(d, fmt.Errorf("table %q cannot be relayed as it is: %w", d.Table, err))
 	}
 	address, why, err := printableURL(d)
 	if err != nil {
 		return err
 	}
-	if err := table.Print(c.term.stdout, proposal, address, why, prefix); err != nil {
+	if err := table.Print(c.term.stdout, proposal, address, why, c.prefix(table)); err != nil {
 		return err
 	}
 	c.say(table.Summary(proposal, counts)...)
 	return nil
 }
 
-// decide gathers the evidence and returns a proposal once no question is open.
-func (c *adoptCommand) decide(ctx context.Context, adopter plugins.Adopter, table *adopt.Table) (adopt.Proposal, error) {
+// prefix returns that of Postrider's own tables.
+func (c *adoptCommand) prefix(table *adopt.Table) string {
+	return cmp.Or(c.loader.flags.prefix, table.Prefix())
+}
+
+// decide returns a proposal once no question is open.
+func (c *adoptCommand) decide(ctx context.Context, adopter plugins.Adopter, table *adopt.Table) (adopt.Proposal, adopted.Preview, error) {
 	for {
-		if err := c.answers.Check(table); err != nil {
-			return adopt.Proposal{}, mistake{err}
-		}
-		if err := adopter.Survey(ctx, table, c.answers, !c.noSample); err != nil {
-			return adopt.Proposal{}, relay.Hint(err, "--no-sample decides from the catalog alone")
-		}
-		proposal, err := table.Propose(c.answers)
+		proposal, counts, err := c.propose(ctx, adopter, table)
 		questions, open := errors.AsType[adopt.Questions](err)
 		if !open {
-			return proposal, err
+			return proposal, counts, err
 		}
 		if c.prompt == nil || !c.askUser(questions[0]) {
-			return proposal, c.listQuestions(questions)
+			return proposal, counts, c.listQuestions(questions)
 		}
 	}
+}
+
+// propose gathers the evidence, and tries the proposal on the table.
+func (c *adoptCommand) propose(ctx context.Context, adopter plugins.Adopter, table *adopt.Table) (p adopt.Proposal, counts adopted.Preview, err error) {
+	if err := c.answers.Check(table); err != nil {
+		return p, counts, mistake{err}
+	}
+	if err := adopter.Survey(ctx, table, c.answers, !c.noSample); err != nil {
+		return p, counts, relay.Hint(err, "--no-sample decides from the catalog alone")
+	}
+	if p, err = table.Propose(c.answers); err != nil {
+		return p, counts, err
+	}
+	if c.prefix(table) == table.Name {
+		return p, counts, wrong("--prefix: %q is the name of the table", table.Name)
+	}
+	if counts, err = adopter.TryProposal(ctx, table, p, c.prefix(table)); err != nil {
+		return p, counts, fmt.Errorf("it cannot be relayed as it is: %w", err)
+	}
+	if questions := adopt.AskAboutOrder(table, p, counts); questions != nil {
+		return p, counts, questions
+	}
+	return p, counts, nil
 }
 
 // printableURL is a database's URL as it may stand in a file: without a password, which
@@ -182,6 +197,9 @@ func (c *adoptCommand) askUser(q adopt.Question) bool {
 		args := splitArguments(line)
 		if n, err := strconv.Atoi(strings.TrimSpace(line)); err == nil && n >= 1 && n <= len(q.Options) {
 			args = q.Options[n-1].Args
+			if args == nil { // the answer is not to adopt the table
+				return false
+			}
 		}
 		if len(args) == 0 || !strings.HasPrefix(args[0], "--") {
 			continue

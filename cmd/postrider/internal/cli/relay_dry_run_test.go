@@ -71,12 +71,12 @@ func dryRunOf(t *testing.T, env []string, code int, args ...string) dryRunResult
 
 func TestDryRun_ChangesNothingAndShowsWhatIsThenSent(t *testing.T) {
 	t.Parallel()
-	const theirs = `databases: [{name: shop, table: theirs, columns: {id: id, topic: topic, key: subject, payload: body, headers: [tenant], %s}}]`
+	const theirs = `databases: [{name: shop, table: theirs, columns: {id: id, topic: topic, key: subject, payload: body, headers: [tenant], accept_disorder: true, %s}}]`
 	for name, yaml := range map[string]string{
 		"own":     "",
 		"marked":  fmt.Sprintf(theirs, "sent: {column: sent, as: flag}"),
 		"status":  fmt.Sprintf(theirs, "status: {column: state, pending: [NEW], sent: DONE}"),
-		"cursor":  fmt.Sprintf(theirs, "sent: {as: cursor}, start: beginning"),
+		"cursor":  fmt.Sprintf(theirs, "sent: {as: cursor}, start: beginning, accept_skips: true"),
 		"deleted": fmt.Sprintf(theirs, "created_at: made, sent: {as: delete}"),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -129,7 +129,7 @@ func TestDryRun_ChangesNothingAndShowsWhatIsThenSent(t *testing.T) {
 func TestDryRun_DoesNotFixTheStartOfACursor(t *testing.T) {
 	t.Parallel()
 	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
-		const yaml = `databases: [{name: shop, table: theirs, columns: {id: id, topic: topic, payload: body, sent: {as: cursor}, start: %s}}]`
+		const yaml = `databases: [{name: shop, table: theirs, columns: {id: id, topic: topic, payload: body, sent: {as: cursor}, accept_skips: true, start: %s}}]`
 		d.CreateFile(t)
 		d.Exec(t, `CREATE TABLE theirs (id bigint PRIMARY KEY, topic text, body text)`)
 		d.Exec(t, `INSERT INTO theirs VALUES (1, 'orders', '{}'), (2, 'orders', '{}'), (3, 'orders', '{}')`)

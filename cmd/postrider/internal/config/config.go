@@ -37,7 +37,7 @@ type Database struct {
 	Table         string   `yaml:"table" doc:"The name of the outbox table. For a table that you already have, also set \"columns\". Default: the prefix."`
 	Prefix        string   `yaml:"prefix" default:"outbox" doc:"The start of the names of Postrider's other tables, as in outbox_delivered and outbox_dead."`
 	Inbox         string   `yaml:"inbox" doc:"The name of the consumers' inbox table, if your application has its own table named inbox. Set it before \"migrate up\". Default: \"inbox\"."`
-	Columns       any      `yaml:"columns" doc:"Relays a table that you already have. The value is a mapping of its columns, or \"debezium\" for Debezium's standard outbox table."`
+	Columns       any      `yaml:"columns" doc:"Relays a table that you already have. The value is a mapping of its columns, which can start from \"preset: debezium\" for Debezium's standard outbox table."`
 	Where         string   `yaml:"where" doc:"With \"columns\": a SQL condition that a row must meet to be relayed."`
 	Floors        bool     `yaml:"floors" default:"false" doc:"With \"columns\" on PostgreSQL: start polls above the sent rows, which keeps them fast beside an old snapshot. Later events can then overtake an old row that becomes unsent again, or that is restored or imported while the relay runs."`
 	Read          string   `yaml:"read" default:"poll" enum:"poll,tail" doc:"How the relay finds new events: \"poll\" queries the table, and \"tail\" follows the log of PostgreSQL, MySQL, MariaDB or MongoDB. Unless you set it, a relay on an unsharded MongoDB tails while it owns all lanes."`

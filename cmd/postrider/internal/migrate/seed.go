@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"strings"
 
@@ -147,6 +148,13 @@ func (m *Migrator) restoreSeeds(ctx context.Context) (restored bool, err error) 
 	if version && f.Has("outbox_history_gap") {
 		if _, err := m.db.ExecContext(ctx, m.names.Expand(m.dialect, m.sql.InsertIgnore.Of(schema.IntoGapSeed))); err != nil {
 			return false, fmt.Errorf("%s of %s: %w", seedRows, m.bare("outbox_history_gap"), err)
+		}
+	}
+	if lanes && version && f.Has("outbox_origin") { // the tables are new, so they get an origin as in migration 14
+		query := "INSERT INTO {{outbox_origin}} (origin) SELECT " + m.sql.Literal(strings.ToLower(rand.Text()[:10])) +
+			" FROM (SELECT count(*) AS n FROM {{outbox_origin}}) AS origins WHERE n = 0"
+		if _, err := m.db.ExecContext(ctx, m.names.Expand(m.dialect, query)); err != nil {
+			return false, fmt.Errorf("%s of %s: %w", seedRows, m.bare("outbox_origin"), err)
 		}
 	}
 	if version {

@@ -40,6 +40,7 @@ TAILS = (
     "history_gap",
     "condition",
     "failure",
+    "origin",
     "write",
     "write_row",
     "bell",

@@ -165,8 +165,8 @@ func (c *Cursor) Scans(ctx context.Context, q sqldialect.Querier) ([]query.Scan,
 		order += ", " + c.Table.ID.Order()
 	}
 	return []query.Scan{
-		{From: " FROM " + c.Table.Name + " t WHERE " + c.Position.Above(*watermark) +
-			" AND " + query.Likely(c.Position.value()+" > "+strconv.FormatInt(beforeAll, 10)) + " AND " + c.untracked() + c.Table.AndWhere(), Order: c.Table.Order()},
+		c.Table.InOrder(c.Position.Above(*watermark) +
+			" AND " + query.Likely(c.Position.value()+" > "+strconv.FormatInt(beforeAll, 10)) + " AND " + c.untracked() + c.Table.AndWhere()),
 		{From: " FROM " + c.TrackedTable + " k" + join + " WHERE k.source = " + c.source + " AND k.sent_at IS NULL", Order: order},
 	}, nil
 }

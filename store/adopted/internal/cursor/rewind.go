@@ -52,8 +52,8 @@ func (r *rewinder) key() string { return r.Table.Dialect.Literal("bookmarks of "
 func (r *rewinder) read(ctx context.Context, q sqldialect.Querier, condition, direction string) (b bookmark, err error) {
 	e := query.Projection{MaxBytes: query.InlineBytes}
 	where := strings.Join(append(append(r.Table.ID.Valid(), r.Table.Readable()...), r.Position.Above(beforeAll), condition), " AND ")
-	text := "SELECT " + r.Reader.Columns("''", e) + ", " + r.Position.value() + " FROM (SELECT * FROM " + r.Table.Name +
-		" t WHERE " + where + " ORDER BY " + r.Position.key() + direction + " LIMIT 1) t"
+	way := r.Table.Sorted(where, r.Position.key())
+	text := "SELECT " + r.Reader.Columns("''", e) + ", " + r.Position.value() + " FROM (SELECT t.*" + way.From + " ORDER BY " + way.Order + direction + " LIMIT 1) t"
 	err = sqldialect.Each(ctx, q, text, nil, func(scan sqldialect.Scan) error {
 		f, _, err := r.Reader.Scan(time.Time{}, e, scan, &b.Place)
 		b.ID, b.Guard = f.RawID, f.Guard

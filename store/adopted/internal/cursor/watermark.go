@@ -132,8 +132,8 @@ func (p *progress) nth(ctx context.Context, where, direction string, n int, othe
 	if p.Position.None() {
 		return otherwise, nil
 	}
-	return p.orElse(ctx, otherwise, fmt.Sprintf("SELECT %s FROM (SELECT * FROM %s t WHERE %s ORDER BY %s%s LIMIT 1 OFFSET %d) t",
-		p.Position.value(), p.Table.Name, where, p.Position.key(), direction, n))
+	return p.orElse(ctx, otherwise, fmt.Sprintf("SELECT %s FROM (SELECT %s FROM %s t WHERE %s ORDER BY %s%s LIMIT 1 OFFSET %d) t",
+		p.Position.value(), p.Table.Ref(p.Position.Column.Name), p.Table.Name, where, p.Position.key(), direction, n))
 }
 
 func (p *progress) orElse(ctx context.Context, otherwise int64, text string) (int64, error) {

@@ -49,6 +49,14 @@ func (postgres) Text(expr string, k Kind) string {
 	return "CAST(" + expr + " AS text)"
 }
 
+func (postgres) Printable(bytes string, unicode bool) string {
+	character := hexASCII
+	if unicode {
+		character = hexUnicode
+	}
+	return "CASE WHEN encode(" + bytes + ", 'hex') ~ '^(?:" + character + ")*$' THEN convert_from(" + bytes + ", 'UTF8') END"
+}
+
 func (d postgres) Bytes(expr string, k Kind) string {
 	switch k {
 	case KindBytes:
@@ -299,6 +307,10 @@ SELECT json_build_object(
 			'type', format_type(coalesce(nullif(y.typbasetype, 0), y.oid), CASE WHEN y.typbasetype = 0 THEN a.atttypmod ELSE y.typtypmod END),
 			'category', y.typcategory, 'domain', y.typbasetype <> 0,
 			'default', (SELECT pg_get_expr(d.adbin, d.adrelid) FROM pg_attrdef d WHERE d.adrelid = c.oid AND d.adnum = a.attnum), 'identity', a.attidentity <> '',
+			'rising', (SELECT bool_and(q.seqcache = 1 AND (q.seqincrement = 1 OR q.seqincrement > 1 AND a.attidentity = 'a')) FROM pg_sequence q WHERE q.seqrelid IN (
+				SELECT objid FROM pg_depend WHERE refclassid = 'pg_class'::regclass AND refobjid = c.oid AND refobjsubid = a.attnum AND deptype = 'i'
+				UNION ALL SELECT p.refobjid FROM pg_attrdef d JOIN pg_depend p ON p.classid = 'pg_attrdef'::regclass AND p.objid = d.oid
+				WHERE d.adrelid = c.oid AND d.adnum = a.attnum)),
 			'labels', (SELECT json_agg(e.enumlabel ORDER BY e.enumsortorder) FROM pg_enum e WHERE e.enumtypid IN (y.oid, y.typbasetype))) ORDER BY a.attnum)
 		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped),
 	'unique', (SELECT json_agg((SELECT json_agg(a.attname ORDER BY array_position(i.indkey::int2[], a.attnum)) FROM pg_attribute a
@@ -328,6 +340,7 @@ func (postgres) Describe(ctx context.Context, q sqldialect.Querier, schema, name
 		Columns []struct {
 			Name, Type, Category, Default string
 			Nullable, Domain, Identity    bool
+			Rising                        bool
 			Labels                        []string
 		}
 		Unique, Heads    [][]string
@@ -349,6 +362,7 @@ func (postgres) Describe(ctx context.Context, q sqldialect.Querier, schema, name
 		described := Column{Name: c.Name, Type: c.Type, Kind: kind, Nullable: c.Nullable, Max: largest, Character: c.Category == "S", Enum: c.Category == "E"}
 		described.Domain, described.Labels = c.Domain, c.Labels
 		described.Default, described.Serial = c.Default, c.Identity || strings.HasPrefix(c.Default, "nextval(")
+		described.Rising = described.Serial && c.Rising // with a larger step, clients share out blocks of ids
 		if _, size, sized := strings.Cut(c.Type, "("); sized && described.Character {
 			described.Width, _ = strconv.Atoi(strings.TrimSuffix(size, ")"))
 		}

@@ -38,8 +38,9 @@ func (sqlite) Cascades(ctx context.Context, q sqldialect.Querier, name, _ string
 }
 
 const (
-	sqliteColumns = `SELECT name, type, "notnull" = 0 AND (pk = 0 OR type <> 'INTEGER'), coalesce(dflt_value, '') FROM pragma_table_info(?1)`
-	sqliteReuses  = `SELECT upper(sql) NOT LIKE '%AUTOINCREMENT%' FROM sqlite_master WHERE type = 'table' AND name = ?1`
+	sqliteColumns = `SELECT name, type, "notnull" = 0 AND (pk = 0 OR type <> 'INTEGER'), coalesce(dflt_value, ''),
+		pk > 0 AND NOT EXISTS (SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk') FROM pragma_table_info(?1)`
+	sqliteReuses = `SELECT upper(sql) NOT LIKE '%AUTOINCREMENT%' FROM sqlite_master WHERE type = 'table' AND name = ?1`
 	// The primary key of a rowid table named INTEGER has no index of its own.
 	sqliteUnique = `SELECT json_group_array(name) FROM (SELECT name FROM pragma_table_info(?1) WHERE pk > 0 ORDER BY pk)
 		UNION ALL SELECT (SELECT json_group_array(i.name) FROM pragma_index_info(l.name) i)
@@ -51,7 +52,7 @@ var sqliteCharacter = regexp.MustCompile(`(?i)CHAR|CLOB|TEXT`)
 
 func (sqlite) Describe(ctx context.Context, q sqldialect.Querier, _, name string) (*Table, error) {
 	columns, err := sqldialect.Collect(ctx, q, sqliteColumns, []any{name}, func(scan func(...any) error) (c Column, err error) {
-		err = scan(&c.Name, &c.Type, &c.Nullable, &c.Default)
+		err = scan(&c.Name, &c.Type, &c.Nullable, &c.Default, &c.Rising)
 		c.Kind, c.Max = sqliteKind(c.Type), math.MaxInt64
 		c.Character = c.Kind == KindText && sqliteCharacter.MatchString(c.Type)
 		return c, err
@@ -95,6 +96,12 @@ func (sqlite) Text(expr string, k Kind) string {
 		return "CASE typeof(" + expr + ") WHEN 'blob' THEN hex(" + expr + ") ELSE CAST(" + expr + " AS TEXT) END"
 	}
 	return "CAST(" + expr + " AS TEXT)"
+}
+
+// Printable takes only ASCII, because SQLite cannot validate UTF-8. GLOB would stop at a zero byte.
+func (sqlite) Printable(bytes string, _ bool) string {
+	text := "CAST(" + bytes + " AS TEXT)"
+	return "CASE WHEN " + text + " NOT GLOB '*[^ -~]*' AND length(" + text + ") = octet_length(" + bytes + ") THEN " + text + " END"
 }
 
 func (sqlite) Bytes(expr string, _ Kind) string { return "CAST(" + expr + " AS BLOB)" }

@@ -32,6 +32,8 @@ type Name struct {
 	// Uncertain says that the row may be a new event or one that was delivered. Nothing is
 	// recorded for it. Once it is [Row].Tried, it counts as new.
 	Uncertain bool
+	// Doubtful says that a restore is the cause of that.
+	Doubtful bool
 }
 
 func pagesOf(rows []Row) (indexes []int64) {
@@ -73,11 +75,13 @@ func (l *Ledger) name(v *view, rows []Row) []Name {
 			is = l.kind.compare(e, r, v.restartedBelow(r.Number, e.epoch))
 		} else if r.Replayed { // it was sent before there was a ledger
 			is = sameEvent
+		} else if v.doubts(r) {
+			is = uncertain
 		}
-		name := Name{Epoch: e.epoch, Uncertain: is == uncertain && !r.Tried}
+		name := Name{Epoch: e.epoch, Uncertain: is == uncertain && !r.Tried, Doubtful: v.doubts(r)}
 		if is != sameEvent {
 			name.Epoch = v.nextEpoch(r.Number, r.Created)
-			name.Reused = name.Epoch > 0 && !name.Uncertain
+			name.Reused = name.Epoch > v.Restored && !name.Uncertain
 			name.Restarts = name.Reused && !v.restartedBelow(r.Number, name.Epoch-1)
 		}
 		if names[i] = name; !name.Uncertain {
@@ -96,6 +100,9 @@ func (l *Ledger) Assign(ctx context.Context, db sqldialect.Querier, rows []Row) 
 	last, unused := l.memory.lastAssigned(), make([]int64, len(rows))
 	v, err := l.change(ctx, db, append(pagesOf(rows), pageOf(last.number)), func(v *view) {
 		l.memory.restore(v, last, rows)
+		if slices.ContainsFunc(rows, func(r Row) bool { return r.Tried && v.doubts(r) }) { // an operator has retried it
+			v.Doubtful, v.changed = 0, true
+		}
 		for i, r := range rows {
 			unused[i] = v.nextEpoch(r.Number, r.Created)
 		}
@@ -109,13 +116,17 @@ func (l *Ledger) Assign(ctx context.Context, db sqldialect.Querier, rows []Row) 
 
 // relocate makes up for a restore as Assign does, and reports whether the ledger still names
 // another location. It records the given one if there is no other, or if force is set.
-func (l *Ledger) relocate(ctx context.Context, db sqldialect.Querier, here location, force bool) (moved bool, err error) {
+// A forced move also records what the copy may lack.
+func (l *Ledger) relocate(ctx context.Context, db sqldialect.Querier, here location, force bool, lost lostNames) (moved bool, err error) {
 	last := l.memory.lastAssigned()
 	_, err = l.change(ctx, db, []int64{pageOf(last.number)}, func(v *view) {
 		l.memory.restore(v, last, nil)
 		moved = v.Location != here && v.Location != location{}
 		if v.Location != here && (force || !moved) {
 			v.Location, v.changed = here, true
+		}
+		if moved && force && lost.possible { // the time exceeds every epoch that was given since the backup
+			v.Restored, v.Doubtful = max(v.Restored+1, time.Now().Unix()), max(v.Doubtful, lost.upTo)
 		}
 	})
 	return moved, err

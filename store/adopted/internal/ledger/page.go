@@ -83,6 +83,11 @@ type head struct {
 	Past int64 `json:",omitempty"`
 	// UnknownPast says that all numbers below the next row count as used.
 	UnknownPast bool `json:",omitempty"`
+	// Restored is the least epoch since the ledger was found to be a copy, which may lack any later names.
+	Restored int64 `json:",omitempty"`
+	// Doubtful is the highest number that the table had then, until an operator has decided. A row up
+	// to it that has no entry may be a new one, or one of the backup that was published afterwards.
+	Doubtful int64 `json:",omitempty"`
 	// Location is where the ledger was stored when a relay last trusted it.
 	Location location `json:",omitzero"`
 
@@ -92,6 +97,7 @@ type head struct {
 
 // leastEpoch returns the lowest epoch that the ranges allow for a new event.
 func (h *head) leastEpoch(number, created int64) (epoch int64) {
+	epoch = h.Restored
 	for _, r := range h.Ranges {
 		if number <= r.UpTo && (created == 0 || created > r.After) {
 			epoch = max(epoch, r.Epoch)
@@ -124,6 +130,12 @@ type view struct {
 func (v *view) entry(number int64) (entry, bool) {
 	e, ok := v.pages[pageOf(number)].entries[slotOf(number)]
 	return e, ok
+}
+
+// doubts reports whether a row may have been published under a name that a restore has lost.
+func (v *view) doubts(r Row) bool {
+	_, known := v.entry(r.Number)
+	return v.Doubtful != 0 && r.Number <= v.Doubtful && !known && !r.Replayed
 }
 
 func (v *view) put(number int64, e entry) {

@@ -13,6 +13,7 @@ import (
 // Only a relay that has published since a backup can see that the ledger was restored. Any other
 // relay would give used names to new events if it came first. The ledger therefore records where
 // it is stored, and a relay that finds it elsewhere leaves the others time to repair it.
+// If none does, new rows get a new epoch, and those that the table has by then wait for an operator.
 //
 // In MySQL, a rebuilt table looks like a restored one. A relay that has published tells them apart
 // by its last assignment, unless other relays may have made later ones.
@@ -36,8 +37,6 @@ const (
 	idleCheck = repairTime / 3
 	// A server that takes over within longestFailover is a standby. Later it may be a restored backup.
 	longestFailover = time.Minute
-
-	restoreHint = "after a restore, set the table's sequence above the highest id ever used; after OPTIMIZE TABLE or a move without loss, no action is needed"
 )
 
 // ErrMoved says that rows are not named yet, because another relay may still repair the ledger.
@@ -68,12 +67,15 @@ func (n *Namer) checkLocation(ctx context.Context, hasRows bool) error {
 	seen.location, seen.last = location{server, *table}, now
 	if !seen.trusted || seen.location != before.location {
 		overdue := !seen.trusted && now.Sub(seen.first) >= repairTime
-		moved, err := n.Ledger.relocate(ctx, n.Pool.DB, seen.location, seen.trusted || overdue)
+		var lost lostNames
+		if overdue {
+			if lost, err = n.lostNames(ctx); err != nil {
+				return err
+			}
+		}
+		moved, err := n.Ledger.relocate(ctx, n.Pool.DB, seen.location, seen.trusted || overdue, lost)
 		if err != nil {
 			return err
-		}
-		if moved && overdue {
-			n.Used.unrepaired.Raise()
 		}
 		seen.trusted = seen.trusted || overdue || !moved
 	}
@@ -81,5 +83,29 @@ func (n *Namer) checkLocation(ctx context.Context, hasRows bool) error {
 	if seen.trusted || !hasRows {
 		return nil
 	}
-	return errclass.Trouble(errclass.Hint(ErrMoved, restoreHint), "database: restored or moved")
+	return errclass.Trouble(ErrMoved, "database: restored or moved")
 }
+
+// lostNames says whether a copy of the ledger may lack names, and up to which number rows may have had one.
+type lostNames struct {
+	possible bool
+	upTo     int64
+}
+
+// lostNames judges a copy that no relay has repaired. A relay that has published finds its last
+// assignment in it, so the copy is whole, or lacks only what other relays have added since. It holds
+// no row for that, because every slow failover would then need an operator.
+func (n *Namer) lostNames(ctx context.Context) (lostNames, error) {
+	if last := n.Used.memory.lastAssigned(); last.made {
+		return lostNames{possible: last.shared}, nil
+	}
+	highest, err := pool.First[int64](ctx, n.Pool.DB, "SELECT "+n.Table.Dialect.Integer.Of("max("+n.number()+")")+" FROM "+n.Table.Name+" t")
+	if highest == nil {
+		return lostNames{possible: true}, err
+	}
+	return lostNames{possible: true, upTo: *highest}, err
+}
+
+// DoubtfulFlaw is the flaw of a row that may have been published since a backup.
+const DoubtfulFlaw = `the database was restored or moved while no relay watched, and nothing tells whether this row was sent after the backup; ` +
+	`"postrider retry" sends it and all such rows under new event ids`

@@ -18,6 +18,7 @@ type Spec struct {
 	Payload, PayloadAs, ContentType, Headers           string
 	CreatedAt, AvailableAt, RetryAt, SentAt, UpdatedAt string
 	TimeZone, Attempts, LastError, Order, OrderBy      string
+	AcceptDisorder, AcceptSkips                        bool
 	IDOf, PayloadOf, HeadersOf                         []string
 	ExtraHeaders, OnSent, OnDead                       map[string]string
 	Sent                                               Sent

@@ -29,19 +29,24 @@ func (m Spec) YAML() string {
 	}
 	line("time_zone", optional(m.TimeZone, Scalar))
 	line("order", optional(m.Order, Scalar))
+	line("accept_disorder", ifSet(m.AcceptDisorder))
+	line("accept_skips", ifSet(m.AcceptSkips))
 	sent, status := m.WithDefaults().Sent, m.Status
 	line("sent", braced("column", optional(sent.Column, Scalar), "as", Scalar(string(sent.As)), "prune", optional(sent.Prune, Scalar)))
-	takeOver := ""
-	if status.TakeOver {
-		takeOver = "true"
-	}
 	line("status", braced("column", optional(status.Column, Scalar), "pending", listOf(status.Pending, typed),
 		"sent", optional(status.Sent, typed), "dead", optional(status.Dead, typed),
-		"processing", listOf(status.Processing, typed), "ignore", listOf(status.Ignore, typed), "take_over", takeOver))
+		"processing", listOf(status.Processing, typed), "ignore", listOf(status.Ignore, typed), "take_over", ifSet(status.TakeOver)))
 	line("on_sent", valuesOf(m.OnSent))
 	line("on_dead", valuesOf(m.OnDead))
 	line("start", cmp.Or(optional(m.Start.From, Scalar), braced("after", optional(m.Start.After, typed))))
 	return b.String()
+}
+
+func ifSet(flag bool) string {
+	if flag {
+		return "true"
+	}
+	return ""
 }
 
 func optional(text string, render func(string) string) string {

@@ -28,6 +28,7 @@ type Tracker interface {
 type Scan struct {
 	From  string // FROM and WHERE; conditions may follow
 	Order string
+	Terms []string // of Order, if the scan is from [Table.Sorted]
 }
 
 // MarkTracker is the [Tracker] of a table whose sent rows are marked or deleted.
@@ -38,7 +39,7 @@ func (m MarkTracker) Unsent() string { return m.Table.State.Pending() }
 
 // Scans implements [Tracker].
 func (m MarkTracker) Scans(context.Context, sqldialect.Querier) ([]Scan, error) {
-	return []Scan{{" FROM " + m.Table.Name + " t WHERE " + m.Unsent() + m.Table.AndWhere(), m.Table.Order()}}, nil
+	return []Scan{m.Table.InOrder(m.Unsent() + m.Table.AndWhere())}, nil
 }
 
 // PositionIndexed implements [Tracker].

@@ -31,6 +31,18 @@ type Config struct {
 	Name           string // qualified and quoted
 	Source         string // schema.table, as messages and Postrider's tables have it
 	IdentityPrefix string // begins the identity of an event whose id is unique in its table only
+	// Origin is the random part of IdentityPrefix. It is empty for an adoption from before schema 8,
+	// which keeps its identities, its binary keys in hexadecimal, and its left-out rows holding no key.
+	Origin string
+}
+
+// WithOrigin returns the configuration of an adoption that has this origin, which may be empty.
+func (s *Config) WithOrigin(origin string) Config {
+	c := *s
+	if origin != "" {
+		c.Origin, c.IdentityPrefix = origin, strings.TrimSuffix(c.IdentityPrefix, "/")+"~"+origin+"/"
+	}
+	return c
 }
 
 // Expand replaces the placeholders of Postrider's tables in a statement.
@@ -93,13 +105,21 @@ func (t *Table) Value(text string) string {
 		if p.Path != nil {
 			parts[i] = "coalesce(" + t.path(p) + ", '')"
 		} else if p.Column != "" {
-			parts[i] = t.Text(p.Column)
+			parts[i] = t.readable(p.Column)
 		}
 	}
 	if len(parts) == 1 {
 		return parts[0]
 	}
 	return t.Dialect.Concat(parts)
+}
+
+// readable is like [Table.Text], but a binary value that is a text stays that text.
+func (t *Table) readable(name string) string {
+	if t.Origin == "" || t.Column(name).Kind != dialect.KindBytes {
+		return t.Text(name)
+	}
+	return "coalesce(" + t.Dialect.Printable(t.Ref(name), t.Catalog.Lanes) + ", " + t.Text(name) + ")"
 }
 
 // path returns the text at a JSON path, NULL if there is none.

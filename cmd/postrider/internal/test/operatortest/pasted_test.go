@@ -71,7 +71,7 @@ func pasteAll(t *testing.T, name string) {
 	env := []string{"POSTRIDER_CONFIG=" + clitest.PutFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf(`
 databases:
 - {name: blog, url: %q}
-- {name: shop, url: %q, table: events, columns: {id: id, topic: topic, key: key, payload: body, created_at: created, sent: {column: sent, as: time}}}
+- {name: shop, url: %q, table: events, columns: {id: id, topic: topic, key: key, payload: body, created_at: created, accept_disorder: true, sent: {column: sent, as: time}}}
 brokers: [{url: "http://app:orders@%s/?allow_private=127.0.0.1/32"}]
 admin: {listen: "127.0.0.1:0"}`, other.Migrated(t).URL, d.URL, receiver.Listener.Addr()))}
 	clitest.Must(t, env, "migrate", "up")

@@ -2,6 +2,7 @@ package relaytest
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -17,6 +18,26 @@ type foundTable struct {
 	columns                 string // what adopt must propose, without spaces at the line's start
 	answers                 []string
 	weak                    []string
+}
+
+// create makes the table, with three rows.
+func (f foundTable) create(t *testing.T, d clitest.Database) {
+	t.Helper()
+	create := f.sqlite
+	switch {
+	case d.PG != nil:
+		create = f.postgres
+	case d.MySQL != nil:
+		create = f.mysql
+	}
+	if create == "" {
+		t.Skip("a partitioned table: only PostgreSQL's can be relayed")
+	}
+	d.CreateFile(t)
+	d.Exec(t, create)
+	for i := range 3 {
+		d.Exec(t, fmt.Sprintf(f.insert, i))
+	}
 }
 
 var foundTables = map[string]foundTable{
@@ -58,7 +79,7 @@ type: event_type
 payload: payload
 created_at: created_at
 sent: {column: published_at, as: time}`,
-		weak: []string{"cannot promise order", "no index has the unsent rows"},
+		weak: []string{"no index has the unsent rows"},
 	},
 	"tickets": {
 		name: "outbox",
@@ -75,7 +96,6 @@ payload: payload
 created_at: created_at
 retry_at: available_at
 sent: {column: sent_at, as: time}`,
-		weak: []string{"cannot promise order"},
 	},
 	"orders with uuids": {
 		name: "outbox",
@@ -95,17 +115,17 @@ key: aggregate_id
 type: event_type
 payload: payload
 created_at: created_at
+accept_disorder: true
 sent: {column: processed_at, as: time}`,
-		weak: []string{"cannot promise order", "seq"},
+		answers: []string{"--accept-disorder"},
 	},
 	"orders with a sequence": {
 		name: "outbox",
 		postgres: `CREATE TABLE outbox (id bigserial PRIMARY KEY, aggregate_type text NOT NULL, aggregate_id text NOT NULL, event_type text NOT NULL,
-				payload jsonb NOT NULL, created_at timestamptz NOT NULL DEFAULT now(), published_at timestamptz);
-			ALTER SEQUENCE outbox_id_seq CACHE 20`,
+				payload jsonb NOT NULL, created_at timestamptz NOT NULL DEFAULT now(), published_at timestamptz)`,
 		sqlite: `CREATE TABLE outbox (id INTEGER PRIMARY KEY, aggregate_type TEXT NOT NULL, aggregate_id TEXT NOT NULL, event_type TEXT NOT NULL,
 				payload TEXT NOT NULL, created_at TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP, published_at TEXT)`,
-		mysql: `CREATE TABLE outbox (id bigint PRIMARY KEY DEFAULT (uuid_short()), aggregate_type varchar(50) NOT NULL, aggregate_id varchar(50) NOT NULL,
+		mysql: `CREATE TABLE outbox (id bigint AUTO_INCREMENT PRIMARY KEY, aggregate_type varchar(50) NOT NULL, aggregate_id varchar(50) NOT NULL,
 				event_type varchar(50) NOT NULL, payload text NOT NULL, created_at timestamp(6) NOT NULL DEFAULT current_timestamp(6), published_at timestamp(6) NULL)`,
 		insert: `INSERT INTO outbox (aggregate_type, aggregate_id, event_type, payload) VALUES ('order', 'a', 'placed', '{"n": %d}')`,
 		columns: `id: id
@@ -115,7 +135,7 @@ type: event_type
 payload: payload
 created_at: created_at
 sent: {column: published_at, as: time}`,
-		weak: []string{"ids", "no index has the unsent rows"},
+		weak: []string{"no index has the unsent rows"},
 	},
 	"shards": {
 		name: "outbox",
@@ -149,9 +169,10 @@ topic: aggregatetype
 key: aggregateid
 type: type
 payload: payload
+accept_disorder: true
 sent: {as: delete}`,
-		answers: []string{"--delete"},
-		weak:    []string{"DELETES each", "uuids are in no order"},
+		answers: []string{"--delete", "--accept-disorder"},
+		weak:    []string{"DELETES each"},
 	},
 }
 
@@ -162,21 +183,7 @@ func TestAdopt_ProposesAWorkingMapping(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			clitest.EachKindWith(t, "postgres mariadb", func(t *testing.T, d clitest.Database) {
-				create := f.sqlite
-				switch {
-				case d.PG != nil:
-					create = f.postgres
-				case d.MySQL != nil:
-					create = f.mysql
-				}
-				if create == "" {
-					t.Skip("a partitioned table: only PostgreSQL's can be relayed")
-				}
-				d.CreateFile(t)
-				d.Exec(t, create)
-				for i := range 3 {
-					d.Exec(t, fmt.Sprintf(f.insert, i))
-				}
+				f.create(t, d)
 				proposed := clitest.Must(t, d.Env(), append([]string{"adopt", "--table", f.name}, f.answers...)...)
 				plain := strings.ReplaceAll(proposed, "\n      ", "\n")
 				clitest.Contains(t, plain, "columns:\n"+f.columns+"\n")
@@ -191,6 +198,29 @@ func TestAdopt_ProposesAWorkingMapping(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A table with a key and random ids gets a question, and the statement in its first answer ends it.
+func TestAdopt_AsksWhatProvesTheOrder(t *testing.T) {
+	t.Parallel()
+	clitest.EachKindWith(t, "postgres mariadb", func(t *testing.T, d clitest.Database) {
+		f := foundTables["orders with uuids"]
+		f.create(t, d)
+		adopt := []string{"adopt", "--table", f.name}
+		asked := clitest.Program(t, d.Env(), adopt...)
+		clitest.Contains(t, asked.Errors, "What proves the order", "1. A sequence", "--order-by seq", "--accept-disorder")
+		if asked.Out != "" {
+			t.Errorf("a mapping without an answer:\n%s", asked.Out)
+		}
+		if d.PG == nil && d.MySQL == nil {
+			return // SQLite cannot add a sequence
+		}
+		clitest.Contains(t, asked.Errors, "2. A trigger")
+		d.Exec(t, regexp.MustCompile(`ALTER TABLE .*`).FindString(asked.Errors))
+		if sent := clitest.RelayProposal(t, d, clitest.Must(t, d.Env(), append(adopt, "--order-by", "seq")...)); len(sent) != 3 {
+			t.Errorf("sent:\n%s", strings.Join(sent, "\n"))
+		}
+	})
 }
 
 func TestAdopt_SaysWhyNot(t *testing.T) {

@@ -94,12 +94,12 @@ func TestGuides_Adopting(t *testing.T) {
 	const page = "docs/guides/adopting.md"
 	d, dir := clitest.NewFileDB(t), t.TempDir()
 	d.CreateFile(t)
-	d.Exec(t, `CREATE TABLE outbox (id text PRIMARY KEY, aggregate_type text, aggregate_id text, event_type text, payload text,
+	d.Exec(t, `CREATE TABLE outbox (id integer PRIMARY KEY AUTOINCREMENT, aggregate_type text, aggregate_id text, event_type text, payload text,
 			status text DEFAULT 'PENDING' CHECK (status IN ('PENDING', 'PROCESSING', 'SENT', 'FAILED')),
 			created_at timestamp NOT NULL DEFAULT CURRENT_TIMESTAMP, sent_at timestamp);
-		INSERT INTO outbox (id, aggregate_type, aggregate_id, event_type, payload) VALUES ('e1', 'orders', '17', 'placed', '{}')`)
+		INSERT INTO outbox (id, aggregate_type, aggregate_id, event_type, payload) VALUES (1, 'orders', '17', 'placed', '{}')`)
 	commands := regexp.MustCompile(`(?m)^(\$ |.*\n)`).ReplaceAllString(clitest.CodeBlock(t, page, "--dry-run"), "")
-	clitest.Contains(t, clitest.Paste(t, dir, commands, d.Env()...), "e1", "placed")
+	clitest.Contains(t, clitest.Paste(t, dir, commands, d.Env()...), "main.outbox~", "placed")
 
 	clitest.PutFile(t, dir, "postrider.yaml", clitest.CodeBlock(t, page, "columns:"))
 	clitest.Contains(t, clitest.Paste(t, dir, "postrider relay --once --broker stdout:", d.Env()...), "delivered 1 event")

@@ -56,9 +56,20 @@ SELECT source, id, guard, topic, key, lane, place, held, retry_at, attempts, las
 FROM postrider_rows NATURAL LEFT JOIN (SELECT NULL AS failures);
 DROP TABLE postrider_rows;
 
+-- The origin is the random part of the ids of an adopted table's events. Tables that a relay has
+-- used get none, so that their events keep their ids.
+CREATE TABLE {{outbox_origin}} (
+    origin TEXT NOT NULL PRIMARY KEY
+);
+INSERT INTO {{outbox_origin}} (origin) SELECT lower(hex(randomblob(5)))
+WHERE NOT EXISTS (SELECT 1 FROM {{outbox_origin}}) AND NOT EXISTS (SELECT 1 FROM {{lane}} WHERE epoch > 0)
+    AND NOT EXISTS (SELECT 1 FROM {{relay}}) AND NOT EXISTS (SELECT 1 FROM {{outbox_progress}})
+    AND NOT EXISTS (SELECT 1 FROM {{delivered}}) AND NOT EXISTS (SELECT 1 FROM {{dead}});
+
 UPDATE {{version}} SET version = 8 WHERE version < 8;
 
 -- +goose Down
 -- The columns suit every earlier version, so they stay.
 DROP TABLE IF EXISTS {{outbox_failure}};
+DROP TABLE IF EXISTS {{outbox_origin}};
 UPDATE {{version}} SET version = 7 WHERE version = 8;
