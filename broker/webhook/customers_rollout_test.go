@@ -143,7 +143,7 @@ func TestCustomers_AnEventDoesNotExpireBehindAnotherCustomers(t *testing.T) {
 				return 200
 			})
 			stop()
-			for _, customer := range strings.Fields("dead healthy dead dead healthy") {
+			for customer := range strings.FieldsSeq("dead healthy dead dead healthy") {
 				endpoint := map[string]string{"endpoint": "https://" + customer + ".example/#1"}
 				w.db.Insert(relay.Row{Key: relay.Key{Topic: "webhooks", Key: "order-1"}, Payload: []byte(customer), Headers: endpoint})
 			}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -60,7 +61,7 @@ func (l *limiter) answer(e relay.Event) error {
 		return nil
 	}
 	l.refused[name] = append(l.refused[name], time.Now())
-	return relay.RetryAfter(errors.New("answered 429"), l.asks)
+	return relay.RetryAfter(ability.ReceiverDown(errors.New("answered 429")), l.asks)
 }
 
 func (l *limiter) limit(limits func(relay.Event) bool) {

@@ -12,15 +12,17 @@ import (
 // second as it has lately accepted. Behind a rate limit, every other request then passes. The gap between
 // requests falls quickly with the odds of a refusal, so that a few refusals slow nothing down.
 //
-// A receiver that refuses certain events accepts less when it gets less, and the healthy events
-// would wait behind the others. So the pace is suspended if clearly fewer than half of its requests pass.
+// A receiver that refuses certain events accepts less when it gets less, and the healthy events would
+// wait behind the others. So the waits count as wasted, and soon suspend the pace, unless a refused event
+// has lately passed and about half of the requests do.
 type Backpressure struct {
 	all, first answers
 	counted    time.Time
 
 	started   time.Time     // the last request
-	wasted    time.Duration // the waits before refusals, less a credit for those before acceptances
+	wasted    time.Duration // the waits, less a credit for those that have helped
 	suspended time.Time     // until when
+	cured     time.Time     // when a refused event last passed
 }
 
 // answers has counts that fade with time.
@@ -31,8 +33,8 @@ const (
 	lately = 2 * time.Second
 	// longestGap lets the rate rise from nothing.
 	longestGap = 500 * time.Millisecond
-	// mostWasted is well below the 5 s for which failing keys may delay a healthy one.
-	mostWasted = 2 * time.Second
+	// mostWasted is below the 5 s for which failing keys may delay a healthy one.
+	mostWasted = 3 * time.Second
 	suspension = 10 * time.Second
 )
 
@@ -52,9 +54,20 @@ func (b *Backpressure) gap() time.Duration {
 }
 
 // Accepted is told of a request that the receiver has handled, even if it has rejected the event.
-func (b *Backpressure) Accepted(retry bool, now time.Time) {
+// retry says that the event has failed before, and crowded that a backlog keeps the retries from being read.
+func (b *Backpressure) Accepted(retry, crowded bool, now time.Time) {
+	if retry {
+		if now.Sub(b.cured) >= suspension { // the refusals were about the load after all
+			b.wasted, b.suspended = 0, now
+		}
+		b.cured = now
+	}
+	if crowded || now.Sub(b.cured) < suspension {
+		b.wasted = max(b.wasted-b.gap()*3/2, 0)
+	} else {
+		b.waste(now)
+	}
 	b.fade(now)
-	b.wasted = max(b.wasted-b.gap()*3/2, 0)
 	b.all.accepted++
 	if !retry {
 		b.first.accepted++
@@ -63,14 +76,18 @@ func (b *Backpressure) Accepted(retry bool, now time.Time) {
 
 // Refused is told of a request that the receiver has turned away.
 func (b *Backpressure) Refused(retry bool, now time.Time) {
-	b.wasted += min(b.gap(), now.Sub(b.counted)) // concurrent requests have shared their wait
+	b.waste(now)
 	b.fade(now)
-	if b.wasted > mostWasted {
-		b.wasted, b.suspended = 0, now.Add(suspension)
-	}
 	b.all.refused++
 	if !retry {
 		b.first.refused++
+	}
+}
+
+func (b *Backpressure) waste(now time.Time) {
+	b.wasted += min(b.gap(), now.Sub(b.counted)) // concurrent requests have shared their wait
+	if b.wasted > mostWasted {
+		b.wasted, b.suspended = 0, now.Add(suspension)
 	}
 }
 

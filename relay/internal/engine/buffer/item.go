@@ -73,6 +73,9 @@ func (it *Item) Standing() judge.Standing { return it.Dest.Judge.Standing(it.Eve
 // IsRetry reports whether an event has failed before, or was held because others failed.
 func (it *Item) IsRetry() bool { return ShowsFailure(&it.Row) || it.Standing().Rank > 0 }
 
+// HasFailed reports whether the row counts failures of its own, with or without attempts.
+func (it *Item) HasFailed() bool { return it.Row.Attempts > 0 || it.Row.Failures.Uncounted > 0 }
+
 // IsNext reports whether the event is the first of a queue that is ready for a batch.
 func (it *Item) IsNext() bool {
 	q := it.Queue

@@ -15,7 +15,7 @@ func (it *Item) TypeGate() judge.Gate {
 	}
 	novelty := judge.New
 	switch {
-	case it.Row.Attempts > 0 || it.Row.Failures.Uncounted > 0:
+	case it.HasFailed():
 		novelty = judge.Tried
 	case it.IsRetry():
 		novelty = judge.Untried

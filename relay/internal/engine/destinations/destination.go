@@ -202,21 +202,25 @@ func (d *Destination) Start(retries bool, now time.Time) {
 // failures show an overload. Retries get every other place of a small window, and would keep it small.
 func (d *Destination) LearnRequest(err error, retry bool, took, timeout time.Duration) {
 	d.Window.End(took)
-	answered := err == nil || errclass.Refused(err)
-	if answered {
-		d.Backpressure.Accepted(retry, time.Now())
-	} else if ability.IsReceiverDown(err) && !d.FailedAgain() {
-		d.Backpressure.Refused(retry, time.Now())
-	}
 	if errclass.Postponed(err) || !d.IsClosed() {
 		return
 	}
 	if d.Outlet.Handler != nil { // its long calls show no queue, and must not lengthen the wait for a free place
 		took, timeout = min(took, time.Second), math.MaxInt64
 	}
-	if answered || d.Judge.FailuresLast() {
+	if err == nil || errclass.Refused(err) || d.Judge.FailuresLast() {
 		d.Window.Answered(took, timeout, d.Outlet.mostInFlight(d.Window.Quick()))
 	} else if !retry || !d.Load.Contended(time.Now()) {
 		d.Window.Failed()
+	}
+}
+
+// LearnRate takes the same result for the pace of requests. An outage's later probes say nothing about
+// a rate limit. backlog says that the last fetch was full.
+func (d *Destination) LearnRate(err error, failedBefore, backlog bool) {
+	if err == nil || errclass.Refused(err) {
+		d.Backpressure.Accepted(failedBefore, backlog || d.excluded, time.Now())
+	} else if ability.IsReceiverDown(err) && !d.FailedAgain() {
+		d.Backpressure.Refused(failedBefore, time.Now())
 	}
 }
