@@ -1,0 +1,233 @@
+// Incidents with real relays, one scene for each. page_test.go in cmd/postrider/internal/test/operatortest
+// sets the stage, and changes it at a cue.
+
+const assert = require("node:assert/strict");
+const { chromium } = require("playwright-core");
+
+const { SCENE, ORIGIN, SECOND, PROMPTER, CHROMIUM, POSTRIDER_SCREENSHOTS } = process.env;
+const patience = 120_000;
+/** @type {import("playwright-core").Page} */
+let page;
+
+/** @typedef {import("playwright-core").Locator} Locator */
+/** @type {(kind: string, name: string | RegExp, within?: Locator) => Locator} */
+const role = (kind, name, within = page) => within.getByRole(kind, { name }).first();
+/** @type {(text: string | RegExp, within?: Locator) => Promise<void>} */
+const see = (text, within = page) => within.getByText(text).first().waitFor();
+/** @type {(table: string, text: string | RegExp) => Locator} */
+const rowOf = (table, text) => role("table", table).getByRole("row").filter({ hasText: text }).first();
+/** @type {(row: Locator, column: string) => Locator} */
+const cell = (row, column) => row.locator(`[data-title="${column}"]`);
+/** @type {(name: string) => Promise<void>} */
+const cue = async (name) => assert((await fetch(`${PROMPTER}/?${new URLSearchParams({ cue: name })}`)).ok);
+const dialog = () => page.getByRole("dialog");
+
+/** @type {(hash: string, origin?: string) => Promise<void>} loads a view anew */
+async function open(hash, origin = ORIGIN) {
+  await page.goto("about:blank");
+  await page.goto(`${origin}/#${hash}`);
+}
+
+/** @type {(label: string) => Promise<void>} */
+async function confirm(label) {
+  await role("button", label, dialog()).waitFor();
+  if (await page.getByLabel("Your name").isVisible()) await page.getByLabel("Your name").fill("ann");
+  if (await page.getByLabel("cannot be undone").isVisible()) await page.getByLabel("cannot be undone").check();
+  await role("button", label, dialog()).click();
+}
+
+async function close() {
+  await role("button", "Close", dialog()).click();
+  await dialog().waitFor({ state: "detached" });
+}
+
+/** @type {(state: string, views?: string[]) => Promise<void>} checks that views fit a desk and a phone */
+async function look(state, views = ["overview", "events", "routes", "activity", "doctor"]) {
+  for (const view of views) {
+    await open(view);
+    await page.locator("h1").waitFor();
+    await page.getByText(/^(Loading|Checking).*…$/).first().waitFor({ state: "detached" });
+    for (const width of [360, 1280]) {
+      await page.setViewportSize({ width, height: 800 });
+      assert(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${state}: ${view} is wider than ${width}`);
+      if (POSTRIDER_SCREENSHOTS) await page.screenshot({ path: `${POSTRIDER_SCREENSHOTS}/${state}-${view.split("?")[0]}-${width}.png`, fullPage: true });
+    }
+  }
+}
+
+/** @type {(group: Locator, events: number) => Promise<void>} */
+async function discard(group, events) {
+  await role("button", "Discard", group).press("Enter");
+  await role("heading", /^Discard \d/, dialog()).waitFor();
+  assert.match(await dialog().innerText(), new RegExp(`Discard ${events} dead letters[^]*Topics\\s+payments \\(${events}\\)\\s+Classes\\s+rejected \\(${events}\\)\\s+Causes`));
+  await confirm(`Discard ${events} dead letters`);
+  await see(`finished: ${events} done`);
+  await close();
+  await group.waitFor({ state: "detached" });
+}
+
+async function buttons() {
+  await open("overview");
+  const groups = role("table", "Dead letters by cause").getByRole("row");
+  await discard(groups.filter({ hasText: "422", hasNotText: "tax rate" }), 2);
+  await discard(groups.filter({ hasText: "tax rate 1", hasNotText: "tax rate 19" }), 3);
+
+  /** @type {(days: number) => string} */
+  const until = (days) => `events?state=scheduled&until=${new Date(Date.now() + days * 86_400_000).toISOString()}`;
+  await open(until(1));
+  await see("No event matches");
+  await open(until(3));
+  await role("button", "Cancel all that match").click();
+  await role("heading", "Cancel 1 waiting event?").waitFor();
+
+  await open("activity");
+  await page.getByLabel("Name", { exact: true }).fill("pay ");
+  await page.keyboard.press("Enter");
+  await confirm("Pause");
+  await see(/Done, with a warning: .*"pay "/);
+}
+
+async function story() {
+  await open("events");
+  await page.getByLabel("Key").fill(" o-17\u00a0 x ");
+  await page.keyboard.press("Enter");
+  await see("9 events behind it");
+  const rows = role("table", "Events").locator("tbody tr");
+  assert.deepEqual(await cell(rows, "Type").allInnerTexts(), ["placed", "refused:1", "f1", "f2", "f3", "f4", "f5", "f6", "f7", "f8", "f9"]);
+  assert.deepEqual(await rows.locator(".badge").allInnerTexts(), ["delivered", "blocked", ...Array(9).fill("behind")]);
+  await role("link", "Delivered 1").waitFor();
+  const search = new URL(page.url()).hash.slice(1);
+  await rows.nth(1).getByRole("link").first().click();
+  await see("9 waiting events after this one");
+  assert.equal(await page.locator("dd .key").innerText(), String.raw` o-17\u00a0 x `);
+  await look("blocked", [search, new URL(page.url()).hash.slice(1), "overview"]);
+
+  assert.match(await role("table", "Dead letters by cause").locator("tbody tr").first().innerText(), /card expired[^]*\b40\b/);
+  await open("activity");
+  await role("button", "Resume", rowOf("Pauses", "ticket 17")).click();
+  await confirm("Resume");
+  await see("Nothing is paused");
+}
+
+async function operation() {
+  const row = () => rowOf("Operations", "replay");
+  /** @type {(text: string) => number} */
+  const done = (text) => Number(/(\d+) done/.exec(text)[1]);
+  /** @type {(rate?: string) => Promise<void>} */
+  const goOn = async (rate) => {
+    await role("button", "Continue", row()).click();
+    assert.equal(await page.getByLabel("Events per second").inputValue(), "2");
+    if (rate) await page.getByLabel("Events per second").fill(rate);
+    await confirm("Continue");
+    await dialog().waitFor({ state: "detached" });
+  };
+
+  await open("events?state=delivered&since=1h");
+  await role("button", "Replay all that match").click();
+  await page.getByLabel("Events per second").fill("2");
+  await confirm("Replay 600 delivered events");
+  await see(/running: [1-9]/);
+  await cue("cut the database");
+  await dialog().locator(".problem").waitFor();
+  const before = done(await dialog().innerText());
+  await see(/running: /);
+  await open("overview");
+  await role("heading", "Delivery is interrupted").waitFor();
+  await cue("restore the database");
+  await open("activity");
+  for (const end = Date.now() + patience; done(await row().innerText()) < before + 5;) assert(Date.now() < end, "the operation has not resumed");
+
+  // Neither relay starts a second runner.
+  assert.equal(await row().getByRole("button", { name: "Continue" }).count(), 0);
+  const again = await fetch(`${SECOND}/api/continue?database=shop&operation=1`, { method: "POST", headers: { "Content-Type": "application/json" }, body: '{"by":"bob"}' });
+  assert.equal(again.status, 409);
+
+  await cue("restart the first relay");
+  await open("activity", SECOND);
+  assert.equal(await cell(rowOf("Audit", "abort"), "Who").innerText(), "shutdown");
+  await goOn();
+  await see("running", row());
+  await see("2 a second", row());
+
+  await cue("kill the second relay");
+  await open("activity");
+  await see("stalled", row());
+  await look("stalled", ["activity"]);
+  await goOn("1000");
+  await see("600 done, 0 missed, 0 left", row());
+}
+
+async function standby() {
+  await open("overview", SECOND);
+  const name = (await cell(rowOf("Relays of shop", "this relay"), "Relay").innerText()).replace(/\s*this relay/, "");
+  await cue("spoil the token");
+  for (const origin of [SECOND, ORIGIN]) {
+    await open("overview", origin);
+    await role("heading", "A standby cannot deliver").waitFor();
+    await see(`The standby relay on ${name} `);
+    await see("401");
+    await see("standing by", rowOf("Relays of shop", name));
+    assert.equal(await role("table", "Relays of shop").getByText(name).count(), 1);
+  }
+  await look("standby", ["overview"]);
+  await cue("check the commands and the metrics");
+  await cue("replace the standby");
+  await role("heading", "Nothing is late, stuck or dead").waitFor();
+}
+
+async function outages() {
+  await look("healthy");
+  await open("routes");
+  assert.equal(await cell(rowOf("Routes", "debug.*"), "Dropped").innerText(), "50");
+
+  await cue("stop the mailer");
+  await open("overview");
+  const alarm = page.locator(".findings li").filter({ hasText: 'broker "mailer"' }).first();
+  await see(/Destination "smtp"/, alarm);
+  const relay = (await cell(rowOf("Relays of shop", "this relay"), "Relay").innerText()).replace(/\s*this relay/, "");
+  for (const part of ['Database "shop"', '"orders"', '"mail"', relay]) await see(part, alarm);
+  await look("receiver-down");
+
+  await cue("cut the database");
+  await open("routes");
+  await see("The state of database shop is unknown");
+  assert.equal(await page.locator("main .badge.good").count(), 0);
+  assert.deepEqual([...new Set(await cell(role("table", "Routes"), "Pending").allInnerTexts())], ["unknown"]);
+  await look("database-down");
+  await cue("restore the database");
+
+  // An action through the proxy has the name of who has signed on.
+  await open("activity");
+  await page.getByLabel("Name", { exact: true }).fill("unsent");
+  await page.keyboard.press("Enter");
+  await confirm("Pause");
+  await close();
+  assert.equal(await cell(rowOf("Audit", "pause"), "Who").innerText(), "ann (web)");
+  await cue("write a large backlog");
+  await open("routes");
+  await see(/^[\d,]{6,}\+$/, cell(role("table", "Routes"), "Pending"));
+
+  await open("overview");
+  await page.setViewportSize({ width: 1280, height: 400 });
+  await role("table", "Relays of shop").scrollIntoViewIfNeeded();
+  await cue("stop the relay");
+  const { y } = await page.getByText("out of date").boundingBox();
+  assert(await page.evaluate(() => scrollY > 0) && y >= 0 && y < 400, `the mark of old data is at ${y}`);
+}
+
+(async () => {
+  const browser = await chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu", "--no-proxy-server"], timeout: patience });
+  page = await browser.newPage({ ignoreHTTPSErrors: true }); // the proxy's certificate is the test's own
+  page.setDefaultTimeout(patience);
+  const faults = [];
+  page.on("pageerror", (error) => faults.push(error.stack));
+  try {
+    await { buttons, story, operation, standby, outages }[SCENE]();
+    assert.deepEqual(faults, []);
+  } catch (error) {
+    console.log(error, faults, await page.innerText("body"));
+    process.exitCode = 1;
+  } finally {
+    await browser.close();
+  }
+})();
