@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"net/http"
 	"slices"
@@ -91,8 +92,11 @@ func (a actions) goOn(ctx context.Context, r request) (any, error) {
 	if !slices.Contains(pageActions, op.Action) {
 		return nil, errAction
 	}
+	if op.Stage == operate.Running && !op.Stalled {
+		return nil, failure{http.StatusConflict, "the operation is running", "to change its rate, abort it first; if its process has died, it soon shows as stalled"}
+	}
 	return a.work(ctx, r, by, func() (operate.Operation, error) {
-		op.Stage = operate.Running
+		op.Stage, op.Stalled = operate.Running, false
 		return op, r.outbox.Continue(ctx, op.ID, by)
 	})
 }
@@ -104,12 +108,15 @@ func (a actions) work(ctx context.Context, r request, by operate.Actor, begin fu
 	defer close(begun)
 	job := func(ctx context.Context) {
 		if id, ok := <-begun; ok {
-			pace := operate.Pace{Rate: cmp.Or(int(r.body.Rate), defaultRate)}
+			pace := operate.Pace{Rate: cmp.Or(int(r.body.Rate), defaultRate), Persist: true, Waiting: func(err error) {
+				a.cfg.Logger.Warn("operation waits", "database", r.Get("database"), "operation", id,
+					"error", a.cfg.Scrub(err.Error()), "hint", "it resumes by itself; abort it if the error lasts")
+			}}
 			op, err := r.outbox.Run(ctx, id, by, pace)
 			if err == nil {
 				_, err = r.outbox.CancelCopies(ctx, op, by, pace)
 			}
-			if err != nil {
+			if err != nil && !errors.Is(err, operate.ErrTakenOver) {
 				a.cfg.Logger.Error("operation stopped", "database", r.Get("database"), "operation", id,
 					"error", a.cfg.Scrub(err.Error()), "hint", "continue or abort it")
 			}
@@ -247,7 +254,13 @@ func (r request) operation(ctx context.Context) (operate.Operation, error) {
 	if err != nil {
 		return operate.Operation{}, err
 	}
-	return r.outbox.Operation(ctx, id)
+	op, err := r.outbox.Operation(ctx, id)
+	if err != nil {
+		return op, err
+	}
+	one := []operate.Operation{op}
+	err = r.outbox.MarkStalled(ctx, one)
+	return one[0], err
 }
 
 func operation(ctx context.Context, r request) (any, error) { return r.operation(ctx) }

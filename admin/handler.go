@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -108,6 +109,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Server) Run(ctx context.Context) {
 	var working sync.WaitGroup
 	defer working.Wait()
+	jobs, shutDown := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer shutDown(operate.ErrShutdown)
 	tick := time.NewTicker(coarseStep)
 	defer tick.Stop()
 	for {
@@ -115,7 +118,7 @@ func (s *Server) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case job := <-s.actions.jobs:
-			working.Go(func() { job(ctx) })
+			working.Go(func() { job(jobs) })
 		case <-tick.C:
 			working.Go(func() { s.monitor.sample(ctx) })
 		}

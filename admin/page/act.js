@@ -58,7 +58,7 @@ export const pause = (target) => confirm("pause", `Pause ${targetName(target)}`,
 export function confirm(route, title, effect, params) {
   const dialog = openDialog();
   draw(dialog, `${title}?`, h("p", {}, effect), facts(place(params)),
-    confirmation(dialog, capital(route), { paced: route === "continue" }, async (body) => {
+    confirmation(dialog, capital(route), { paced: route === "continue", usualRate: "" }, async (body) => {
       const { warnings = [], holds } = await post(route, params, body);
       const notes = warnings.map((text) => `Done, with a warning: ${text}.`);
       if (params.kind === "destination" && holds) notes.push(`The pause holds ${holds.at_least ? "at least " : ""}${plural(holds.events, "waiting event")}.`);
@@ -125,7 +125,7 @@ function preview(plan, params) {
   ];
 }
 
-function confirmation(dialog, label, { final, paced, verb }, send) {
+function confirmation(dialog, label, { final, paced, verb, usualRate = 1000 }, send) {
   const errors = h("div", { role: "alert" });
   const cancel = button(verb === "Cancel" ? "Keep the events" : "Cancel", () => dialog.close());
   const submit = async ({ by, reason, rate }) => {
@@ -139,12 +139,13 @@ function confirmation(dialog, label, { final, paced, verb }, send) {
   return form(submit,
     !session.user && field("Your name", "by", localStorage.getItem("postrider.by"), { required: true, maxlength: 60 }),
     field("Reason (optional)", "reason", "", { maxlength: 160 }),
-    paced && field("Events per second", "rate", 1000, { type: "number", required: true, min: 1, max: 65535 }),
+    paced && field("Events per second", "rate", usualRate, { type: "number", required: true, min: 1, max: 65535 }),
     final && h("label", { class: "check" }, h("input", { type: "checkbox", required: true }), "I know that this cannot be undone"),
     errors,
     row(h("button", { class: final ? "primary bad" : "primary" }, label), cancel));
 }
 
+export const standing = (op) => (op.stalled ? "stalled" : op.state);
 export const account = (op) => `${number(op.done)} done, ${number(op.missed)} missed, ${number(op.left)} left`;
 
 // follow shows an operation's progress. It runs in the relay, also when the dialog is closed.
@@ -157,10 +158,11 @@ async function follow(dialog, title, scope, op, by) {
   while (dialog.open) {
     update(progress,
       h("progress", { max: op.total, value: op.total - op.left, "aria-label": "Progress" }),
-      h("p", {}, `Operation ${op.id} ${op.state}: ${account(op)}.`),
+      h("p", {}, `Operation ${op.id} ${standing(op)}: ${account(op)}.`),
       op.action === "replay" && op.done > 0 && quiet("A replayed event leaves its old place among the delivered events, and is listed at its new time."),
       op.missed > 0 && quiet("Missed events changed state after the preview or are invalid, and were not touched."),
-      op.state === "running" && quiet("The operation continues if you close this dialog. You can follow it under Activity."));
+      op.stalled && quiet("Its process has probably stopped. Continue it under Activity."),
+      standing(op) === "running" && quiet("The operation continues if you close this dialog. You can follow it under Activity."));
     if (op.state !== "running") return [abort, errors].forEach((part) => part.remove());
     await new Promise((done) => setTimeout(done, 500));
     try {

@@ -1,10 +1,10 @@
 // What operators did, here or with the commands: operations and the audit.
 
-import { account, confirm, isPageAction, pause, pauseButton, targetName } from "./act.js";
+import { account, confirm, isPageAction, pause, pauseButton, standing, targetName } from "./act.js";
 import { scopeOf, session } from "./api.js";
 import { h } from "./dom.js";
 import { capital } from "./format.js";
-import { badge, button, card, code, field, form, heading, link, quiet, row, scopeFields, searchForm, table, time } from "./parts.js";
+import { badge, button, card, code, field, form, heading, link, problem, quiet, row, scopeFields, searchForm, table, time } from "./parts.js";
 
 export async function* activity(params, read, again) {
   const scope = scopeOf(params);
@@ -13,7 +13,10 @@ export async function* activity(params, read, again) {
     return h("div", { class: "row spread" }, heading("Activity"), choice.length > 0 && searchForm("activity", scope, "Show", choice));
   };
   if (!again) yield [title(), quiet("Loading…")]; // if this database is down, another can be chosen
-  const [status, started, audit] = await Promise.all([read("status"), ...["operations", "audit"].map((list) => read(list, { ...scope, before: params[list] }))]);
+  const lists = ["operations", "audit"].map((list) => read(list, { ...scope, before: params[list] }));
+  const answers = await Promise.all([read("status"), ...lists]).catch((error) => (again && !error.status ? Promise.reject(error) : error));
+  if (answers instanceof Error) return yield [title(), problem(answers)];
+  const [status, started, audit] = answers;
   const older = (list, items, text) => row(link("activity", { ...scope, [list]: items.at(-1).id }, text));
   yield [
     title(),
@@ -49,17 +52,16 @@ function operations(scope, all) {
     const open = () => confirm(route, title, `${capital(op.action)}: ${account(op)}. ${effect}`, { ...scope, operation: op.id });
     return button(`${capital(route)}…`, open, { "aria-label": title });
   };
-  // One whose process was killed is still called running.
   const controls = (op) => [
     op.state === "running" && control("abort", op, "Events that were already processed stay as they are."),
-    ["running", "aborted"].includes(op.state) && isPageAction(op.action) && control("continue", op, "The remaining events are processed in order."),
+    (op.stalled || op.state === "aborted") && isPageAction(op.action) && control("continue", op, "The remaining events are processed in order."),
   ];
   if (all.length === 0) return quiet("None yet.");
   return table("Operations", all, [
     ["No.", (op) => op.id, "tight"],
     ["What", (op) => [op.action, quiet(code(op.selection))], "wide"],
     ["By", (op) => op.by],
-    ["State", (op) => [badge(op.state), quiet(account(op))]],
+    ["State", (op) => [badge(standing(op)), quiet(account(op))]],
     ["Last change", (op) => time(op.updated_at), "tight"],
     session.actions && ["Action", controls, "actions"],
   ]);

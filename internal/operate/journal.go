@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/internal/errclass"
@@ -40,6 +41,9 @@ type Operation struct {
 	// Planned is when the search for its events began, Updated when it last changed.
 	Planned time.Time `json:"planned_at"`
 	Updated time.Time `json:"updated_at"`
+
+	// Stalled says that it is running but does not move. Only [Journal.MarkStalled] sets it.
+	Stalled bool `json:"stalled,omitempty"`
 
 	// Remainder is the [Search], in JSON, for the events that a prune has left.
 	Remainder string `json:"-"`
@@ -106,13 +110,37 @@ func (j Journal) Operations(ctx context.Context, before int64, limit int) ([]Ope
 	if err := j.checkPage(ctx, limit); err != nil {
 		return nil, err
 	}
-	return j.stored.Operations(ctx, before, limit)
+	all, err := j.stored.Operations(ctx, before, limit)
+	if err != nil {
+		return nil, err
+	}
+	return all, j.MarkStalled(ctx, all)
+}
+
+// MarkStalled sets [Operation.Stalled].
+func (j Journal) MarkStalled(ctx context.Context, all []Operation) error {
+	if !slices.ContainsFunc(all, func(op Operation) bool { return op.Stage == Running }) {
+		return nil
+	}
+	now, err := j.now(ctx)
+	for i, op := range all {
+		all[i].Stalled = op.Stage == Running && now.Sub(op.Updated) > stallAfter
+	}
+	return err
+}
+
+// Standing is the stage, or "stalled".
+func (op Operation) Standing() string {
+	if op.Stalled {
+		return "stalled"
+	}
+	return string(op.Stage)
 }
 
 // stallAfter is far more than lies between two batches at the lowest rate.
-const stallAfter = time.Minute
+const stallAfter = 20 * time.Second
 
-// Stalled returns up to 20 running operations that have not moved for a minute, the oldest
+// Stalled returns up to 20 running operations that have not moved for a while, the oldest
 // first. Most likely their process has died.
 func (j Journal) Stalled(ctx context.Context) ([]Operation, error) {
 	now, err := j.now(ctx)

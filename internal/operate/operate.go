@@ -17,8 +17,8 @@
 //
 // Each batch is one transaction that locks the operation's row, changes the events and
 // raises the counts. So the account is exact whenever the process dies, an abort takes
-// effect between two batches, and two processes that run one operation take turns. An
-// operation whose process died stays running until somebody continues or aborts it.
+// effect between two batches, and of two processes that run one operation, one gives way. An
+// operation whose process died is stalled until somebody continues or aborts it.
 //
 // # Beside relays
 //

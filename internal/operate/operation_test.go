@@ -71,6 +71,24 @@ func TestReplay_AbortedLeavesAnExactAccountAndGoesOnFromThere(t *testing.T) {
 	})
 }
 
+func TestRun_GivesWayToASecondRunner(t *testing.T) {
+	on(t, backends, func(w *world) {
+		w.write("orders", "a1 a2 a3 a4")
+		w.deliver()
+		id := w.start(operate.Replay, all)
+		second, shutDown := context.WithCancelCause(w.t.Context())
+		defer shutDown(nil)
+		_, err := w.Run(w.t.Context(), id, ann, operate.Pace{Rate: 19, Progress: func(operate.Operation) {
+			ok(w.Run(second, id, bob, operate.Pace{Rate: 19, Progress: func(operate.Operation) { shutDown(operate.ErrShutdown) }}))(w)
+			audit := w.audit()
+			w.equal("audit", audit[len(audit)-1], "shutdown replay aborted: all; total=4 done=2 missed=0 left=2")
+			w.check(w.Continue(w.t.Context(), id, bob))
+		}})
+		w.equal("the first has given way", errors.Is(err, operate.ErrTakenOver), "true")
+		w.equal("sent", payloads(w.deliver()), "[a1 a2]")
+	})
+}
+
 func TestJournal_ListsOperationsAndDropsTheirSets(t *testing.T) {
 	on(t, backends, func(w *world) {
 		ctx, journal, began := w.t.Context(), w.Backend.Journal(), w.later()

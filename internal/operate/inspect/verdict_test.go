@@ -29,11 +29,11 @@ func TestVerdict_WeighsTheReportsOfRelays(t *testing.T) {
 	standby.Lanes, dead.expired, dead.SilentSeconds = 0, true, 60
 	unreadable.report, unreadable.unreadable = selfreport.Report{}, errors.New("its report is damaged")
 	for want, relays := range map[string][]Relay{
-		`down: Destination "a" of broker "bus" has been down for 1m30s`:       {a, a},
-		`down: 2 destinations of broker "bus" have been down for up to 1m30s`: {a, b},
-		"unknown: The state of the relay on h is unknown":                     {unreadable},
-		"down: The relay on h has been silent for 1m":                         {dead},
-		"note: The standby relay on h cannot reach a destination":             {standby, {Lanes: 1}},
+		`down: Destination "a" of broker "bus" has been down for 1m30s`:                             {a, a},
+		`down: 2 destinations of broker "bus" have been down for up to 1m30s`:                       {a, b},
+		"unknown: The state of the relay on h is unknown":                                           {unreadable},
+		"down: The relay on h has been silent for 1m":                                               {dead},
+		`standby: The standby relay on h has not reached destination "a" of broker "bus" for 1m30s`: {standby, {Lanes: 1}},
 		"": {reporting(Outbox{}, downFor("emptied"))},
 	} {
 		all := Assessment{LateAfter: time.Minute}

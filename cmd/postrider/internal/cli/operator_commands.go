@@ -390,9 +390,21 @@ func newOperationRunner(term *terminal, cmd *cobra.Command) *operationRunner {
 // it, the second one ends the process.
 func (r *operationRunner) run(ctx context.Context, session operatorSession, report map[string]any, begin func(context.Context) (operate.Operation, error)) error {
 	r.term.queueLog()
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, os.Interrupt)
-	defer stop()
-	context.AfterFunc(ctx, stop)
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGTERM, os.Interrupt)
+	go func() {
+		defer signal.Stop(signals)
+		select {
+		case got := <-signals:
+			if got == syscall.SIGTERM {
+				end(operate.ErrShutdown)
+			}
+			end(nil) // Ctrl-C is the operator's own abort
+		case <-ctx.Done():
+		}
+	}()
 	op, err := begin(ctx)
 	if err != nil {
 		return err
@@ -404,7 +416,12 @@ func (r *operationRunner) run(ctx context.Context, session operatorSession, repo
 			told = time.Now()
 			fmt.Fprintln(r.term.stderr, accountOf(op))
 		}
+	}, Waiting: func(err error) {
+		fmt.Fprintln(r.term.stderr, "warning: waiting for the database: "+r.term.secrets.Scrub(oneLine(err.Error())))
 	}})
+	if errors.Is(err, operate.ErrTakenOver) {
+		return relay.Hint(err, fmt.Sprintf(`"postrider operations show %d" has its progress`, op.ID))
+	}
 	if err != nil {
 		if hint := relay.HintOf(explain(session.database, err)); hint != "" {
 			goOn = hint + "; " + goOn
@@ -468,7 +485,7 @@ func (c *operationsCommand) listCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Args: cobra.NoArgs}
 	return newestFirst(c.term, c.loader, cmd, "operations", operate.Outbox.Operations,
 		[]any{"ID", "ACTION", "STATE", "TOTAL", "DONE", "MISSED", "LEFT", "UPDATED", "BY", "SELECTION"}, func(op operate.Operation) []any {
-			return []any{op.ID, op.Action, op.Stage, op.Total, op.Done, op.Missed, op.Left, op.Updated, op.By, op.Selection}
+			return []any{op.ID, op.Action, op.Standing(), op.Total, op.Done, op.Missed, op.Left, op.Updated, op.By, op.Selection}
 		})
 }
 

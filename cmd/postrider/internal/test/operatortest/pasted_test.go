@@ -79,7 +79,11 @@ admin: {listen: "127.0.0.1:0"}`, other.Migrated(t).URL, d.URL, receiver.Listener
 	clitest.Eventually(t, func() bool { return strings.Count(r.Errors.String(), "key blocked") == 2 }, r.Errors.String)
 	clitest.Program(t, env, "pause", "--only", "shop", "--topic", name) // refused for a pattern
 
-	_, answer := clitest.Get(t, "http://"+clitest.AdminAddress(t, r)+"/api/event?database=shop&id="+url.QueryEscape(name))
+	var answer string
+	clitest.Eventually(t, func() bool { // the log comes before the row is marked
+		_, answer = clitest.Get(t, "http://"+clitest.AdminAddress(t, r)+"/api/event?database=shop&id="+url.QueryEscape(name))
+		return strings.Contains(answer, `"held":"blocked"`)
+	}, func() string { return answer })
 	var page struct{ Reasons []struct{ Hint string } }
 	clitest.DecodeJSON(t, answer, &page)
 	var commands []string
