@@ -6,7 +6,7 @@ import { charts } from "./chart.js";
 import { destinations } from "./destinations.js";
 import { h } from "./dom.js";
 import { clock, duration, plural } from "./format.js";
-import { badge, card, code, finding, folded, heading, link, quiet, table, toneOf } from "./parts.js";
+import { badge, card, finding, folded, heading, link, quiet, table, toneOf } from "./parts.js";
 import { topics } from "./topics.js";
 import { databaseCharts, readTraffic } from "./traffic.js";
 import { details, readDetails } from "./trouble.js";
@@ -74,8 +74,7 @@ function relays(d) {
   return d.relays.length > 0 && [
     h("h3", {}, "Relays"),
     table(`Relays of ${d.name}`, d.relays, [
-      ["Host", (r) => [r.host, " ", r.instance === d.instance && badge("this relay")]],
-      ["Instance", (r) => code(r.instance)],
+      ["Relay", (r) => [r.name, " ", r.instance === d.instance && badge("this relay")]],
       ["Version", (r) => r.version],
       d.relays.some((r) => r.read) && ["Reads", (r) => r.read.replace(/^poll/, "the table").replace(/^tail/, "the database log")],
       ["Running for", (r) => duration(r.started_seconds), "number"],

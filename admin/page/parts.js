@@ -20,7 +20,7 @@ export const refresh = () => dispatchEvent(new Event("refresh"));
 
 const tones = {
   bad: ["loss", "down", "stuck", "late", "blocked", "action", "refused"],
-  warn: ["dead", "paused", "unknown", "retry", "failing", "aborted", "stalled", "degraded"],
+  warn: ["dead", "paused", "unknown", "retry", "failing", "aborted", "stalled", "standby", "degraded"],
   good: ["delivered", "finished", "up"],
 };
 export const toneOf = (word) => Object.keys(tones).find((tone) => tones[tone].includes(word)) ?? "plain";
@@ -30,10 +30,10 @@ export const problem = (error) =>
   h("div", { class: "problem bad" }, h("strong", {}, capital(error.message)), error.hint && h("p", {}, capital(error.hint)));
 
 // finding is one line of a list that says what is wrong and what to do.
-export function finding(kind, { text, cause, hint }, action) {
+export function finding(kind, { text, place, cause, hint }, action) {
   return h("li", {},
     badge(kind),
-    h("div", {}, h("strong", {}, text), cause && h("p", {}, code(cause)), hint && quiet(hint)),
+    h("div", {}, h("strong", {}, text), place && h("p", {}, capital(place)), cause && h("p", {}, code(cause)), hint && quiet(hint)),
     action);
 }
 

@@ -104,6 +104,23 @@ tests:
           - {labels: '{alertname="OutboxBacklogLarge"}', value: 1}
           - {labels: '{alertname="OutboxOverDiskBudget"}', value: 1}
 
+  - name: a standby that cannot deliver fires, and the relay that has the lanes does not
+    interval: 1m
+    input_series:
+      - {series: 'outbox_database_up{database="shop",instance="a"}', values: 1+0x30}
+      - {series: 'outbox_lanes{database="shop",instance="a"}', values: 256+0x30}
+      - {series: 'outbox_lanes{database="shop",instance="b"}', values: 128 0+0x29}
+      - {series: 'outbox_destination_down_seconds{database="shop",instance="a",broker="mail"}', values: 0+60x30}
+      - {series: 'outbox_destination_down_seconds{database="shop",instance="b",broker="hooks"}', values: 0+60x30}
+    promql_expr_test:
+      - eval_time: 4m
+        expr: ALERTS{alertname="OutboxStandbyCannotDeliver"}
+        exp_samples: []
+      - eval_time: 8m
+        expr: count by (instance) (ALERTS{alertname="OutboxStandbyCannotDeliver",alertstate="firing"})
+        exp_samples:
+          - {labels: '{instance="b"}', value: 1}
+
   - name: lanes that stay without an owner fire, and lanes that move do not
     interval: 1m
     input_series:

@@ -142,7 +142,7 @@ func (s *Status) refusedBranches() (all []Concern) {
 	for _, r := range s.Relays {
 		if r.delivers() && r.report.Fleet != nil && r.report.Fleet.Branches.Refused {
 			all = append(all, Concern{
-				Kind: "stuck", Text: "The outbox is not set up for the branches of the relay on " + r.Host + ", so their events wait",
+				Kind: "stuck", Text: "The outbox is not set up for the branches of the relay on " + r.name() + ", so their events wait",
 				Cause: r.report.Error, Hint: `Run "postrider migrate up", and apply "postrider grants" again.`,
 			})
 		}

@@ -50,11 +50,11 @@ func (s *Status) failingRelays() (all []Concern) {
 			})
 		case r.expired && (r.Lanes > 0 || !someLive):
 			all = append(all, Concern{
-				Kind: "down", Text: fmt.Sprintf("The relay on %s has been silent for %s", r.Host, duration.Text(r.SilentSeconds)),
+				Kind: "down", Text: fmt.Sprintf("The relay on %s has been silent for %s", r.name(), duration.Text(r.SilentSeconds)),
 				Hint: "It has stopped, or cannot write to the database. Read its log, or start another relay.",
 			})
 		case !r.expired && r.unreadable != nil:
-			all = append(all, Concern{Kind: "unknown", Text: "The state of the relay on " + r.Host + " is unknown", Cause: r.unreadable.Error(), Hint: unreadableHint})
+			all = append(all, Concern{Kind: "unknown", Text: "The state of the relay on " + r.name() + " is unknown", Cause: r.unreadable.Error(), Hint: unreadableHint})
 		case !r.expired && r.report.Error != "":
 			c := Concern{Kind: "down", Text: "A relay gets errors from the database", Cause: r.report.Error, Hint: cmp.Or(r.report.Hint, "See Doctor.")}
 			if strings.Contains(c.Cause, "SQLSTATE 42501") { // insufficient_privilege, on another table than those checked

@@ -47,7 +47,7 @@ func (s *Status) onlyStandbys() (all []Concern) {
 			return nil
 		default:
 			all = append(all, Concern{
-				Kind: "down", Text: "The relay on " + r.Host + " stands by for a relay that has stopped, so all events wait",
+				Kind: "down", Text: "The relay on " + r.name() + " stands by for a relay that has stopped, so all events wait",
 				Hint: "It takes over at most one lease after that stop. If the events must not go to its target, stop it, and start the other relay again.",
 			})
 		}
@@ -62,7 +62,7 @@ func (s *Status) standbys() (all []Concern) {
 			continue
 		}
 		cause, hint := r.currentStandby().Explain(naming.CutBranch, r.report.Fleet.Lacks...)
-		c := Concern{Kind: "note", Text: "The relay on " + r.Host + " stands by", Cause: cause, Hint: capital(hint) + "."}
+		c := Concern{Kind: "note", Text: "The relay on " + r.name() + " stands by", Cause: cause, Hint: capital(hint) + "."}
 		if r.report.Fleet.Standby.Unfit() {
 			c.Text += ", and is not ready"
 		}
@@ -91,7 +91,7 @@ func (s *Status) unready() (all []Concern) {
 	for _, r := range s.Relays {
 		if !r.expired && r.NotReady != "" && !r.report.Fleet.Standby.Unfit() {
 			all = append(all, Concern{
-				Kind: "note", Text: "The relay on " + r.Host + " is not ready", Cause: r.NotReady,
+				Kind: "note", Text: "The relay on " + r.name() + " is not ready", Cause: r.NotReady,
 				Hint: "A rolling update waits for it. If that lasts, see docs/guides/relays.md#rollouts.",
 			})
 		}
@@ -105,7 +105,7 @@ func (r Relay) yields() bool { return slices.Contains(r.report.Unreachable, self
 // describe names the instance too, because an application and a separate relay often share a host.
 func (r Relay) describe() string {
 	if r.yields() {
-		return r.Instance + " on " + r.Host + " (standing by)"
+		return r.Instance + " on " + r.name() + " (standing by)"
 	}
-	return r.Instance + " on " + r.Host
+	return r.Instance + " on " + r.name()
 }

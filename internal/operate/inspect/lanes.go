@@ -106,7 +106,7 @@ func (s *Status) Unassigned() []Concern {
 		for _, topic := range s.current(r.report).NoRoute {
 			if other := s.routing(topic); other != nil {
 				c := Concern{
-					Kind: "stuck", Text: fmt.Sprintf("No route matches %s in the relay on %s, although the relay on %s has one", describeStored(topic), r.Host, other.Host),
+					Kind: "stuck", Text: fmt.Sprintf("No route matches %s in the relay on %s, although the relay on %s has one", describeStored(topic), r.name(), other.name()),
 					State: "pending", Hint: "Its events wait in the outbox. Give all relays the same routes, and reload or restart them.",
 				}
 				c.Topic, c.Branch = naming.CutBranch(topic)

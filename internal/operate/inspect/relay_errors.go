@@ -21,7 +21,7 @@ func (o Outbox) CheckRelays(ctx context.Context) (doctor.Findings, error) {
 func relayErrors(relays []Relay) (found doctor.Findings) {
 	for _, r := range relays {
 		add := func(severity doctor.Severity, problem, hint string) {
-			found = append(found, doctor.Finding{Severity: severity, Problem: fmt.Sprintf("the relay on %s %s", r.Host, problem), Hint: cmp.Or(hint, "read its log")})
+			found = append(found, doctor.Finding{Severity: severity, Problem: fmt.Sprintf("the relay on %s %s", r.name(), problem), Hint: cmp.Or(hint, "read its log")})
 		}
 		if r.expired { // its report is not current, and the next relay removes it
 			add(doctor.Note, "has been silent for "+duration.Text(r.SilentSeconds), "it has stopped, or cannot write to the database, as on a full disk: read its log")

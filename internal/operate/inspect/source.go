@@ -11,6 +11,20 @@ import (
 	"github.com/postrider/postrider/relay/driver"
 )
 
+// SourcesDown is about the processes of a consumer that take no messages. Those messages are not in
+// the outbox, so no age of an event reveals that they wait.
+func SourcesDown(relays []Relay) (concerns []Concern) {
+	for _, r := range relays {
+		if r.report.SourceError != "" && !r.expired {
+			concerns = append(concerns, Concern{
+				Kind: "down", Text: "The consumer on " + r.name() + " takes no messages from its source", Cause: r.report.SourceError,
+				Hint: "They wait in the broker. Check --from and the consumer's log.",
+			})
+		}
+	}
+	return concerns
+}
+
 // atSource returns what the processes of a consumer report of their broker. Each knows the whole
 // backlog, and a share of the removed messages.
 func (s *Status) atSource() (concerns []Concern) {

@@ -137,7 +137,7 @@ func (s *Status) failedTrial(r Relay) []Concern {
 		return nil
 	}
 	return []Concern{{
-		Kind: "stuck", Text: "The relay on " + r.Host + " cannot deliver what an earlier relay did", Cause: r.report.Fleet.Failed,
+		Kind: "stuck", Text: "The relay on " + r.name() + " cannot deliver what an earlier relay did", Cause: r.report.Fleet.Failed,
 		Hint: "Correct its routes, addresses or secrets and restart it, or undo the rollout.",
 	}}
 }

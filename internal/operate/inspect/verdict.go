@@ -20,10 +20,12 @@ type Verdict struct {
 
 // Concern is one part of a [Verdict].
 type Concern struct {
-	// Kind is loss, down, unknown, stuck, late, dead, paused or note.
+	// Kind is loss, down, unknown, stuck, late, standby, dead, paused or note.
 	Kind     string `json:"kind"`
 	Database string `json:"database,omitempty"`
 	Text     string `json:"text"`
+	// Place names the databases, topics, branches and relays of an outage.
+	Place string `json:"place,omitempty"`
 	// Cause is the error behind it.
 	Cause string `json:"cause,omitempty"`
 	Hint  string `json:"hint"`
@@ -49,10 +51,11 @@ type Concern struct {
 
 // What cannot be seen is a concern too, so that no outage looks like calm.
 var (
-	kinds     = []string{"loss", "down", "unknown", "stuck", "late", "dead", "paused", "note"}
+	kinds     = []string{"loss", "down", "unknown", "stuck", "late", "standby", "dead", "paused", "note"}
 	headlines = map[string]string{
 		"down": "delivery is interrupted", "unknown": "the state is partly unknown", "stuck": "events are stuck",
 		"late": "events are late", "dead": "there are dead letters", "paused": "something is paused", "loss": "events can be lost",
+		"standby": "a standby cannot deliver",
 	}
 )
 
@@ -84,41 +87,33 @@ func (a *Assessment) AddStatus(s *Status) {
 	}
 	maps.Copy(a.hosts, s.hosts)
 	a.Add(s.Name, slices.Concat(s.unserved(), s.Unassigned(), lockedRows(s.Relays), s.idleLacks(), s.standbys(), s.unready(),
-		s.drains(a.LateAfter), s.waiting(a.LateAfter), s.pauses(), s.fullIntake(a.LateAfter), s.atSource(), s.rewinds(), remarks(s.Relays))...)
+		s.drains(a.LateAfter), s.waiting(a.LateAfter), s.pauses(), s.fullIntake(a.LateAfter), SourcesDown(s.Relays), s.atSource(), s.rewinds(), remarks(s.Relays))...)
 	a.AddReport(s.Name, selfreport.Report{NoRoute: s.unrouted()})
 	for _, r := range s.Relays {
-		if r.report.SourceError != "" && !r.expired {
-			a.Add(s.Name, Concern{
-				Kind: "down", Text: "The consumer on " + r.Host + " takes no messages from its source", Cause: r.report.SourceError,
-				Hint: "They wait in the broker. Check --from and the consumer's log.",
-			})
-		}
 		report := s.current(r.report)
 		if !r.expired && len(report.Outages) == 0 && slices.ContainsFunc(r.report.Unreachable, selfreport.IsBroker) {
 			a.Add(s.Name, Concern{
-				Kind: "note", Text: "The relay on " + r.Host + " cannot reach a broker",
+				Kind: "note", Text: "The relay on " + r.name() + " cannot reach a broker",
 				Hint: "It could not send an event there. Its log has the cause.",
 			})
 		}
 		report.Outages = s.withoutPaused(report.Outages)
-		switch {
-		case r.expired:
-		case r.delivers():
-			report.NoRoute = slices.DeleteFunc(report.NoRoute, func(topic string) bool { return !r.competes() && s.routing(topic) != nil })
-			a.AddReport(s.Name, report)
-		case len(report.Outages) > 0 && !report.Outages[0].Customer:
-			a.Add(s.Name, Concern{
-				Kind: "note", Text: "The standby relay on " + r.Host + " cannot reach a destination", Cause: report.Outages[0].Cause,
-				Hint: "It has handed its lanes to other relays. Check its network and credentials.",
-			})
+		if !r.delivers() {
+			a.Add(s.Name, brokenStandby(s, r, nil)...)
+			continue
 		}
+		a.Add(s.Name, brokenStandby(s, r, report.Outages)...)
+		report.NoRoute = slices.DeleteFunc(report.NoRoute, func(topic string) bool { return !r.competes() && s.routing(topic) != nil })
+		a.addReport(s.Name, r.name(), report)
 	}
 }
 
 // AddReport adds a relay's outages, its failing destinations and its topics without a route.
-func (a *Assessment) AddReport(database string, r selfreport.Report) {
+func (a *Assessment) AddReport(database string, r selfreport.Report) { a.addReport(database, "", r) }
+
+func (a *Assessment) addReport(database, relay string, r selfreport.Report) {
 	for _, o := range r.Outages {
-		one := outage{o, database, r.Partial, a.hosts[o.Destination]}
+		one := outage{o, database, r.Partial, a.hosts[o.Destination], relay}
 		if o.Customer {
 			a.ofCustomers = append(a.ofCustomers, one)
 		} else {

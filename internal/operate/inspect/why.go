@@ -188,7 +188,7 @@ func laneReason(e Event, relays []Relay, lanes Lanes) (Reason, error) {
 	}
 	for _, r := range relays {
 		if r.Instance == owner {
-			text := fmt.Sprintf("%s is owned by relay %s on %s", name, r.Instance, r.Host)
+			text := fmt.Sprintf("%s is owned by relay %s on %s", name, r.Instance, r.name())
 			if why, fellBack := strings.CutPrefix(r.Read, spec.ReadPoll+": "); fellBack {
 				text += " (not tailing: " + why + ")"
 			}

@@ -108,6 +108,9 @@ func (a adviser) printConcern(ctx context.Context, indent string, c inspect.Conc
 	for _, step := range steps {
 		fmt.Fprintln(a.term.stdout, "  "+step)
 	}
+	if c.Place != "" {
+		say("  ", "where: "+c.Place)
+	}
 }
 
 // completeSteps makes the steps in the hints select their outbox, where that is a single one.

@@ -171,6 +171,16 @@ groups:
           summary: "{{ $labels.destination }} of broker {{ $labels.broker }} takes no events."
           runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxdestinationdown
 
+      # Another relay delivers meanwhile, so no event is late. This alert keeps the instance.
+      - alert: OutboxStandbyCannotDeliver
+        expr: |
+          outbox_destination_down_seconds{customers=""} > 300
+            and on (job, instance, database) min_over_time(outbox_lanes[5m]) == 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby {{ $labels.instance }} cannot deliver events of {{ $labels.database }} to broker {{ $labels.broker }}."
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#outboxstandbycannotdeliver
+
       - alert: OutboxDatabaseDown
         expr: |
           (

@@ -19,8 +19,9 @@ func TestConsume_AMissingSourceShowsInReadinessAndStatus(t *testing.T) {
 	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
 		r := startConsumer(t, append(d.Env(), "POSTRIDER_RELAY__LEASE=4s"), "billing", newInflow(t).url+"typo", "stdout:", "--timeout", "1s")
 		testutil.Eventually(t, "status names the stream", func() bool {
-			return strings.Contains(clitest.Must(t, d.Env(), "status", "--consumer", "billing"), "typo")
+			return strings.Contains(clitest.Program(t, d.Env(), "status", "--consumer", "billing").Out, "typo")
 		})
+		clitest.Contains(t, clitest.Exits(t, clitest.ExitFailed, d.Env(), "status", "--consumer", "billing").Errors, "takes no messages")
 		if code, body := clitest.Get(t, "http://"+clitest.AdminAddress(t, r)+"/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(body, "source") {
 			t.Errorf("/readyz: %d %s", code, body)
 		}
