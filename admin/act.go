@@ -81,7 +81,7 @@ func (a actions) start(ctx context.Context, r request) (any, error) {
 	if p.Total == 0 || p.Digest() != r.body.Digest {
 		return nil, failure{http.StatusConflict, "the matching events have changed since the preview, so nothing was done", "open a new preview"}
 	}
-	return a.work(ctx, r, by, func() (operate.Operation, error) { return r.outbox.Start(ctx, p, by) })
+	return a.work(ctx, r, by, defaultRate, func() (operate.Operation, error) { return r.outbox.Start(ctx, p, by) })
 }
 
 func (a actions) goOn(ctx context.Context, r request) (any, error) {
@@ -95,7 +95,7 @@ func (a actions) goOn(ctx context.Context, r request) (any, error) {
 	if op.Stage == operate.Running && !op.Stalled {
 		return nil, failure{http.StatusConflict, "the operation is running", "to change its rate, abort it first; if its process has died, it soon shows as stalled"}
 	}
-	return a.work(ctx, r, by, func() (operate.Operation, error) {
+	return a.work(ctx, r, by, op.RateOr(defaultRate), func() (operate.Operation, error) {
 		op.Stage, op.Stalled = operate.Running, false
 		return op, r.outbox.Continue(ctx, op.ID, by)
 	})
@@ -103,12 +103,12 @@ func (a actions) goOn(ctx context.Context, r request) (any, error) {
 
 // work begins an operation and leaves the rest to Run, so that it outlives the browser's
 // tab. It begins only once Run has taken it: else it would be running with nobody at it.
-func (a actions) work(ctx context.Context, r request, by operate.Actor, begin func() (operate.Operation, error)) (any, error) {
+func (a actions) work(ctx context.Context, r request, by operate.Actor, usualRate int, begin func() (operate.Operation, error)) (any, error) {
 	begun := make(chan int64, 1)
 	defer close(begun)
 	job := func(ctx context.Context) {
 		if id, ok := <-begun; ok {
-			pace := operate.Pace{Rate: cmp.Or(int(r.body.Rate), defaultRate), Persist: true, Waiting: func(err error) {
+			pace := operate.Pace{Rate: cmp.Or(int(r.body.Rate), usualRate), Persist: true, Waiting: func(err error) {
 				a.cfg.Logger.Warn("operation waits", "database", r.Get("database"), "operation", id,
 					"error", a.cfg.Scrub(err.Error()), "hint", "it resumes by itself; abort it if the error lasts")
 			}}

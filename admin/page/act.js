@@ -55,10 +55,10 @@ export function pauseButton(route, { kind, name, branch, ...scope }) {
 export const pause = (target) => confirm("pause", `Pause ${targetName(target)}`, pauseEffects.pause, target);
 
 // confirm is the dialog of a change that needs no preview.
-export function confirm(route, title, effect, params) {
+export function confirm(route, title, effect, params, usualRate) {
   const dialog = openDialog();
   draw(dialog, `${title}?`, h("p", {}, effect), facts(place(params)),
-    confirmation(dialog, capital(route), { paced: route === "continue", usualRate: "" }, async (body) => {
+    confirmation(dialog, capital(route), { paced: route === "continue", usualRate }, async (body) => {
       const { warnings = [], holds } = await post(route, params, body);
       const notes = warnings.map((text) => `Done, with a warning: ${text}.`);
       if (params.kind === "destination" && holds) notes.push(`The pause holds ${holds.at_least ? "at least " : ""}${plural(holds.events, "waiting event")}.`);
@@ -133,13 +133,13 @@ function confirmation(dialog, label, { final, paced, verb, usualRate = 1000 }, s
     if (by) localStorage.setItem("postrider.by", by);
     dialog.sending = cancel.disabled = true;
     show(errors, quiet("Confirmed. Waiting for the relay…"));
-    await send({ by, reason, rate: rate && Number(rate) }).catch((error) => show(errors, problem(error)));
+    await send({ by, reason, rate: Number(rate) || undefined }).catch((error) => show(errors, problem(error)));
     dialog.sending = cancel.disabled = false;
   };
   return form(submit,
     !session.user && field("Your name", "by", localStorage.getItem("postrider.by"), { required: true, maxlength: 60 }),
     field("Reason (optional)", "reason", "", { maxlength: 160 }),
-    paced && field("Events per second", "rate", usualRate, { type: "number", required: true, min: 1, max: 65535 }),
+    paced && field("Events per second", "rate", usualRate, { type: "number", required: usualRate !== "", placeholder: "as before", min: 1, max: 65535 }),
     final && h("label", { class: "check" }, h("input", { type: "checkbox", required: true }), "I know that this cannot be undone"),
     errors,
     row(h("button", { class: final ? "primary bad" : "primary" }, label), cancel));

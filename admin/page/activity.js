@@ -3,7 +3,7 @@
 import { account, confirm, isPageAction, pause, pauseButton, standing, targetName } from "./act.js";
 import { scopeOf, session } from "./api.js";
 import { h } from "./dom.js";
-import { capital } from "./format.js";
+import { capital, number } from "./format.js";
 import { badge, button, card, code, field, form, heading, link, problem, quiet, row, scopeFields, searchForm, table, time } from "./parts.js";
 
 export async function* activity(params, read, again) {
@@ -49,7 +49,7 @@ function pauses(d) {
 function operations(scope, all) {
   const control = (route, op, effect) => {
     const title = `${capital(route)} operation ${op.id}`;
-    const open = () => confirm(route, title, `${capital(op.action)}: ${account(op)}. ${effect}`, { ...scope, operation: op.id });
+    const open = () => confirm(route, title, `${capital(op.action)}: ${account(op)}. ${effect}`, { ...scope, operation: op.id }, op.rate || "");
     return button(`${capital(route)}…`, open, { "aria-label": title });
   };
   const controls = (op) => [
@@ -61,7 +61,7 @@ function operations(scope, all) {
     ["No.", (op) => op.id, "tight"],
     ["What", (op) => [op.action, quiet(code(op.selection))], "wide"],
     ["By", (op) => op.by],
-    ["State", (op) => [badge(standing(op)), quiet(account(op))]],
+    ["State", (op) => [badge(standing(op)), quiet(account(op)), op.rate > 0 && quiet(`At most ${number(op.rate)} a second`)]],
     ["Last change", (op) => time(op.updated_at), "tight"],
     session.actions && ["Action", controls, "actions"],
   ]);

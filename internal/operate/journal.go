@@ -42,6 +42,8 @@ type Operation struct {
 	Planned time.Time `json:"planned_at"`
 	Updated time.Time `json:"updated_at"`
 
+	// Rate is the [Pace].Rate of its last batch, or nil before the first.
+	Rate *int `json:"rate,omitempty"`
 	// Stalled says that it is running but does not move. Only [Journal.MarkStalled] sets it.
 	Stalled bool `json:"stalled,omitempty"`
 
@@ -127,6 +129,14 @@ func (j Journal) MarkStalled(ctx context.Context, all []Operation) error {
 		all[i].Stalled = op.Stage == Running && now.Sub(op.Updated) > stallAfter
 	}
 	return err
+}
+
+// RateOr returns the rate at which the operation last ran, or the given one if that is unknown.
+func (op Operation) RateOr(usual int) int {
+	if op.Rate == nil {
+		return usual
+	}
+	return *op.Rate
 }
 
 // Standing is the stage, or "stalled".

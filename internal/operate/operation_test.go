@@ -50,6 +50,7 @@ func TestReplay_AbortedLeavesAnExactAccountAndGoesOnFromThere(t *testing.T) {
 		op := ok(w.Run(w.t.Context(), id, ann, operate.Pace{Rate: 20, Progress: func(operate.Operation) { ok(w.Abort(w.t.Context(), id, bob))(w) }}))(w)
 		w.equal("aborted by another", []any{op.Stage, op.Account()}, "[aborted total=6 done=2 missed=0 left=4]")
 		w.equal("sent", payloads(w.deliver()), "[a1 a2]")
+		w.equal("rate", op.RateOr(1000), "20")
 
 		w.check(w.Continue(w.t.Context(), id, ann))
 		ctx, interrupt := context.WithCancel(w.t.Context())

@@ -583,7 +583,12 @@ func (c *operationsCommand) abortCommand() *cobra.Command {
 func (c *operationsCommand) continueCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "continue NUMBER"}
 	runner := newOperationRunner(c.term, cmd)
+	rate := cmd.Flags().Lookup("rate")
+	rate.Usage, rate.DefValue = rate.Usage+" (default: the operation's last rate)", "0"
 	return c.onOperation(cmd, func(ctx context.Context, session operatorSession, op operate.Operation, report map[string]any) error {
+		if !rate.Changed {
+			runner.rate = uint32(op.RateOr(int(runner.rate))) //nolint:gosec // a flag or the page has set it
+		}
 		return runner.run(ctx, session, report, func(ctx context.Context) (operate.Operation, error) {
 			return op, session.Continue(ctx, op.ID, runner.by())
 		})
