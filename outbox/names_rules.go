@@ -19,7 +19,7 @@ var nameTails = []string{
 	"lookup_0", "lookup_1", "lookup_2", "lookup_3", "lookup_4", "lookup_5", "lookup_6", "lookup_7",
 	"dead", "dead_died", "relay", "lane", "control", "health", "version",
 	"hold", "hold_key", "hold_retry", "operation", "operation_item", "audit",
-	"progress", "tracked", "tracked_place", "tracked_unsent", "json_text", "release", "history_gap", "condition", "failure", "origin",
+	"progress", "tracked", "tracked_place", "tracked_unsent", "json_text", "release", "history_gap", "condition", "failure", "origin", "place",
 	"write", "write_row", "bell", "ring", "commit_order", "hot", "held", "retry", "scheduled", "check",
 	"topic_length", "topic_text", "key_length", "key_text", "headers_object", "held_state", "event_id_uuid",
 }

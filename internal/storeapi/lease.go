@@ -29,6 +29,11 @@ type Leaser interface {
 	// It returns errclass.ErrLeaseLost if the row is gone or has another epoch.
 	Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error)
 
+	// Places returns the record of where the outbox delivers, or "", and SetPlaces replaces it. The
+	// record is JSON: see package place.
+	Places(ctx context.Context) (string, error)
+	SetPlaces(ctx context.Context, record string) error
+
 	// Evict ends the lease of a relay that is taken as dead: in one transaction
 	// it locks the row, checks that epoch and beat are still as in dead, removes
 	// the row and frees its lanes. It reports whether it did.

@@ -78,6 +78,20 @@ func (s *Store) Convert(ctx context.Context) error {
 	return err
 }
 
+// Places implements [storeapi.Leaser].
+func (s *Store) Places(ctx context.Context) (string, error) {
+	return call(ctx, s, "Places", func() (string, error) { return s.tables.places, nil })
+}
+
+// SetPlaces implements [storeapi.Leaser].
+func (s *Store) SetPlaces(ctx context.Context, record string) error {
+	_, err := call(ctx, s, "SetPlaces", func() (none, error) {
+		s.tables.places = record
+		return none{}, nil
+	})
+	return err
+}
+
 // Renew implements [storeapi.Leaser].
 func (s *Store) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
 	return call(ctx, s, "Renew", func() ([]driver.Member, error) {

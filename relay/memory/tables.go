@@ -25,6 +25,7 @@ type tables struct {
 	epochs    int64          // the last epoch given out
 	erased    []storeapi.Ref // the delivered and dead rows that have lost their content
 	journal   journal
+	places    string
 
 	checkpoints map[string]string // by broker; replaced, never changed
 }

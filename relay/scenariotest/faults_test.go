@@ -18,7 +18,7 @@ import (
 // storeMethods are those a running relay calls.
 var storeMethods = []string{
 	"Open", "Fetch", "ReadKeys", "HeldKeys", "Settle", "Promote", "Keep",
-	"Listen", "Arm", "Join", "Renew", "Evict", "Claim", "Release", "Leave",
+	"Listen", "Arm", "Join", "Renew", "Places", "SetPlaces", "Evict", "Claim", "Release", "Leave",
 }
 
 // sqlStates are the errors of a database that may hit any statement once.

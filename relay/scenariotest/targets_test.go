@@ -1,6 +1,7 @@
 package scenariotest
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,9 +21,11 @@ var (
 	kafkaTarget = relay.Target{Kind: "kafka"}
 )
 
-// to makes the world's broker a target.
+// to makes the world's broker a target, and confirms the move there. The model has unconfirmed moves.
 func to(target relay.Target) func(*relay.Config) {
-	return func(c *relay.Config) { c.Targets = map[string]relay.Target{"default": target} }
+	return func(c *relay.Config) {
+		c.Targets, c.ConfirmMove = map[string]relay.Target{"default": target}, cmp.Or(target.Hosts, target.Kind, "handler")
+	}
 }
 
 func claiming(mode string) func(*relay.Config) {
@@ -36,6 +39,7 @@ func TestTargets_ANewcomerWithAnotherTargetStandsBy(t *testing.T) {
 		"a handler beside a broker": {kafkaTarget, shopHandler},
 		"two handlers":              {shopHandler, {Handler: "billing.handle"}},
 		"two kinds of broker":       {kafkaTarget, {Kind: "file"}},
+		"two servers":               {{Kind: "nats", Hosts: "a:1"}, {Kind: "nats", Hosts: "b:1"}},
 		"an embedded relay":         {shopHandler, {}},
 	} {
 		for _, mode := range []string{relay.ClaimLanes, relay.ClaimCompeting} {

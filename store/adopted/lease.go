@@ -117,3 +117,11 @@ func (s *Store) Leave(ctx context.Context, f driver.Fence) error { return s.cfg.
 
 // Convert implements storeapi.Leaser.
 func (s *Store) Convert(ctx context.Context) error { return s.cfg.Own.Convert(ctx) }
+
+// Places implements storeapi.Leaser.
+func (s *Store) Places(ctx context.Context) (string, error) { return s.cfg.Own.Places(ctx) }
+
+// SetPlaces implements storeapi.Leaser.
+func (s *Store) SetPlaces(ctx context.Context, record string) error {
+	return s.cfg.Own.SetPlaces(ctx, record)
+}

@@ -168,7 +168,7 @@ func (s *setup) leave(t testing.TB) {
 	}
 	for _, statement := range []string{
 		"DELETE FROM {{outbox}}", "DELETE FROM {{delivered}}", "DELETE FROM {{dead}}", "DELETE FROM {{relay}}", "DELETE FROM {{control}}",
-		"UPDATE {{lane}} SET owner = NULL, epoch = 0", "DELETE FROM {{outbox_release}}", "DELETE FROM {{outbox_condition}}",
+		"UPDATE {{lane}} SET owner = NULL, epoch = 0", "DELETE FROM {{outbox_release}}", "DELETE FROM {{outbox_condition}}", "DELETE FROM {{outbox_place}}",
 	} {
 		if _, err := s.DB.ExecContext(context.Background(), s.names.Expand(outbox.MySQL, statement)); err != nil {
 			t.Errorf("%s: %v", statement, err)

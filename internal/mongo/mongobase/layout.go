@@ -18,7 +18,7 @@ import (
 //	relay           a lease with its lanes: see [Lease]
 //	session         {_id: the UUID of a session, user, beat_at}: see heartbeat.go
 //	control         a pause: see [Pause]
-//	version         {_id: "format", version, outbox}; outbox is an ObjectId that identifies this outbox;
+//	version         {_id: "format", version, outbox, places}; outbox is an ObjectId that identifies this outbox;
 //	                see also fence.go and history_gaps.go
 //	operation       {_id: int64, action, state, selection, actor, reason, total, done, missed,
 //	                remainder, rate, planned_at, updated_at, locks}

@@ -45,6 +45,11 @@ func (s *Status) onlyStandbys() (all []Concern) {
 		case r.expired:
 		case !r.yields():
 			return nil
+		case r.report.Fleet != nil && r.report.Fleet.Standby.Reason == selfreport.OtherPlace:
+			all = append(all, Concern{
+				Kind: "down", Text: "The relay on " + r.name() + " has another broker than the outbox, so all events wait",
+				Hint: "Start a relay with the outbox's broker, or confirm the move.",
+			})
 		default:
 			all = append(all, Concern{
 				Kind: "down", Text: "The relay on " + r.name() + " stands by for a relay that has stopped, so all events wait",

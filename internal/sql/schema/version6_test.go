@@ -85,7 +85,7 @@ func TestVersion6_PrintedMigrationsKeepALoneFenceAndTheReport(t *testing.T) {
 
 // ofVersion5 returns the grants for the tables of that version.
 func ofVersion5(grants []string) []string {
-	return slices.DeleteFunc(slices.Clone(grants), regexp.MustCompile(`outbox_(release|history_gap|condition|origin)`).MatchString)
+	return slices.DeleteFunc(slices.Clone(grants), regexp.MustCompile(`outbox_(release|history_gap|condition|origin|place)`).MatchString)
 }
 
 func closing(t *testing.T, d database) database {

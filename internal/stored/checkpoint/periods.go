@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/stored/place"
+
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/instant"
 )
@@ -43,7 +45,7 @@ func (p Period) Same(o Period) bool {
 
 // At reports whether the period is of a broker that has one of some hosts.
 func (p Period) At(hosts string) bool {
-	return slices.ContainsFunc(strings.Fields(p.Hosts), func(host string) bool { return strings.Contains(hosts, host) })
+	return place.Share(p.Hosts, hosts)
 }
 
 // Gap returns the period as a gap that a replay fills. Outcomes are recorded a little after it.

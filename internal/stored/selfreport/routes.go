@@ -4,17 +4,22 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/internal/stored/place"
 )
 
-// Route says where a relay sends the topics that match a pattern. It has no host, port, login or
-// option, because those differ among relays that reach the same place.
+// Route says where a relay sends the topics that match a pattern. It has no login or option,
+// because those differ among relays that reach the same place.
 type Route struct {
 	Topic  string `json:"topic"`
 	Schema string `json:"schema,omitempty"`
 	// Kind is the kind of broker, or [HandlerKind] and a name. It is empty if that is not known.
 	Kind string `json:"kind,omitempty"`
+	// Hosts has the [place.Hash] of each branch's hosts, or of the route's own under "", where those are known.
+	Hosts map[string]string `json:"hosts,omitempty"`
 	// Path is a hash of the path in the broker's URL. It counts only with a Kind.
 	Path string `json:"path,omitempty"`
 	// Destination is a hash of the broker's name and the route's destination, or empty if they are not known.
@@ -27,6 +32,8 @@ const (
 	// Yields is listed as unreachable by a relay that stands by: see [Standby]. So older
 	// releases leave it no lanes either.
 	Yields = "!target"
+	// noCommonHost ends the description of a conflict about hosts.
+	noCommonHost = "(no host and port in common)"
 	// routeBytes bounds the JSON of the routes. A report that is shortened keeps them.
 	routeBytes = 8 << 10
 )
@@ -49,6 +56,8 @@ type Conflict struct {
 	Topic, Schema string
 	// Kinds are those of the two relays' routes.
 	Kinds [2]string
+	// Hosts says that the routes, or two branches of one name, share no host.
+	Hosts bool
 	// Branches says that the relays differ in [Branches]. The other fields are then empty.
 	Branches bool
 }
@@ -58,7 +67,7 @@ type Conflict struct {
 func (c Conflict) Exclusive() bool {
 	a, b := c.Kinds[0], c.Kinds[1]
 	// A relay that does not tell its kind is not run by a library, so it has no handler.
-	return c.Branches || a != b && (a != "" && b != "" || strings.HasPrefix(a+b, HandlerKind))
+	return c.Branches || c.Hosts || a != b && (a != "" && b != "" || strings.HasPrefix(a+b, HandlerKind))
 }
 
 // String describes the conflict, as the object of "two relays send".
@@ -73,6 +82,9 @@ func (c Conflict) String() string {
 	if !c.Exclusive() {
 		return topic + " to different places (another broker name, URL path or destination)"
 	}
+	if c.Hosts && c.Kinds[0] == c.Kinds[1] {
+		return topic + " to different places " + noCommonHost
+	}
 	const untold = "a broker that is not announced"
 	return fmt.Sprintf("%s to different places (%s, and %s)", topic, cmp.Or(c.Kinds[0], untold), cmp.Or(c.Kinds[1], untold))
 }
@@ -80,12 +92,12 @@ func (c Conflict) String() string {
 // Compare finds a conflict between the routes of two relays, an exclusive one if there is any. A
 // topic for which one of them has no route is no conflict. match is naming.MatchTopic.
 func Compare(a, b []Route, match func(pattern, topic string) bool) (c Conflict, found bool) {
-	if slices.Equal(a, b) {
+	if reflect.DeepEqual(a, b) {
 		return c, false
 	}
 	for i, x := range a {
 		for j, y := range b {
-			next := Conflict{Kinds: [2]string{x.Kind, y.Kind}}
+			next := Conflict{Kinds: [2]string{x.Kind, y.Kind}, Hosts: x.hasOtherHosts(y)}
 			if !next.Exclusive() && (found || !x.leadsElsewhere(y)) {
 				continue
 			}
@@ -100,6 +112,15 @@ func Compare(a, b []Route, match func(pattern, topic string) bool) (c Conflict, 
 		}
 	}
 	return c, found
+}
+
+func (r Route) hasOtherHosts(o Route) bool {
+	for branch, hosts := range r.Hosts {
+		if theirs := o.Hosts[branch]; theirs != "" && !place.Share(hosts, theirs) {
+			return true
+		}
+	}
+	return false
 }
 
 // leadsElsewhere compares what is known of both routes, apart from their kinds.

@@ -3,6 +3,7 @@ package selfreport_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -16,6 +17,9 @@ type routes = []selfreport.Route
 func TestCompare(t *testing.T) {
 	kafka, handler := routes{{Topic: "*", Kind: "kafka", Destination: "d"}}, routes{{Topic: "*", Kind: "handler shop", Destination: "d"}}
 	embedded := routes{{Topic: "*"}}
+	at := func(branch, hosts string) routes {
+		return routes{{Topic: "*", Hosts: map[string]string{branch: hosts}}}
+	}
 	const elsewhere = `topic "*" to different places (another broker name, URL path or destination)`
 	for name, c := range map[string]struct {
 		a, b routes
@@ -29,6 +33,10 @@ func TestCompare(t *testing.T) {
 		"a kind that is not told":        {routes{{Topic: "*", Destination: "d"}}, routes{{Topic: "*", Kind: "file", Path: "p", Destination: "d"}}, ""},
 		"another path":                   {kafka, routes{{Topic: "*", Kind: "kafka", Path: "p", Destination: "d"}}, elsewhere},
 		"another destination":            {kafka, routes{{Topic: "*", Destination: "e"}}, elsewhere},
+		"a host in common":               {at("", "a b"), at("", "b c"), ""},
+		"an own address":                 {at("", "a"), embedded, ""},
+		"no host in common":              {at("", "a b"), at("", "c"), `topic "*" to different places (no host and port in common)`},
+		"a branch at another host":       {at("x", "a"), at("x", "c"), `topic "*" to different places (no host and port in common)`},
 		"an embedded relay and a handler": {
 			handler, embedded, `topic "*" to different places (handler shop, and a broker that is not announced)`,
 		},
@@ -86,7 +94,7 @@ func TestFirstRoutes_SurviveALargeReport(t *testing.T) {
 	first := selfreport.FirstRoutes(all)
 	report := selfreport.Report{NoRoute: slices.Repeat([]string{"topic"}, 50_000), Fleet: &selfreport.Announcement{Routes: first}}
 	read, length := stored(t, report)
-	if got := read.Fleet.Routes; length > 64<<10 || len(got) == 0 || !slices.Equal(got, first) {
+	if got := read.Fleet.Routes; length > 64<<10 || len(got) == 0 || !reflect.DeepEqual(got, first) {
 		t.Errorf("%d bytes, with %d of %d routes", length, len(got), len(first))
 	}
 }

@@ -273,6 +273,15 @@ func (s *store) Convert(ctx context.Context) error {
 	return err
 }
 
+func (s *store) Places(ctx context.Context) (string, error) {
+	return do(ctx, s.in, "Places", 0, s.leaser.Places)
+}
+
+func (s *store) SetPlaces(ctx context.Context, record string) error {
+	_, err := do(ctx, s.in, "SetPlaces", 0, func(ctx context.Context) (none, error) { return none{}, s.leaser.SetPlaces(ctx, record) })
+	return err
+}
+
 func (s *store) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
 	return do(ctx, s.in, "Renew", 0, func(ctx context.Context) ([]driver.Member, error) { return s.leaser.Renew(ctx, f, report) })
 }

@@ -227,6 +227,18 @@ var ownershipCases = []testcase{
 			t.Errorf("members %+v", members)
 		}
 	}},
+	{"Places returns what was last set", func(t *testing.T, d *desk) {
+		for i, want := range []string{"", `{"in_use":[{"hosts":"bücher:1 'a\\b'"}]}`, "{}", "{}"} {
+			if i > 0 {
+				if err := d.Store.SetPlaces(t.Context(), want); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got, err := d.Store.Places(t.Context()); got != want || err != nil {
+				t.Errorf("places %q, %v, want %q", got, err, want)
+			}
+		}
+	}},
 	{"Join reports other relays of another claim mode", func(t *testing.T, d *desk) {
 		l := d.Store
 		a := join(t, l, "a")

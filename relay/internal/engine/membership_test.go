@@ -25,6 +25,8 @@ func (l *soleLeaser) Join(_ context.Context, m driver.Member) (driver.Fence, err
 
 func (l *soleLeaser) Convert(context.Context) error { return nil }
 
+func (l *soleLeaser) Places(context.Context) (string, error) { return "", nil }
+
 func (l *soleLeaser) Renew(_ context.Context, _ driver.Fence, report string) ([]driver.Member, error) {
 	l.self.Beat, l.self.Report = l.self.Beat+1, report
 	return []driver.Member{l.self}, l.err

@@ -172,6 +172,7 @@ func (a *adapters) engineConfig() relay.Config {
 	rc := relay.Config{
 		Brokers:        map[string]relay.Broker{},
 		Targets:        a.targets,
+		ConfirmMove:    cfg.Relay.ConfirmMove,
 		Lease:          time.Duration(cfg.Relay.Lease),
 		PublishTimeout: time.Duration(cfg.Relay.ChosenPublishTimeout()),
 		DrainTimeout:   time.Duration(cfg.Relay.DrainTimeout),

@@ -139,6 +139,7 @@ type Relay struct {
 	PublishTimeout Duration `yaml:"publish_timeout" default:"5s" doc:"The time limit for publishing one batch. For a webhook, it applies to each request and excludes the wait for a free slot. Unless it is set or claims compete, a webhook has 15s."`
 	DrainTimeout   Duration `yaml:"drain_timeout" default:"20s" doc:"How long a stopping relay waits for the events in flight."`
 	Memory         Size     `yaml:"memory" default:"64MiB" doc:"The limit on buffered payloads. Each database gets an equal share, and a larger event is held. Unless GOMEMLIMIT is set, the soft memory limit of the process is 1.5 times this size, plus 4 KiB times \"batch\" (at least 16 MiB) for each database, plus 32 MiB if events choose a webhook's URL."`
+	ConfirmMove    string   `yaml:"confirm_move" doc:"Lets the outbox move to a broker that it has not delivered to, in place of one that it has. The value is the new broker's HOST:PORT, or a word such as stdout, file or handler, as the refused relay prints it. Commas separate several. A confirmed place stays accepted."`
 
 	publishTimeoutSet bool
 }

@@ -56,7 +56,8 @@ func (c *Config) KeepFixed(running *Config) (differed []string) {
 		}
 		for _, f := range fieldsOf(next.FieldByIndex(group.index).Type()) {
 			path, at := group.name+"."+f.name, slices.Concat(group.index, f.index)
-			if is, was := next.FieldByIndex(at), old.FieldByIndex(at); path != "relay.memory" && !reflect.DeepEqual(is.Interface(), was.Interface()) {
+			reloads := path == "relay.memory" || path == "relay.confirm_move"
+			if is, was := next.FieldByIndex(at), old.FieldByIndex(at); !reloads && !reflect.DeepEqual(is.Interface(), was.Interface()) {
 				differed = append(differed, path)
 				is.Set(was)
 			}

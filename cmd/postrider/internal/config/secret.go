@@ -38,6 +38,24 @@ func (b Broker) FullURL() (string, error) {
 // URL's query, which count where options does not say otherwise. A list is
 // joined with commas.
 func (b Broker) AllOptions() (map[string]string, error) {
+	all, err := b.givenOptions()
+	if value, set := all[ownAddress]; set && value != "true" && value != "false" {
+		return nil, errors.New("options." + ownAddress + ": neither true nor false")
+	}
+	delete(all, ownAddress)
+	return all, err
+}
+
+// ownAddress is an option of every kind of broker. It concerns the relay, so no client is given it.
+const ownAddress = "own_address"
+
+// HasOwnAddress reports whether each relay has its own address for this broker.
+func (b Broker) HasOwnAddress() bool {
+	all, _ := b.givenOptions() // AllOptions reports the error
+	return all[ownAddress] == "true"
+}
+
+func (b Broker) givenOptions() (map[string]string, error) {
 	text, err := b.FullURL()
 	if err != nil {
 		return nil, err

@@ -29,7 +29,7 @@ var traces = []trace{
 	{11, "", 5},
 	{12, "outbox_release", 6},
 	{13, "outbox_condition", 7},
-	{14, "", 8},
+	{14, "outbox_place", 8},
 }
 
 type trace struct {

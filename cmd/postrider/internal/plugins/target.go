@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/conn/fileurl"
+	"github.com/postrider/postrider/internal/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -26,7 +27,11 @@ func TargetOf(b config.Broker) relay.Target {
 		name = "sql+" + d.Schemes[0]
 	}
 	path, hasHost := strings.CutPrefix(text[len(scheme+":"):], "//") // Connect has removed the query
+	var hosts string
 	if hasHost && scheme != "file" {
+		if !b.HasOwnAddress() {
+			hosts = place.HostsIn(text)
+		}
 		_, path, _ = strings.Cut(path, "/")
 		if plain, err := url.PathUnescape(path); err == nil {
 			path = plain
@@ -34,5 +39,5 @@ func TargetOf(b config.Broker) relay.Target {
 	} else if absolute, err := filepath.Abs(fileurl.Path(path)); err == nil && path != "" {
 		path = filepath.ToSlash(absolute)
 	}
-	return relay.Target{Kind: name, Path: strings.Trim(path, "/")}
+	return relay.Target{Kind: name, Hosts: hosts, Path: strings.Trim(path, "/")}
 }

@@ -9,21 +9,23 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-func TestTargetOf_DependsOnlyOnTheKindAndThePath(t *testing.T) {
+func TestTargetOf_DependsOnNoLoginAndNoOption(t *testing.T) {
 	out, err := filepath.Abs("out")
 	testutil.Must(t, err)
 	seen := map[relay.Target]string{{}: "no target"}
 	for _, same := range [][]string{
-		{"nats://a", "tls://user:secret@b:4223,c:4223/?stream=orders"},
-		{"kafka://a:9092,b:9092", "kafka://c"},
-		{"amqp://guest:guest@a", "amqps://relay:secret@b:5671/%2f"},
+		{"nats://a", "tls://user:secret@a:4222/?stream=orders"},
+		{"nats://b"},
+		{"nats://a?own_address=true", "nats://b:4223?own_address=true"},
+		{"kafka://a:9092,b:9092", "kafka://a,b"},
+		{"amqp://guest:guest@a:5671", "amqps://relay:secret@a/%2f"},
 		{"amqp://a/billing"},
-		{"http://127.0.0.1:8001/events?secret=a/b", "https://shop.example.com/events/"},
-		{"http://127.0.0.1:8001/other"},
+		{"http://shop.example.com:443/events?secret=a/b", "https://shop.example.com/events/"},
+		{"https://shop.example.com/other"},
 		{"file:out", "file:./out?sync=false", "file://" + out},
 		{"file:other"},
 		{"stdout:"},
-		{"sql+postgres://a/billing", "sql+postgresql://relay:secret@b/billing?sslmode=require"},
+		{"sql+postgres://a/billing", "sql+postgresql://relay:secret@a:5432/billing?sslmode=require"},
 		{"sql+postgres://a/shipping"},
 	} {
 		first := TargetOf(config.Broker{URL: same[0]})

@@ -27,6 +27,7 @@ import (
 // borrow follows a statement about the lease that has failed for lack of space.
 func (m *Membership) borrow(refusal error) {
 	m.nextRenew = instant.Later(m.nextRenew, time.Now().Add(m.tick()/4)) // the server logs each refusal
+	m.judgePlaces()                                                      // a move between ports of loopback may have waited long enough
 	unwilling := m.balancer.StandsBy() || m.Loop.Stopping() && !m.holdsSpare
 	if m.spare == nil || unwilling {
 		m.dropSpare()
@@ -37,8 +38,12 @@ func (m *Membership) borrow(refusal error) {
 		return
 	}
 	m.busy, m.askedSpare = true, sent
+	places := m.preparePlaces()
 	m.Loop.Statement(m.cfg.Lease/2, func(ctx context.Context) func() {
 		held, members, err := m.spare.HoldSpare(ctx)
+		if err == nil && held {
+			err = places.exchange(ctx, false)
+		}
 		vacated := held && onlyLooks
 		if vacated {
 			err = m.spare.DropSpare(ctx)
@@ -55,6 +60,7 @@ func (m *Membership) borrow(refusal error) {
 				return
 			}
 			m.busy = false
+			m.takePlaces(places)
 			switch {
 			case err != nil:
 				m.err = err

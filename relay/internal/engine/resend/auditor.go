@@ -6,15 +6,14 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/stored/checkpoint"
+	"github.com/postrider/postrider/internal/stored/place"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
@@ -66,15 +65,6 @@ func auditableOf(routes []*routing.Route, name string) ability.Auditable {
 	return nil
 }
 
-// hashHosts hides the hosts, which every reader of the database could see otherwise.
-func hashHosts(hosts []string) string {
-	hashes := make([]string, len(hosts))
-	for i, host := range hosts {
-		hashes[i] = fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(host)))
-	}
-	return strings.Join(hashes, " ")
-}
-
 func (a *auditor) round(ctx context.Context, d demand, periodic bool) error {
 	a.behind = a.behind || d.gained || d.missed
 	routes := a.plans.Latest().Routes
@@ -83,7 +73,7 @@ func (a *auditor) round(ctx context.Context, d demand, periodic bool) error {
 		a.countGaps(0)
 		return nil
 	}
-	a.hosts = hashHosts(broker.Hosts())
+	a.hosts = place.Hash(broker.Hosts())
 	// A standby's routes could omit events of a period, which would then count as repeated.
 	serves := d.used || a.balancer.InForce()
 	audited := a.epoch

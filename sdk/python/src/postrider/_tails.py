@@ -41,6 +41,7 @@ TAILS = (
     "condition",
     "failure",
     "origin",
+    "place",
     "write",
     "write_row",
     "bell",

@@ -1,6 +1,6 @@
 -- Schema version 8: a lease has columns for its relay's protocol and report, and a table has what
 -- relays remember of an event's failures. A repeated ADD COLUMN would fail, so the outbox gets no
--- column, and the relays' two tables are made anew with their rows.
+-- column, and three small tables are made anew with their rows.
 
 -- +goose Up
 -- A row counts only while the outbox has a row of that id with a last error.
@@ -66,10 +66,40 @@ WHERE NOT EXISTS (SELECT 1 FROM {{outbox_origin}}) AND NOT EXISTS (SELECT 1 FROM
     AND NOT EXISTS (SELECT 1 FROM {{relay}}) AND NOT EXISTS (SELECT 1 FROM {{outbox_progress}})
     AND NOT EXISTS (SELECT 1 FROM {{delivered}}) AND NOT EXISTS (SELECT 1 FROM {{dead}});
 
+-- One row says where the outbox delivers, so that a relay with another broker cannot consume its events.
+CREATE TABLE {{outbox_place}} (
+    id     INTEGER PRIMARY KEY,
+    places TEXT NOT NULL
+);
+
+-- An operation keeps its limit of events a second. NULL is unknown, and 0 is no limit.
+CREATE TEMP TABLE postrider_rows AS SELECT * FROM {{outbox_operation}};
+DROP TABLE {{outbox_operation}};
+CREATE TABLE {{outbox_operation}} (
+    id         INTEGER PRIMARY KEY AUTOINCREMENT,
+    action     TEXT    NOT NULL,
+    state      TEXT    NOT NULL,
+    selection  TEXT    NOT NULL,
+    actor      TEXT    NOT NULL,
+    reason     TEXT    NOT NULL,
+    total      INTEGER NOT NULL,
+    done       INTEGER NOT NULL DEFAULT 0,
+    missed     INTEGER NOT NULL DEFAULT 0,
+    remainder  TEXT    NOT NULL,
+    planned_at INTEGER NOT NULL,
+    updated_at INTEGER NOT NULL,
+    rate       INTEGER
+);
+INSERT INTO {{outbox_operation}} (id, action, state, selection, actor, reason, total, done, missed, remainder, planned_at, updated_at, rate)
+SELECT id, action, state, selection, actor, reason, total, done, missed, remainder, planned_at, updated_at, rate
+FROM postrider_rows NATURAL LEFT JOIN (SELECT NULL AS rate);
+DROP TABLE postrider_rows;
+
 UPDATE {{version}} SET version = 8 WHERE version < 8;
 
 -- +goose Down
 -- The columns suit every earlier version, so they stay.
 DROP TABLE IF EXISTS {{outbox_failure}};
 DROP TABLE IF EXISTS {{outbox_origin}};
+DROP TABLE IF EXISTS {{outbox_place}};
 UPDATE {{version}} SET version = 7 WHERE version = 8;

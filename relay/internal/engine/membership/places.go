@@ -1,0 +1,141 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/stored/place"
+	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/relay/driver"
+)
+
+// # Where the outbox delivers
+//
+// The rules are in package place. A relay reads the record after each renewal, and so before it takes
+// lanes, unless it is alone and has some. It writes the record when a place has accepted its first event,
+// and before it leaves. Of two relays that write at once, one loses its change, and repeats it
+// after its next renewal.
+
+// placeMemory is the record as this relay has last read or written it.
+type placeMemory struct {
+	id      string
+	record  place.Record
+	known   bool // it has tried to read one
+	failing bool // the last exchange has failed
+}
+
+// placeExchange reads and updates the record, outside the loop.
+type placeExchange struct {
+	leaser storeapi.Leaser
+	self   place.Relay
+	now    time.Time
+	// mustRead says that the relay may take no lanes without the record. due says that it may have changed, or must.
+	mustRead, due bool
+
+	record place.Record
+	done   bool
+	err    error
+}
+
+func (m *Membership) selfAsPlaced() place.Relay {
+	self := m.events.Places()
+	self.ID, self.Once, self.Leads = m.places.id, m.Loop.IsDrain(), m.balancer.leads()
+	return self
+}
+
+func (m *Membership) changesPlaces(self place.Relay) bool {
+	return m.places.record.After(self, m.connection.Now()).Encode() != m.places.record.Encode()
+}
+
+// hasNewPlace reports, once, that a first delivery is not on record yet.
+func (m *Membership) hasNewPlace() bool {
+	delivered := m.balancer.delivered
+	m.balancer.delivered = false
+	return delivered && m.changesPlaces(m.selfAsPlaced())
+}
+
+func (m *Membership) preparePlaces() *placeExchange {
+	self := m.selfAsPlaced()
+	return &placeExchange{
+		leaser: m.leaser, self: self, now: m.connection.Now(), record: m.places.record,
+		mustRead: m.owned == driver.Lanes{}, due: len(m.members) > 1 || m.changesPlaces(self),
+	}
+}
+
+// exchange returns only an error that must keep the relay from taking lanes.
+func (x *placeExchange) exchange(ctx context.Context, shared bool) error {
+	if !x.mustRead && !x.due && !shared {
+		return nil
+	}
+	x.done = true
+	stored, err := x.read(ctx)
+	if x.err = err; err != nil && x.mustRead {
+		return err
+	} else if err != nil {
+		return nil
+	}
+	x.record = stored
+	if next := stored.After(x.self, x.now); next.Encode() != stored.Encode() {
+		if x.err = x.leaser.SetPlaces(ctx, next.Encode()); x.err == nil {
+			x.record = next
+		}
+	}
+	return nil
+}
+
+func (x *placeExchange) read(ctx context.Context) (place.Record, error) {
+	text, err := x.leaser.Places(ctx)
+	if err != nil {
+		return place.Record{}, err
+	}
+	record, err := place.Decode(text)
+	if err != nil {
+		return record, errclass.Misconfigured(errclass.Hint(fmt.Errorf("the record of where the outbox delivers is damaged: %w", err),
+			"make sure that only the right relays run, and delete the row of the table outbox_place"))
+	}
+	return record, nil
+}
+
+// takePlaces follows an exchange.
+func (m *Membership) takePlaces(x *placeExchange) {
+	if x.err != nil && !m.places.failing {
+		m.Log.Warn("record of places not updated", "error", errclass.SafeError(x.err), errclass.HintAttr(errclass.HintOf(x.err)))
+	}
+	if x.done {
+		m.places.record, m.places.known, m.places.failing = x.record, true, x.err != nil
+	}
+	m.judgePlaces()
+}
+
+// judgePlaces compares the latest routes with the record.
+func (m *Membership) judgePlaces() {
+	var refusal selfreport.Standby
+	if cause, confirmation := m.places.record.Refusal(m.selfAsPlaced(), m.connection.Now()); cause != "" {
+		refusal = selfreport.Standby{Reason: selfreport.OtherPlace, Subject: cause, Confirmation: confirmation}
+	}
+	m.balancer.misplace(refusal)
+}
+
+// leavePlaces records what no renewal has yet, before another relay can take over.
+func (m *Membership) leavePlaces(ctx context.Context) {
+	if !m.places.known {
+		return
+	}
+	x := m.preparePlaces()
+	x.self.Leaving = true
+	if x.mustRead, x.due = false, m.changesPlaces(x.self); x.due {
+		_ = x.exchange(ctx, false) // it fails only if it must read
+		m.takePlaces(x)
+	}
+}
+
+// Misplaced returns why the outbox's record of places refuses this relay, or nil.
+func (l *Lease) Misplaced() error {
+	if l.balancer.Verdict().Reason != selfreport.OtherPlace {
+		return nil
+	}
+	return l.balancer.Standby()
+}

@@ -1,0 +1,76 @@
+package routing
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/internal/stored/place"
+	"github.com/postrider/postrider/relay/spec"
+)
+
+// Places are where a relay can send the events of one database.
+type Places struct {
+	exits     []*Route
+	places    []place.Place // of each exit
+	listed    []place.Place
+	confirmed string
+}
+
+func placesOf(cfg *spec.Config, o Outbox, routes []*Route) Places {
+	p := Places{confirmed: cfg.ConfirmMove}
+	for _, r := range routes {
+		for _, exit := range r.exits() {
+			if o.uses(r) {
+				p.exits, p.places = append(p.exits, exit), append(p.places, placeOf(cfg.Targets[exit.Broker], exit.Destination))
+			}
+		}
+	}
+	for _, target := range cfg.Targets {
+		p.listed = append(p.listed, placeOf(target, ""))
+	}
+	return p
+}
+
+// Relay returns the configuration's part of a [place.Relay]. proven reports whether a route has delivered.
+func (p Places) Relay(proven func(*Route) bool) place.Relay {
+	relay := place.Relay{Listed: p.listed, Confirmed: p.confirmed}
+	for i, at := range p.places {
+		if !slices.Contains(relay.Routed, at) {
+			relay.Routed = append(relay.Routed, at)
+		}
+		if proven(p.exits[i]) {
+			relay.Proven = append(relay.Proven, at)
+		}
+	}
+	return relay
+}
+
+// exits returns the route and its branches, as far as they send events.
+func (r *Route) exits() []*Route {
+	return slices.DeleteFunc(append([]*Route{r}, r.BranchRoutes...), func(exit *Route) bool { return !Sends(exit.Given) })
+}
+
+// placeOf prefers a webhook's URL in the route's destination to that of its broker.
+func placeOf(t spec.Target, destination string) place.Place {
+	switch {
+	case t.Handler != "":
+		return place.Place{Kind: place.Handler}
+	case t.Kind == "http" && t.Hosts != "" && strings.Contains(destination, "://"):
+		return place.New(t.Kind, place.HostsIn(destination))
+	}
+	return place.New(t.Kind, t.Hosts)
+}
+
+// announcedHosts returns selfreport.Route.Hosts.
+func announcedHosts(cfg *spec.Config, r *Route) map[string]string {
+	byBranch := map[string]string{}
+	for _, exit := range r.exits() {
+		if hosts := placeOf(cfg.Targets[exit.Broker], exit.Destination).Hosts; hosts != "" {
+			byBranch[exit.Rule.Name] = place.Hash(strings.Fields(hosts))
+		}
+	}
+	if len(byBranch) == 0 {
+		return nil // as it is when decoded
+	}
+	return byBranch
+}

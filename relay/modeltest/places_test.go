@@ -1,0 +1,276 @@
+package modeltest
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/internal/test/fault"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+// # Moves and stray relays
+//
+// An operator moves the outbox between brokers and back, with only the relay's message for help. Meanwhile
+// relays with other brokers start, outlive the right ones, and run once. A failure's message begins with
+// the rule that it breaks:
+//
+//	stray   A relay whose move was not confirmed delivers nothing and is not ready.
+//	ready   A relay with a confirmed or an earlier place becomes ready.
+//	status  While only stray relays run, "status" fails.
+//	both    Events go to a new place only when they have ceased to go to the old one.
+//	hole    In the end, the confirmed places together have all events, in the order of their keys.
+func TestFleet_MovesAndStrayRelays(t *testing.T) {
+	t.Parallel()
+	eachSeed(t, tier.Scale(40, 2000), func(t *testing.T, seed uint64) { newMoves(t, seed).run() })
+}
+
+// venue is a server, and the ways in which a configuration can name it.
+type venue struct {
+	*memory.Broker
+	targets []relay.Target
+}
+
+func newVenue(targets ...relay.Target) *venue {
+	return &venue{memory.NewBroker(memory.ServerConfig{}), targets}
+}
+
+// moves plays one history.
+type moves struct {
+	t      *testing.T
+	random *rand.Rand
+	db     *memory.Store
+	claim  string
+	active int
+	// branched sends the events through a branch.
+	branched bool
+
+	venues, strays []*venue
+	visited        []*venue // in the order of the deploys
+	good, bad      []*placed
+	running        sync.WaitGroup
+	events         int
+}
+
+// placed is a relay with its configuration.
+type placed struct {
+	replica
+	cfg relay.Config
+	in  *fault.Injector
+}
+
+func newMoves(t *testing.T, seed uint64) *moves {
+	r := rand.New(rand.NewPCG(seed, 117))
+	m := &moves{
+		t: t, random: r, db: memory.New(memory.Config{Name: "db", Sessions: r.IntN(2) == 0}),
+		claim: oneOf(r, relay.ClaimLanes, relay.ClaimLanes, relay.ClaimCompeting), active: oneOf(r, 0, 256),
+		venues: []*venue{
+			newVenue(relay.Target{Kind: "nats", Hosts: "a:1,b:1"}, relay.Target{Kind: "nats", Hosts: "b:1,c:1"}),
+			newVenue(relay.Target{Kind: "nats", Hosts: "d:1"}),
+			newVenue(relay.Target{Kind: "kafka", Hosts: "k:1"}),
+		},
+		strays: []*venue{
+			newVenue(relay.Target{Kind: "stdout"}, relay.Target{Kind: "file"}), newVenue(relay.Target{Handler: "shop.handle"}),
+			newVenue(relay.Target{Kind: "nats", Hosts: "localhost:1"}, relay.Target{Kind: "nats", Hosts: "a:2"}),
+		},
+	}
+	m.branched = m.claim == relay.ClaimLanes && r.IntN(2) == 0
+	return m
+}
+
+func (m *moves) run() {
+	defer m.running.Wait()
+	defer func() { m.end(&m.bad); m.end(&m.good) }()
+	m.visited = m.venues[:1:1]
+	m.startGood("")
+	for range 6 {
+		op := oneOf(m.random, "stray", "stray", "once", "outlive", "replica", "move", "move", "undo", "lull")
+		m.t.Log(op)
+		m.play(op)
+	}
+	m.end(&m.bad)
+	for began := time.Now(); len(m.db.Pending()) > 0 && time.Since(began) < recoveryBound; {
+		time.Sleep(time.Second)
+	}
+	m.check()
+}
+
+func (m *moves) play(op string) {
+	switch op {
+	case "stray":
+		m.bad = append(m.bad, m.start(oneOf(m.random, m.strays...), oneOf(m.random, "", "k:1")))
+		m.pass(oneOf(m.random, rolloutTick, lease))
+	case "once":
+		m.runOnce()
+	case "outlive":
+		m.end(&m.good)
+		m.pass(oneOf(m.random, 2*lease, 8*lease))
+		if len(m.bad) > 0 && len(statusOf(m.t, m.db).Unassigned()) == 0 {
+			m.t.Errorf("status: %d events wait, and the verdict is %+v", len(m.db.Pending()), verdictOn(m.t, m.db))
+		}
+		m.runOnce()
+		m.startGood("")
+	case "replica":
+		m.startGood("")
+	case "move":
+		m.move(oneOf(m.random, m.venues...))
+	case "undo":
+		m.end(&m.bad)
+	case "lull":
+		time.Sleep(8 * lease)
+	}
+}
+
+var confirmation = regexp.MustCompile(`set relay.confirm_move to (\S+),`)
+
+// move deploys another broker. If the relay refuses it, the operator does what the message says.
+func (m *moves) move(to *venue) {
+	var confirmed string
+	if !slices.Contains(m.visited, to) {
+		trial := m.start(to, "")
+		m.pass(lease)
+		message := fmt.Sprint(trial.Ready(), relay.HintOf(trial.Ready()))
+		found := confirmation.FindStringSubmatch(message)
+		if trial.stop(); found == nil || len(to.Log()) > 0 {
+			m.t.Fatalf("stray: an unconfirmed move has delivered %d events, and the relay says %s", len(to.Log()), message)
+		}
+		confirmed = found[1]
+	}
+	m.visited = append(m.visited, to)
+	if m.random.IntN(2) == 0 {
+		old := m.good
+		m.good = nil
+		defer m.pass(2 * exposure)
+		defer m.end(&old)
+		m.startGood(confirmed)
+		return
+	}
+	for _, p := range m.good {
+		m.aim(p, to, confirmed)
+		released, err := p.Reload(func() (relay.Config, error) { return p.cfg, nil })
+		testutil.Must(m.t, err)
+		<-released
+		m.pass(oneOf(m.random, rolloutTick, lease))
+	}
+	m.pass(2 * exposure)
+}
+
+func (m *moves) startGood(confirmed string) {
+	p := m.start(m.visited[len(m.visited)-1], confirmed)
+	m.good = append(m.good, p)
+	m.pass(2 * exposure)
+	if err := p.Ready(); err != nil {
+		m.t.Errorf("ready: a relay with the right place says %v", err)
+	}
+}
+
+func (m *moves) runOnce() {
+	p, _ := m.configure(oneOf(m.random, m.strays...), "")
+	if report, _ := p.Drain(m.t.Context()); report.Delivered > 0 || len(report.Left) == 0 {
+		m.t.Errorf("stray: a single run reports %+v", report)
+	}
+}
+
+// aim gives a relay's configuration another broker.
+func (m *moves) aim(p *placed, to *venue, confirmed string) {
+	p.cfg.Brokers = map[string]relay.Broker{"default": fault.NewBroker(to.Connect(), p.in)}
+	p.cfg.Targets, p.cfg.ConfirmMove = map[string]relay.Target{"default": oneOf(m.random, to.targets...)}, confirmed
+}
+
+func (m *moves) configure(to *venue, confirmed string) (*placed, *memory.Store) {
+	session := m.db.Connect()
+	p := &placed{in: fault.New(func(fault.Call) (none fault.Fault) { return none })}
+	p.cfg = relay.Config{
+		Databases: []relay.Database{{Name: "db", Store: fault.NewStore(session, p.in), Claim: m.claim}},
+		Routes:    []relay.Route{{}},
+	}
+	if m.claim == relay.ClaimLanes {
+		p.cfg.Active = m.active
+	}
+	if m.branched {
+		p.cfg.Routes = []relay.Route{{Topic: "orders", Branches: []relay.Branch{{Name: "x"}}}}
+	}
+	m.aim(p, to, confirmed)
+	var err error
+	p.Relay, err = relay.New(p.cfg)
+	testutil.Must(m.t, err)
+	return p, session
+}
+
+func (m *moves) start(to *venue, confirmed string) *placed {
+	p, session := m.configure(to, confirmed)
+	ctx, cancel := context.WithCancel(m.t.Context())
+	done := make(chan struct{})
+	m.running.Go(func() {
+		defer close(done)
+		if err := p.Run(ctx); err != nil {
+			m.t.Error(err)
+		}
+	})
+	p.stop, p.kill = func() { cancel(); <-done; p.in.Crash() }, func() { p.in.Crash(); _ = session.Close(); cancel() }
+	return p
+}
+
+// end stops some relays, or kills them.
+func (m *moves) end(relays *[]*placed) {
+	for _, p := range *relays {
+		oneOf(m.random, p.stop, p.stop, p.kill)()
+	}
+	*relays = nil
+}
+
+// pass lets some time pass, with traffic.
+func (m *moves) pass(lasts time.Duration) {
+	for range lasts / rolloutTick {
+		m.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: strconv.Itoa(m.events % rolloutKeys)}, Payload: []byte(strconv.Itoa(m.events))})
+		m.events++
+		time.Sleep(rolloutTick)
+		if !m.t.Failed() && slices.ContainsFunc(m.bad, func(p *placed) bool { return p.Ready() == nil }) {
+			m.t.Errorf("stray: at %s, such a relay is ready", time.Now().Format(time.TimeOnly))
+		}
+	}
+}
+
+func (m *moves) check() {
+	for _, s := range m.strays {
+		if n := len(s.Log()); n > 0 {
+			m.t.Errorf("stray: %d events went to %+v", n, s.targets)
+		}
+	}
+	type arrival struct {
+		memory.Accepted
+		venue *venue
+	}
+	var all []arrival
+	for _, s := range m.venues {
+		for _, a := range s.Log() {
+			all = append(all, arrival{a, s})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b arrival) int { return a.At.Compare(b.At) })
+	has, rest := map[int]bool{}, m.visited
+	for _, a := range all {
+		n, err := strconv.Atoi(string(a.Payload))
+		testutil.Must(m.t, err)
+		at := slices.Index(rest, a.venue)
+		if at < 0 {
+			m.t.Fatalf("both: event %d went to %+v, which the outbox had left", n, a.venue.targets)
+		}
+		if before := n - rolloutKeys; before >= 0 && !has[before] {
+			m.t.Fatalf("hole: event %d has arrived without the one before it", n)
+		}
+		has[n], rest = true, rest[at:]
+	}
+	if len(has) != m.events {
+		m.t.Errorf("hole: %d of %d events have arrived", len(has), m.events)
+	}
+}
