@@ -10,18 +10,23 @@ import (
 	"github.com/postrider/postrider/broker/internal/percent"
 	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/internal/conn/failover"
+	"github.com/postrider/postrider/internal/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 
 // Broker publishes over AMQP 1.0. It implements [relay.Broker] and the optional Destinationer,
 // Addresser, TopicAddresser, Checker and DestinationChecker. Safe for concurrent use.
 type Broker struct {
+	told
+
 	cfg    Config
 	closed shutdown.Signal
 	dialer dialer
 	outage failover.Outage
 	guard  *dropguard.Guard
 }
+
+type told = place.Told
 
 var (
 	_ relay.Broker             = (*Broker)(nil)
@@ -40,7 +45,7 @@ func New(cfg Config) (*Broker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	b := &Broker{cfg: cfg, closed: shutdown.New()}
+	b := &Broker{told: place.Tell("amqp10", cfg.URL), cfg: cfg, closed: shutdown.New()}
 	b.dialer.settings, b.dialer.closed = cfg.settings(), &b.closed
 	b.guard = dropguard.New(cfg.AcceptDrops, dropguard.ByDestination, b.checkDurable)
 	return b, nil

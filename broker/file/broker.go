@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/internal/conn/passive"
+	"github.com/postrider/postrider/internal/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -19,6 +20,8 @@ import (
 // [relay.Broker] and the optional Destinationer and Checker. Safe for concurrent
 // use; calls take turns.
 type Broker struct {
+	told
+
 	cfg    Config
 	closed atomic.Bool
 
@@ -32,6 +35,8 @@ type Broker struct {
 
 	mu sync.Mutex // guards log against Close
 }
+
+type told = place.Told
 
 var (
 	_ relay.Broker        = (*Broker)(nil)
@@ -49,7 +54,7 @@ func New(cfg Config) (*Broker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Broker{cfg: cfg, turn: make(chan struct{}, 1)}, nil
+	return &Broker{told: place.Tell("file", ""), cfg: cfg, turn: make(chan struct{}, 1)}, nil
 }
 
 // Publish implements [relay.Broker]. The lines of a call are written at once and

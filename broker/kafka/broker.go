@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/internal/conn/failover"
+	brokerplace "github.com/postrider/postrider/internal/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -21,6 +22,8 @@ import (
 // It is no Mixer: Publish returns when its last event has an answer, and a
 // partition that waits for its replicas would hold up the results of the others.
 type Broker struct {
+	told
+
 	cfg        Config
 	compressor kgo.Compressor // nil for none
 	pick       partitioner
@@ -37,6 +40,8 @@ type Broker struct {
 
 	foundLimit atomic.Int64 // of a request; 0 until a server has closed a connection above it
 }
+
+type told = brokerplace.Told
 
 var (
 	_ relay.Broker             = (*Broker)(nil)
@@ -58,7 +63,7 @@ func New(cfg Config) (*Broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Broker{cfg: cfg, compressor: compressor, pick: partitioners[cfg.Partitioner]}, nil
+	return &Broker{told: brokerplace.Tell("kafka", cfg.URL), cfg: cfg, compressor: compressor, pick: partitioners[cfg.Partitioner]}, nil
 }
 
 // Publish implements [relay.Broker].

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
+	"github.com/postrider/postrider/internal/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -17,6 +18,8 @@ import (
 // It is no Mixer: Publish returns when its last event has an answer, and a topic
 // that the server is slow to take would hold up the results of the others.
 type Broker struct {
+	told
+
 	cfg Config
 
 	mu     sync.Mutex
@@ -26,6 +29,8 @@ type Broker struct {
 	// suspicious is set while a server ends connections because of some event.
 	suspicious atomic.Bool
 }
+
+type told = place.Told
 
 var (
 	_ relay.Broker         = (*Broker)(nil)
@@ -43,7 +48,7 @@ func New(cfg Config) (*Broker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Broker{cfg: cfg}, nil
+	return &Broker{told: place.Tell("mqtt", cfg.URL), cfg: cfg}, nil
 }
 
 // Publish implements [relay.Broker].

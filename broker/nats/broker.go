@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/internal/conn/failover"
+	"github.com/postrider/postrider/internal/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -20,6 +21,8 @@ import (
 // stream without a quorum does not answer at all, so it would hold up the results
 // of the others for the length of a publish timeout.
 type Broker struct {
+	told
+
 	cfg Config
 
 	// dialing is held by the one call that makes the connection.
@@ -37,6 +40,8 @@ type Broker struct {
 	catalog catalog
 	guard   *dropguard.Guard
 }
+
+type told = place.Told
 
 var (
 	_ relay.Broker             = (*Broker)(nil)
@@ -56,6 +61,7 @@ func New(cfg Config) (*Broker, error) {
 		return nil, err
 	}
 	b := &Broker{
+		told:    place.Tell("nats", cfg.URL),
 		cfg:     cfg,
 		dialing: make(chan struct{}, 1),
 		closed:  shutdown.New(),

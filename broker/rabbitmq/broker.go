@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/internal/conn/failover"
+	"github.com/postrider/postrider/internal/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -21,6 +22,8 @@ import (
 // queue without a majority does not answer at all, so it would hold up the results
 // of the others for the length of a publish timeout.
 type Broker struct {
+	told
+
 	cfg Config
 
 	// dialing is held by the one call that makes the connection.
@@ -34,6 +37,8 @@ type Broker struct {
 	used   used
 	guard  *dropguard.Guard
 }
+
+type told = place.Told
 
 var (
 	_ relay.Broker             = (*Broker)(nil)
@@ -52,7 +57,7 @@ func New(cfg Config) (*Broker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	b := &Broker{cfg: cfg, dialing: make(chan struct{}, 1), closed: shutdown.New()}
+	b := &Broker{told: place.Tell("amqp", cfg.URL), cfg: cfg, dialing: make(chan struct{}, 1), closed: shutdown.New()}
 	b.guard = dropguard.New(cfg.AcceptDrops, queueOf, b.checkDurable)
 	return b, nil
 }

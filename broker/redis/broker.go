@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/broker/internal/keychain"
+	"github.com/postrider/postrider/internal/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -18,6 +19,8 @@ import (
 // It is no Mixer: a call takes its turns together, so that a node of a cluster
 // which does not answer would hold up the events of the others.
 type Broker struct {
+	told
+
 	cfg     Config
 	links   links
 	router  router
@@ -36,6 +39,8 @@ type Broker struct {
 	scriptsRan     atomic.Bool
 }
 
+type told = place.Told
+
 var (
 	_ relay.Broker             = (*Broker)(nil)
 	_ relay.Destinationer      = (*Broker)(nil)
@@ -51,7 +56,7 @@ func New(cfg Config) (*Broker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	b := &Broker{cfg: cfg}
+	b := &Broker{told: place.Tell("redis", cfg.URL), cfg: cfg}
 	b.guard = dropguard.New(cfg.AcceptDrops, b.router.checkName, b.checkEviction)
 	return b, nil
 }

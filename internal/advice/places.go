@@ -8,5 +8,5 @@ const OwnAddress = "if each relay has its own address for one receiver, give the
 // ConfirmMove is for a relay that has another place than its outbox.
 func ConfirmMove(confirmation string) string {
 	return fmt.Sprintf(`to look at the waiting events without consuming them, run "postrider relay --dry-run"; `+
-		`if they are to go there from now on, set relay.confirm_move to %[1]s, or POSTRIDER_RELAY__CONFIRM_MOVE=%[1]s in the environment`, confirmation)
+		`if they are to go there from now on, set relay.confirm_move to %[1]s, or POSTRIDER_RELAY__CONFIRM_MOVE=%[1]s in the environment, or relay.Config.ConfirmMove in Go`, confirmation)
 }

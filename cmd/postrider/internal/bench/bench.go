@@ -73,6 +73,7 @@ func (e *Env) serve(ctx context.Context, retention time.Duration, broker relay.B
 	r, err := relay.New(relay.Config{
 		Databases: []relay.Database{{Name: "bench", Store: store, Read: e.Read, Linger: e.Linger}},
 		Brokers:   map[string]relay.Broker{"default": broker},
+		Targets:   map[string]relay.Target{"default": {Kind: "bench"}}, // the runs differ only in what wraps the broker
 		Routes:    []relay.Route{{}},
 	})
 	if err != nil {

@@ -156,6 +156,7 @@ func (c *verifyRelayCommand) runRelay(ctx context.Context, trapped func(relay.Br
 	r, err := relay.New(relay.Config{
 		Databases: []relay.Database{{Name: c.setup.Database.Name, Store: store, Batch: c.setup.Database.Batch}},
 		Brokers:   map[string]relay.Broker{"default": trapped(broker)},
+		Targets:   map[string]relay.Target{"default": plugins.TargetOf(c.setup.Broker)}, // a trap hides what the broker tells
 		Routes:    []relay.Route{{}},
 		Lease:     times.Lease, PublishTimeout: times.PublishTimeout, Logger: c.term.logger(config.Log{Level: "warn"}),
 	})

@@ -1,10 +1,12 @@
 package plugins
 
 import (
+	"io"
 	"path/filepath"
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/stored/place"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 )
@@ -38,5 +40,19 @@ func TestTargetOf_DependsOnNoLoginAndNoOption(t *testing.T) {
 				t.Errorf("%s is %+v, but %s is %+v", text, got, same[0], first)
 			}
 		}
+	}
+}
+
+// An embedded relay and the command must agree on where one URL leads.
+func TestTargetOf_IsThePlaceThatTheBrokerTells(t *testing.T) {
+	for _, url := range []string{"kafka://a,b", "tls://app:secret@a", "rediss://a/2", "amqp://a/shop", "amqp10s://a", "mqtt://a", "https://a/in", "file:out"} {
+		b := config.Broker{URL: url}
+		broker, err := NewBroker(b, io.Discard)
+		testutil.Must(t, err)
+		target := TargetOf(b)
+		if got, want := place.Of(broker), place.New(target.Kind, target.Hosts); got != want || got.Kind == "" {
+			t.Errorf("%s tells %+v, want %+v", url, got, want)
+		}
+		testutil.Must(t, broker.Close(t.Context()))
 	}
 }

@@ -21,12 +21,12 @@ func placesOf(cfg *spec.Config, o Outbox, routes []*Route) Places {
 	for _, r := range routes {
 		for _, exit := range r.exits() {
 			if o.uses(r) {
-				p.exits, p.places = append(p.exits, exit), append(p.places, placeOf(cfg.Targets[exit.Broker], exit.Destination))
+				p.exits, p.places = append(p.exits, exit), append(p.places, placeOf(cfg, exit.Broker, exit.Destination))
 			}
 		}
 	}
-	for _, target := range cfg.Targets {
-		p.listed = append(p.listed, placeOf(target, ""))
+	for name := range cfg.Brokers {
+		p.listed = append(p.listed, placeOf(cfg, name, ""))
 	}
 	return p
 }
@@ -50,22 +50,25 @@ func (r *Route) exits() []*Route {
 	return slices.DeleteFunc(append([]*Route{r}, r.BranchRoutes...), func(exit *Route) bool { return !Sends(exit.Given) })
 }
 
-// placeOf prefers a webhook's URL in the route's destination to that of its broker.
-func placeOf(t spec.Target, destination string) place.Place {
-	switch {
-	case t.Handler != "":
-		return place.Place{Kind: place.Handler}
-	case t.Kind == "http" && t.Hosts != "" && strings.Contains(destination, "://"):
-		return place.New(t.Kind, place.HostsIn(destination))
+// placeOf prefers a broker's target to what the broker tells, and a webhook's URL in the route's destination to both.
+func placeOf(cfg *spec.Config, broker, destination string) place.Place {
+	at := place.Of(cfg.Brokers[broker])
+	if t := cfg.Targets[broker]; t.Handler != "" {
+		at = place.Place{Kind: place.Handler}
+	} else if t.Kind != "" {
+		at = place.New(t.Kind, t.Hosts)
 	}
-	return place.New(t.Kind, t.Hosts)
+	if at.Kind == "http" && at.Hosts != "" && strings.Contains(destination, "://") {
+		return place.New(at.Kind, place.HostsIn(destination))
+	}
+	return at
 }
 
 // announcedHosts returns selfreport.Route.Hosts.
 func announcedHosts(cfg *spec.Config, r *Route) map[string]string {
 	byBranch := map[string]string{}
 	for _, exit := range r.exits() {
-		if hosts := placeOf(cfg.Targets[exit.Broker], exit.Destination).Hosts; hosts != "" {
+		if hosts := placeOf(cfg, exit.Broker, exit.Destination).Hosts; hosts != "" {
 			byBranch[exit.Rule.Name] = place.Hash(strings.Fields(hosts))
 		}
 	}
