@@ -119,6 +119,7 @@ func TestConsume_ASizeLimitLetsNoLaterEventPass(t *testing.T) {
 	}
 	r := startConsumer(t, d.Env(), "billing", in.url, h.url)
 	clitest.Eventually(t, func() bool { return strings.Contains(r.Errors.String(), "key blocked") }, r.Errors.String)
+	clitest.AwaitRows(t, d, r, "consume_billing WHERE held = 'blocked'", 1) // the log comes before the mark
 	raised.Store(true)
 	clitest.Must(t, d.Env(), "retry", "--all", "--yes", "--consumer", "billing")
 	for i, request := range h.await(t, r, 3) {
