@@ -43,7 +43,7 @@ var teamTables = []teamTable{
 	},
 	{
 		name: "text-id", columns: "sent_at TIME, PRIMARY KEY (event_id)", index: "created_at", unsent: "sent_at IS NULL", textID: true,
-		mapping: "id: event_id, sent: {column: sent_at}",
+		mapping: "id: event_id, sent: {column: sent_at}, accept_disorder: true",
 	},
 	{name: "untouched", columns: "id SERIAL", mapping: "id: id, event_id: event_id, sent: {as: cursor}, start: beginning"},
 }
@@ -58,17 +58,6 @@ var numberedTable = teamTable{
 // config is the table's part of a database in the configuration.
 func (t *teamTable) config() string {
 	return "table: events, columns: {topic: topic, key: aggregate, payload: payload, created_at: created_at, " + t.mapping + "}"
-}
-
-// idPrefix is what stands before a row's id in the identity of an event without a uuid.
-func (s *stage) idPrefix() string {
-	switch {
-	case s.maria != nil:
-		return "app/events/"
-	case s.plan.sqlite:
-		return "app/main.events/"
-	}
-	return "app/public.events/"
 }
 
 // makeSQLite makes the file of a stage on SQLite, with the tables that a server's stage has.

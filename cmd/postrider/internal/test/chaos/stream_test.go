@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -76,7 +75,7 @@ func (s *stage) readAfter(seq uint64) (all []message) {
 			}
 			h := m.Headers()
 			all = append(all, message{
-				seq: meta.Sequence.Stream, at: meta.Timestamp, name: h.Get("ce-id"), id: cmp.Or(h.Get("written"), strings.TrimPrefix(h.Get("ce-id"), s.idPrefix())),
+				seq: meta.Sequence.Stream, at: meta.Timestamp, name: h.Get("ce-id"), id: cmp.Or(h.Get("written"), h.Get("ce-id")),
 				topic: m.Subject(), key: h.Get("ce-subject"), relay: h.Get("relay"),
 			})
 			if meta.Sequence.Stream >= last {

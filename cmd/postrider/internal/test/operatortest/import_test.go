@@ -87,7 +87,7 @@ func TestDoctor_OnlyNotesTheRisksOfDebeziumsTable(t *testing.T) {
 	t.Parallel()
 	d := clitest.NewPG(t)
 	d.Exec(t, "CREATE TABLE events (id uuid PRIMARY KEY, aggregatetype text NOT NULL, aggregateid text NOT NULL, type text, payload jsonb)")
-	path := clitest.PutFile(t, t.TempDir(), "postrider.yaml", "databases: [{table: events, prefix: postrider, columns: debezium}]")
+	path := clitest.PutFile(t, t.TempDir(), "postrider.yaml", "databases: [{table: events, prefix: postrider, columns: {preset: debezium, accept_disorder: true}}]")
 	clitest.Must(t, d.Env(), "migrate", "up", "--config", path)
 	var report struct{ Databases []doctor.Checkup }
 	clitest.DecodeJSON(t, clitest.Program(t, d.Env(), "doctor", "--json", "--config", path).Out, &report)
@@ -97,5 +97,5 @@ func TestDoctor_OnlyNotesTheRisksOfDebeziumsTable(t *testing.T) {
 			notes = append(notes, f.Problem)
 		}
 	}
-	clitest.Contains(t, strings.Join(notes, "\n"), "if they are random", "never sent")
+	clitest.Contains(t, strings.Join(notes, "\n"), "never sent")
 }

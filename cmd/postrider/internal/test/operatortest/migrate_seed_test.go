@@ -123,12 +123,17 @@ func TestMigrateStatus_AsTheRelaysRole(t *testing.T) {
 	})
 }
 
-func TestMigrateUp_NamesRolesWithDefaultPrivileges(t *testing.T) {
+// The migrations revoke what default privileges give. A later GRANT is only reported.
+func TestMigrateUp_NamesExposedRoles(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	d := clitest.NewPG(t)
 	d.Exec(t, `DO $$ BEGIN CREATE ROLE anon; EXCEPTION WHEN duplicate_object THEN NULL; END $$;
 		ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO anon`)
+	if r := clitest.Program(t, d.Env(), "migrate", "up"); r.Errors != "" {
+		t.Errorf("with default privileges: %s", r.Errors)
+	}
+	d.Exec(t, "GRANT ALL ON ALL TABLES IN SCHEMA public TO anon")
 	r := clitest.Program(t, d.Env(), "migrate", "up")
 	clitest.Contains(t, r.Errors, "role anon")
 	clitest.Contains(t, clitest.Program(t, d.Env(), "doctor").Out, "action (exposure): role anon")
