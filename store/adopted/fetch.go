@@ -101,7 +101,7 @@ func (fe *fetcher) fetch(ctx context.Context, q storeapi.FetchQuery, out *storea
 	outdated, err := fe.cursor.Verify(ctx)
 	if err == nil && len(rows) > 0 {
 		var passed bool
-		passed, err = fe.leftOut.check(ctx, slowCheck)
+		passed, err = fe.leftOut.check(ctx, fe.leftOut.patience)
 		outdated = outdated || passed
 	}
 	if err == nil && outdated {

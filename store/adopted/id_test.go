@@ -140,7 +140,7 @@ func TestIDs_CompositeKeys(t *testing.T) {
 func TestIDs_AKeyWithATime(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	for _, d := range []*database{migratedPostgres(t), newMariaDB(t)} {
+	for _, d := range []*database{migratedPostgres(t).withoutOrigin(t), newMariaDB(t).withoutOrigin(t)} {
 		eachMode(t, d, `CREATE TABLE %s (id int, at `+d.timeType()+`, payload text, sent int DEFAULT 0, PRIMARY KEY (id, at))`, func(m Mapping) {
 			zone := map[outbox.Dialect]string{outbox.Postgres: "+00"}[d.dialect]
 			d.fill(t, "id, at, payload", "2, '2020-01-01 00:00:01"+zone+"', 'p'", "1, '2020-01-01 00:00:02"+zone+"', 'p'", "1, '2020-01-01 00:00:02.5"+zone+"', 'p'")

@@ -23,12 +23,21 @@ const slowCheck = 50 * time.Millisecond
 
 // leftOutKeys finds the keys that left-out rows hold.
 type leftOutKeys struct {
-	counter *counter
+	counter  *counter
+	patience time.Duration // of a fetch
 
 	mu        sync.Mutex
 	condition string // empty while no row is left out
 	took      time.Duration
 	next      time.Time
+}
+
+// With floors, only the first fetch checks, because a check passes the dead rows that floors skip.
+func newLeftOutKeys(c *counter, floors bool) *leftOutKeys {
+	if floors {
+		return &leftOutKeys{counter: c}
+	}
+	return &leftOutKeys{counter: c, patience: slowCheck}
 }
 
 // and returns the continuation of a WHERE clause that excludes the rows that are held back.

@@ -8,9 +8,11 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 func TestMySQL_SortsNoDocument(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	d := mysqlOn(t, testenv.MySQL(t))
 	for name, m := range map[string]Mapping{

@@ -97,7 +97,7 @@ func (s SQL) Begin(t testing.TB) Tx {
 		t.Fatalf("begin: %v", err)
 	}
 	t.Cleanup(func() { _ = tx.Rollback() }) // an error after Commit is no error
-	if s.Dialect == outbox.Postgres { // A store must cope with a late commit that keeps its low id.
+	if s.Dialect == outbox.Postgres {       // A store must cope with a late commit that keeps its low id.
 		if _, err := tx.ExecContext(t.Context(), "SET CONSTRAINTS ALL IMMEDIATE"); err != nil {
 			t.Fatalf("begin: %v", err)
 		}

@@ -71,11 +71,12 @@ func (l *Ledger) name(v *view, rows []Row) []Name {
 	for i, r := range rows {
 		e, known := v.entry(r.Number)
 		is := newEvent
-		if known {
+		switch {
+		case known:
 			is = l.kind.compare(e, r, v.restartedBelow(r.Number, e.epoch))
-		} else if r.Replayed { // it was sent before there was a ledger
+		case r.Replayed: // it was sent before there was a ledger
 			is = sameEvent
-		} else if v.doubts(r) {
+		case v.doubts(r):
 			is = uncertain
 		}
 		name := Name{Epoch: e.epoch, Uncertain: is == uncertain && !r.Tried, Doubtful: v.doubts(r)}
