@@ -39,6 +39,7 @@ type downDestination struct {
 	Database string    `json:"database"`
 	Name     string    `json:"name"`
 	Host     string    `json:"host,omitempty"`
+	Branch   string    `json:"branch,omitempty"`
 	Since    time.Time `json:"since"`
 	Cause    string    `json:"cause"`
 }
@@ -226,7 +227,7 @@ func (s *Server) brokerViews(routes []relay.Route, databases []*database) map[st
 			if b.State != stateDown {
 				b.State = stateDegraded
 			}
-			b.Down = append(b.Down, downDestination{d.Name, publicDestination(dest.Name), d.HostOf(dest.Name), dest.Since, dest.Cause})
+			b.Down = append(b.Down, downDestination{d.Name, publicDestination(dest.Name), d.HostOf(dest.Name), dest.Branch, dest.Since, dest.Cause})
 		}
 	}
 	for _, b := range brokers {

@@ -186,6 +186,8 @@ async function outages() {
   await see(/Destination "smtp"/, alarm);
   const relay = (await cell(rowOf("Relays of shop", "this relay"), "Relay").innerText()).replace(/\s*this relay/, "");
   for (const part of ['Database "shop"', '"orders"', '"mail"', relay]) await see(part, alarm);
+  await open("routes");
+  await see("of branch mail has been down");
   await look("receiver-down");
 
   await cue("cut the database");
