@@ -37,6 +37,32 @@ func brokenStandby(s *Status, r Relay, told []selfreport.Outage) (all []Concern)
 	return all[:min(len(all), maxCauses)]
 }
 
+// cutOff is about relays that cannot use a database which others serve. Such a relay vanishes from
+// that database's leases, so only its lease in another database tells of it.
+func cutOff(statuses []*Status) (all []Concern) {
+	served := map[string]bool{}
+	for _, s := range statuses {
+		served[s.Name] = s.Error == "" && slices.ContainsFunc(s.Relays, Relay.delivers)
+	}
+	for _, s := range statuses {
+		for _, r := range s.Relays {
+			if r.expired || r.report.Fleet == nil {
+				continue
+			}
+			for _, database := range r.report.Fleet.CutOff {
+				c := Concern{
+					Kind: "standby", Database: database, Text: fmt.Sprintf("The relay on %s cannot use database %q", r.name(), database),
+					Hint: "Another relay delivers its events, but this one could not take over. Its log has the cause.",
+				}
+				if served[database] && !slices.Contains(all, c) {
+					all = append(all, c)
+				}
+			}
+		}
+	}
+	return all
+}
+
 // name tells a relay's process from the others on its host, and is the same in every database.
 func (r Relay) name() string { return cmp.Or(r.Name, r.Host) }
 

@@ -65,6 +65,7 @@ type Assessment struct {
 	LateAfter time.Duration
 
 	concerns    []Concern
+	statuses    []*Status
 	outages     []outage
 	ofCustomers []outage
 	failing     failingDestinations
@@ -86,6 +87,7 @@ func (a *Assessment) AddStatus(s *Status) {
 		a.hosts = map[string]string{}
 	}
 	maps.Copy(a.hosts, s.hosts)
+	a.statuses = append(a.statuses, s)
 	a.Add(s.Name, slices.Concat(s.unserved(), s.Unassigned(), lockedRows(s.Relays), s.idleLacks(), s.standbys(), s.unready(),
 		s.drains(a.LateAfter), s.waiting(a.LateAfter), s.pauses(), s.fullIntake(a.LateAfter), SourcesDown(s.Relays), s.atSource(), s.rewinds(), remarks(s.Relays))...)
 	a.AddReport(s.Name, selfreport.Report{NoRoute: s.unrouted()})
@@ -141,6 +143,7 @@ func (a *Assessment) Verdict() Verdict {
 			all = append(all, c)
 		}
 	}
+	all = append(all, cutOff(a.statuses)...)
 	all = append(all, customersDown(a.ofCustomers)...)
 	all = append(all, a.failing.concerns()...)
 	slices.SortStableFunc(all, func(a, b Concern) int {

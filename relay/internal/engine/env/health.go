@@ -34,6 +34,7 @@ type Health struct {
 
 	// Other goroutines read these.
 	opened, leased    atomic.Bool
+	cutOff            atomic.Bool
 	unopened, orphans atomic.Pointer[string]
 	findings          atomic.Pointer[[]driver.Finding]
 }
@@ -78,7 +79,13 @@ func (h *Health) Findings() []driver.Finding {
 }
 
 // NoteLease records whether a statement about the lease has succeeded.
-func (h *Health) NoteLease(written bool) { h.leased.Store(written) }
+func (h *Health) NoteLease(written bool) {
+	h.leased.Store(written)
+	h.cutOff.Store(!written)
+}
+
+// CutOff reports whether the last statement about the lease has failed. Any goroutine may call it.
+func (h *Health) CutOff() bool { return h.cutOff.Load() }
 
 // Note records the result of one kind of work. The kinds are tracked apart, because a
 // successful fetch says nothing about a settle that lacks a privilege.
