@@ -56,7 +56,7 @@ class HandlersTest {
   @Test
   void aRefusedRequestIsFreeAndOneWithoutAnAnswerIsAGuess() throws IOException {
     int port;
-    try (var server = new ServerSocket(0, 9, InetAddress.getByName("127.0.0.1"))) {
+    try (var server = new ServerSocket(0, 9, InetAddress.getLoopbackAddress())) {
       port = server.getLocalPort();
       var hangUps = new Thread(() -> {
         for (int i = 0; i < 2; i++) {
