@@ -36,6 +36,7 @@ func bounded(r *relay.Report, limit int) *relay.Report {
 		rest.HeldEvents += t.HeldEvents
 		rest.ScheduledEvents += t.ScheduledEvents
 		rest.DeadEvents += t.DeadEvents
+		rest.CancelledEvents += t.CancelledEvents
 		rest.OldestPendingSeconds = max(rest.OldestPendingSeconds, t.OldestPendingSeconds)
 	}
 	kept = append(kept, own)

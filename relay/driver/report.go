@@ -44,6 +44,8 @@ type TopicReport struct {
 	HeldEvents           int64   `json:"held_events"`
 	ScheduledEvents      int64   `json:"scheduled_events"`
 	DeadEvents           int64   `json:"dead_events"`
+	// CancelledEvents are those of DeadEvents that an operator has cancelled. They are no incident.
+	CancelledEvents int64 `json:"cancelled_events,omitempty"`
 	// Customers says that a relay sends the topic to customers, so that old events and dead letters are
 	// no incident. It is false in the report of a store.
 	Customers bool `json:"customers,omitempty"`

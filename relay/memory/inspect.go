@@ -185,6 +185,9 @@ func (t *tables) report(now time.Time) (out driver.Report) {
 	for _, r := range t.dead {
 		of(r.Topic).DeadEvents++
 		out.DeadEvents++
+		if r.Class == "cancelled" {
+			of(r.Topic).CancelledEvents++
+		}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(topics)) {
 		out.Topics = append(out.Topics, *topics[topic])

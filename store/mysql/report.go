@@ -45,7 +45,8 @@ func (s *Store) Report(ctx context.Context) (driver.Report, error) {
 		},
 		func(v row) error {
 			dead += integer(v[1])
-			r.topic(text(v[0])).DeadEvents = integer(v[1])
+			t := r.topic(text(v[0]))
+			t.DeadEvents, t.CancelledEvents = integer(v[1]), integer(v[2])
 			return nil
 		})
 	r.Estimated = max(timed, dead) >= reportRows || len(names) == reportTopics

@@ -40,7 +40,7 @@ func (fe *fetcher) count(limit int32, floors *horizon.Floors, out *driver.Report
 			t := driver.TopicReport{
 				Topic:         string(v[0]),
 				PendingEvents: int8Value(v[1]), HeldEvents: int8Value(v[3]), ScheduledEvents: int8Value(v[4]), DeadEvents: int8Value(v[5]),
-				OldestPendingSeconds: float64(int8Value(v[2])) / 1e6,
+				OldestPendingSeconds: float64(int8Value(v[2])) / 1e6, CancelledEvents: int8Value(v[8]),
 			}
 			rules.AddTopic(out, t)
 			out.BlockedKeys += int8Value(v[6])

@@ -186,11 +186,12 @@ func (re *reporter) countDead(ctx context.Context, tx transaction, r *report) er
 	var sum int64
 	for rows.Next() {
 		var topic string
-		var n int64
-		if err := rows.Scan(&topic, &n); err != nil {
+		var n, cancelled int64
+		if err := rows.Scan(&topic, &n, &cancelled); err != nil {
 			return err
 		}
 		r.topic(topic).DeadEvents += n
+		r.topic(topic).CancelledEvents += cancelled
 		sum += n
 	}
 	r.Estimated = r.Estimated || sum == reportRows

@@ -22,11 +22,12 @@ const (
 
 // tally is what one count has found of a topic.
 type tally struct {
-	Topic   string `bson:"_id"`
-	Rows    int64  `bson:"rows"`
-	Future  int64  `bson:"future"`
-	Oldest  int64  `bson:"oldest"` // milliseconds
-	Blocked int64  `bson:"blocked"`
+	Topic     string `bson:"_id"`
+	Rows      int64  `bson:"rows"`
+	Future    int64  `bson:"future"`
+	Oldest    int64  `bson:"oldest"` // milliseconds
+	Blocked   int64  `bson:"blocked"`
+	Cancelled int64  `bson:"cancelled"`
 }
 
 // Report counts the events by topic and state. A count that reached 10,000 is a lower bound and
@@ -67,7 +68,10 @@ func (db *DB) report(ctx context.Context, hot ...count) (driver.Report, error) {
 			t.HeldEvents += n.Rows
 			r.BlockedKeys += n.Blocked
 		}},
-		{count{db.Dead, bson.M{}, IndexTime, false}, func(t *driver.TopicReport, n tally) { t.DeadEvents += n.Rows }},
+		{count{db.Dead, bson.M{}, IndexTime, false}, func(t *driver.TopicReport, n tally) {
+			t.DeadEvents += n.Rows
+			t.CancelledEvents += n.Cancelled
+		}},
 	}
 	for _, c := range hot {
 		parts = append(parts, part{c, pending})
@@ -149,6 +153,7 @@ func (c count) once(ctx context.Context) (tallies []tally, err error) {
 		bson.M{"$group": bson.M{
 			"_id": as("string", "topic", ""), "rows": bson.M{"$sum": 1}, "future": bson.M{"$sum": when(future, 1, 0)},
 			"oldest": bson.M{"$max": bson.M{"$subtract": bson.A{"$$NOW", since}}}, "blocked": bson.M{"$addToSet": when(blocked, "$key", "$$REMOVE")},
+			"cancelled": bson.M{"$sum": when(bson.M{"$eq": bson.A{"$cause_class", "cancelled"}}, 1, 0)},
 		}},
 		bson.M{"$set": bson.M{"blocked": bson.M{"$size": "$blocked"}}},
 		bson.M{"$sort": Ascending("_id")},

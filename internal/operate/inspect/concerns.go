@@ -121,19 +121,19 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 			Hint: "Look up why it is waiting. If the backlog is falling, the relay is catching up.",
 		})
 	}
-	ofCustomers := s.deadOfCustomers()
+	own, ofCustomers := s.failedEvents()
 	if ofCustomers > 0 {
 		all = append(all, Concern{
 			Kind: "note", Text: s.counted(ofCustomers, "event for a customer is a dead letter", "events for customers are dead letters"), State: "dead",
 			Hint: "Retry them when their customer is back.",
 		})
 	}
-	if s.DeadEvents > ofCustomers {
+	if own > 0 {
 		hint := "Dead letters were not delivered and are kept with their payloads. " + capital(advice.DeadLetters) + "."
 		if len(s.Rewinding) > 0 {
 			hint = `Those of the class "withdrawn" wait for the rewind, which removes them. Neither retry nor discard those before it has finished.`
 		}
-		all = append(all, Concern{Kind: "dead", Text: s.counted(s.DeadEvents-ofCustomers, "event is a dead letter", "events are dead letters"), State: "dead", Hint: hint})
+		all = append(all, Concern{Kind: "dead", Text: s.counted(own, "event is a dead letter", "events are dead letters"), State: "dead", Hint: hint})
 	}
 	return all
 }

@@ -92,13 +92,18 @@ func (o Outbox) OldestOwnSeconds(ctx context.Context, r driver.Report) float64 {
 	return s.OldestOwn().OldestPendingSeconds
 }
 
-func (s *Status) deadOfCustomers() (events int64) {
+// failedEvents counts the dead letters that no operator has cancelled.
+func (s *Status) failedEvents() (own, ofCustomers int64) {
+	own = s.DeadEvents
 	for _, t := range s.Topics {
 		if t.Customers {
-			events += t.DeadEvents
+			own -= t.DeadEvents
+			ofCustomers += t.DeadEvents - t.CancelledEvents
+		} else {
+			own -= t.CancelledEvents
 		}
 	}
-	return events
+	return own, ofCustomers
 }
 
 // customersDown returns one note for each broker.

@@ -138,6 +138,18 @@ var reportCases = []testcase{
 			t.Errorf("%+v", got.Topics)
 		}
 	}},
+	{"it tells cancelled events from other dead letters", func(t *testing.T, d *desk) {
+		rows := d.write(t, events("t", "", 3)...)
+		var deaths []storeapi.Death
+		for i, class := range []string{"cancelled", "rejected", "cancelled"} {
+			deaths = append(deaths, storeapi.Death{Ref: rows[i].Ref, Class: class, Cause: "no"})
+		}
+		d.settle(t, storeapi.Settlement{Dead: deaths})
+		got, err := d.Report(t.Context())
+		if err != nil || len(got.Topics) != 1 || got.Topics[0].DeadEvents != 3 || got.Topics[0].CancelledEvents != 2 {
+			t.Errorf("%+v, %v", got, err)
+		}
+	}},
 	{"an empty outbox", func(t *testing.T, d *desk) {
 		r := d.Store
 		got, err := r.Report(t.Context())

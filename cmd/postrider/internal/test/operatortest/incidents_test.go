@@ -153,7 +153,7 @@ func TestIncident_MisspeltTopic(t *testing.T) {
 	in.exit = clitest.ExitFine
 	clitest.Contains(t, in.follow("events"), id)
 	clitest.Contains(t, in.follow("cancel"), "can still arrive:\n  "+id, "done=1")
-	in.ends(oneDeadLetter, "right")
+	in.ends(allClear, "right")
 	clitest.Contains(t, clitest.Must(t, in.env, "audit"), "cancel 1", `topic="ordres"`)
 }
 
@@ -166,7 +166,7 @@ func TestIncident_EventScheduledByMistake(t *testing.T) {
 	in.begin(`^Nothing is late.* scheduled for later`)
 	in.follow("events")
 	clitest.Contains(t, in.follow("cancel"), "none of these events is in flight", "done=1")
-	in.ends(oneDeadLetter, "right")
+	in.ends(allClear, "right")
 }
 
 func TestIncident_RevokedPrivilege(t *testing.T) {

@@ -64,5 +64,5 @@ func TestIncident_PoisonEventAtAQuietWebhook(t *testing.T) {
 	in.begin(`^Delivery is interrupted\. .*500`)
 	clitest.Contains(t, in.follow("why"), id, "500")
 	clitest.Contains(t, in.follow("cancel --id"), id, "done=1")
-	in.ends(oneDeadLetter, "behind")
+	in.ends(allClear, "behind")
 }
