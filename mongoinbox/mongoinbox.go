@@ -70,6 +70,13 @@ func (i *Inbox) Process(ctx context.Context, consumer string, m inbox.Message, f
 	return i.docs.Process(ctx, i.db, consumer, m, fn)
 }
 
+// Once reports true the first time that it is called with the id of an event and a name, unless that
+// transaction is rolled back. A handler calls it before it writes a follow-up event, which is then not
+// written again when the inbox has forgotten its cause.
+func (i *Inbox) Once(ctx context.Context, cause, name string) (first bool, err error) {
+	return i.Process(ctx, inbox.Written, inbox.Message{ID: name + " " + cause}, func(context.Context) error { return nil })
+}
+
 // Forget is [inbox.Inbox.Forget] in the transaction of the session that ctx carries.
 func (i *Inbox) Forget(ctx context.Context, consumer string, ids ...string) (forgotten int64, err error) {
 	return i.docs.Forget(ctx, i.db, consumer, ids...)

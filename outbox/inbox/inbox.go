@@ -101,6 +101,16 @@ func (i *Inbox) Process(ctx context.Context, tx outbox.Tx, consumer string, m Me
 	return true, nil
 }
 
+// Written is the consumer under which Once records its claims.
+const Written = "written"
+
+// Once reports true the first time that it is called with the id of an event and a name, unless that
+// transaction is rolled back. A handler calls it before it writes a follow-up event, which is then not
+// written again when the inbox has forgotten its cause.
+func (i *Inbox) Once(ctx context.Context, tx outbox.Tx, cause, name string) (first bool, err error) {
+	return i.Process(ctx, tx, Written, Message{ID: name + " " + cause}, func(context.Context) error { return nil })
+}
+
 // Counts are what became of the messages since New, whether or not their
 // transactions committed.
 type Counts struct {

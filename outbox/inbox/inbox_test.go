@@ -74,3 +74,16 @@ func TestNew_RefusesBadConfiguration(t *testing.T) {
 		t.Error("a bad name")
 	}
 }
+
+func TestOnce_ClaimsTheNameAndTheCauseUnderItsOwnConsumer(t *testing.T) {
+	box, err := New(outbox.Postgres, Config{Versions: VersionsInSequence})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for rows, want := range []bool{false, true} {
+		x := &tx{result: driver.RowsAffected(rows)}
+		if first, err := box.Once(t.Context(), x, "e-1", "invoice"); first != want || err != nil || x.args[0] != "written" || x.args[1] != "invoice e-1" {
+			t.Errorf("first %t, %v, with %v", first, err, x.args)
+		}
+	}
+}

@@ -1,10 +1,10 @@
 // better-sqlite3 commits when a transaction's function returns, so nothing here is asynchronous.
 import { NoTransactionError, TransactionEndedError } from "./errors.js";
 import type { OutboxEvent, OutboxOptions } from "./event.js";
-import { claimer, type InboxMessage, type InboxOptions } from "./inbox.js";
+import { claimer, followUp, type InboxMessage, type InboxOptions } from "./inbox.js";
 import { tablesOf } from "./names.js";
 import { idsOf, isMany, recorderOf, Writer } from "./outbox.js";
-import { reportProgress } from "./progress.js";
+import { reportProgress, unreported } from "./progress.js";
 import { refusalOf } from "./refusal.js";
 import { type Key, kindOf } from "./rules.js";
 import { codeOf, hasMethod, type Statement } from "./session.js";
@@ -99,8 +99,10 @@ const asyncHandler = "inbox: the handler is asynchronous, and the transaction wo
 /** Applies each event once, in a transaction of better-sqlite3 or node:sqlite. */
 export class Inbox {
   readonly #claim;
+  readonly #options: InboxOptions;
 
   constructor(options: InboxOptions = {}) {
+    this.#options = options;
     this.#claim = claimer(tablesOf("sqlite", options), options);
   }
 
@@ -119,7 +121,7 @@ export class Inbox {
     run(db, savepoint);
     try {
       while (!step.done) step = claim.next(run(db, step.value));
-      if (step.value && hasMethod(handler(), "then")) throw new TypeError(asyncHandler);
+      if (step.value && hasMethod(unreported(handler), "then")) throw new TypeError(asyncHandler);
       if (!isInTransaction(db)) throw new TransactionEndedError("while the handler ran");
       noteProcessed(message, step.value);
       reportProgress(step.value ? "applied" : "skipped");
@@ -130,5 +132,10 @@ export class Inbox {
     } finally {
       if (isInTransaction(db)) run(db, release);
     }
+  }
+
+  /** Returns true the first time for this event and name. Call it before you write a follow-up event. */
+  once(db: Database, cause: InboxMessage<Key>, name: string): boolean {
+    return unreported(() => this.process(db, ...followUp(this.#options, cause, name), () => {}));
   }
 }

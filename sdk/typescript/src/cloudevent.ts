@@ -18,7 +18,9 @@ export interface ReceivedEvent {
   schemaVersion: number;
   subjectVersion: bigint;
   created: Date | null;
-  /** The generation: 0 in a first delivery, and raised by each replay. */
+  /** 0 in a first delivery, and raised by each replay. */
+  generation: number;
+  /** The same as `generation`. */
   replay: number;
   /** Parses the payload. Returns `null` for a tombstone. */
   json(): unknown;
@@ -28,8 +30,6 @@ export interface ReceivedEvent {
 export interface RelayedEvent extends ReceivedEvent {
   /** The writer's topic, or the destination if a route names one. */
   topic: string;
-  /** The same as `replay`, under the name that the other libraries use. */
-  generation: number;
   /** The number of this attempt, from 1. A relay always sets it. */
   attempt?: number;
   /** Whether the relay gives the event up if this attempt fails. A relay always sets it. */
@@ -78,6 +78,7 @@ function eventOf(known: Fields, headers: Fields, contentType: string, payload: B
     const value = known.get(`ce-${name}`);
     if (value !== undefined && !headers.get(name)) headers.set(name, value);
   }
+  const generation = Number(integerOf(known.get("ce-generation"), maxInt32));
   return {
     id,
     source: known.get("ce-source") ?? "",
@@ -89,7 +90,8 @@ function eventOf(known: Fields, headers: Fields, contentType: string, payload: B
     schemaVersion: Number(integerOf(known.get("ce-dataschemaversion"), maxInt32)),
     subjectVersion: integerOf(known.get("ce-subjectversion"), maxInt64),
     created: timeOf(known.get("ce-time")),
-    replay: Number(integerOf(known.get("ce-generation"), maxInt32)),
+    generation,
+    replay: generation,
     json: () => (payload ? (JSON.parse(payload.toString()) as unknown) : null),
   };
 }

@@ -1,8 +1,10 @@
 // Sends written events to a webhook handler in a test, as "postrider consume" would.
-import { createHmac } from "node:crypto";
+import { createHmac, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
+import type { RelayedEvent } from "./cloudevent.js";
+import { decodeWebhook } from "./decode.js";
 import type { WrittenEvent } from "./testing.js";
 
 /** Says how `deliver` sends events. */
@@ -29,6 +31,14 @@ export async function deliver(events: readonly WrittenEvent[], to: RequestListen
   } finally {
     server.close().closeAllConnections();
   }
+}
+
+/** Returns an event with a JSON payload as a handler gets it. `recordEvents` does not save it. */
+export function received(event: { topic: string; key?: string; type?: string; id?: string; payload: unknown }): RelayedEvent {
+  const { topic, key = "", type = null, id = randomUUID() } = event;
+  const payload = Buffer.from(JSON.stringify(event.payload));
+  const headers = headersOf({ id, topic, key, type, payload, contentType: "application/json", headers: {} } as WrittenEvent, undefined);
+  return { ...decodeWebhook({ headers, body: payload }, "unsigned"), topic };
 }
 
 async function post(events: readonly WrittenEvent[], base: string, { path = "", secret, twice }: DeliverOptions): Promise<void> {

@@ -1,5 +1,6 @@
 // A table of handlers by event type. It chooses as Go's consumer.Mux does.
-import type { RelayHandler } from "./calls.js";
+import type { Delivery } from "./calls.js";
+import type { ReceivedEvent, RelayedEvent } from "./cloudevent.js";
 import type { TypeRule } from "./frames.js";
 
 /** Configures `byType`. */
@@ -15,25 +16,33 @@ class UnknownTypeError extends Error {
   override readonly name = "UnknownTypeError";
 }
 
-const ignored: RelayHandler = () => undefined;
+type Handles<E, R> = (event: E, delivery: Delivery) => R;
+
+/** Lets only the table's use decide a type, so that its functions need not agree. */
+type FromUse<T> = [T][T extends unknown ? 0 : never];
+
+const ignored = () => true; // which a webhook takes for done
 
 /**
- * Returns a relay's handler that chooses a function by the event's type, and fails for other types. In a type,
+ * Returns a handler for a relay or a webhook that chooses a function by the event's type, and fails for other types. In a type,
  * `*` matches any text. An exact type wins over patterns, a longer pattern over a shorter one, and otherwise the first.
  */
-export function byType(handlers: Readonly<Record<string, RelayHandler>>, { ignore = [] }: ByTypeOptions = {}): RelayHandler {
-  const entries = entriesOf(handlers, ignore);
+export function byType<E extends ReceivedEvent = RelayedEvent, R = unknown>(
+  handlers: Readonly<Record<string, Handles<FromUse<E>, FromUse<R>>>>,
+  { ignore = [] }: ByTypeOptions = {},
+): Handles<E, R | true> {
+  const entries = entriesOf(handlers as Record<string, Handles<E, unknown>>, ignore);
   const patterns = [...entries].filter(([type]) => type.includes("*")).sort(([a], [b]) => Buffer.byteLength(b) - Buffer.byteLength(a));
-  const handle: RelayHandler = (event, delivery) => {
+  const handle: Handles<E, R | true> = (event, delivery) => {
     const handler = entries.get(event.type) ?? patterns.find(([pattern]) => matches(pattern, event.type))?.[1];
     if (!handler) throw new UnknownTypeError(`no handler for event type ${JSON.stringify(event.type)} (hint: register one, or ignore the type)`);
-    return handler(event, delivery);
+    return handler(event, delivery) as R | true;
   };
   typeRules.set(handle, [...entries].map(([type, handler]) => ({ type, ignored: handler === ignored })));
   return handle;
 }
 
-function entriesOf(handlers: Readonly<Record<string, RelayHandler>>, ignore: unknown): Map<string, RelayHandler> {
+function entriesOf<E>(handlers: Record<string, Handles<E, unknown>>, ignore: unknown): Map<string, Handles<E, unknown>> {
   const entries = new Map(Object.entries(handlers));
   for (const [type, handler] of entries) {
     if (typeof handler !== "function") throw new TypeError(`byType: the handler of event type ${JSON.stringify(type)} is not a function`);

@@ -1,7 +1,8 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import { FieldError, GapError, type Problem, TransactionEndedError } from "./errors.js";
 import { exact } from "./insert.js";
 import { type Dialect, type Names, type Tables, tablesOf } from "./names.js";
-import { reportProgress } from "./progress.js";
+import { reportProgress, unreported } from "./progress.js";
 import { type Key, keyProblem, maxInt64, requiredProblem, textProblem, versionProblem } from "./rules.js";
 import { type Open, perDialect, type Statement } from "./session.js";
 import { noteProcessed } from "./tasks.js";
@@ -69,6 +70,13 @@ export function entryMaker(options: InboxOptions, limited: boolean): (consumer: 
   };
 }
 
+/** Returns the consumer and the message with which `once` claims a name. */
+export function followUp(options: InboxOptions, cause: InboxMessage<Key>, name: string): [string, InboxMessage] {
+  check("name", requiredProblem(name, 255));
+  const { identity } = entryMaker(options.idsPerSource ? { idsPerSource: true } : {}, false)("written", cause);
+  return ["written", { id: `${name} ${identity}` }];
+}
+
 /** Recognizes MySQL's error 1062 inside the errors of query builders, whose own messages may quote the arguments. */
 function isDuplicateKey(error: unknown): boolean {
   if (!(error instanceof Error)) return false;
@@ -133,19 +141,26 @@ export function claimer(tables: Tables, options: InboxOptions): (consumer: strin
 
 interface Call {
   overlap?: Error;
+  ended?: boolean;
 }
 
 /** The call of `process` that is under way in each transaction. */
 const calls = new WeakMap<object, Call>();
+/** The call whose handler is running. */
+const handling = new AsyncLocalStorage<Call>();
 let savepoints = 0;
+
+const overlapError = () => new Error("inbox: calls of process overlap in one transaction (hint: await each before the next)");
 
 /** Remembers which events a consumer has applied. It holds no connection. */
 export class AsyncInbox<Tx> {
   readonly #open: Open<Tx>;
   readonly #claimers;
+  readonly #options: InboxOptions;
 
   protected constructor(open: Open<Tx>, dialect: Dialect, options: InboxOptions) {
     this.#open = open;
+    this.#options = options;
     this.#claimers = perDialect(dialect, (each) => claimer(tablesOf(each, options), options));
   }
 
@@ -154,7 +169,7 @@ export class AsyncInbox<Tx> {
    * false without calling `handler` if the consumer has applied the event before.
    *
    * If `handler` fails, its changes and the record are undone. Acknowledge the message only after
-   * the commit. Run nothing else in `tx` until the call ends.
+   * the commit. Outside `handler`, run nothing else in `tx` until the call ends.
    */
   async process(tx: Tx, consumer: string, message: InboxMessage<Key>, handler: () => unknown): Promise<boolean> {
     reportProgress("started");
@@ -166,7 +181,7 @@ export class AsyncInbox<Tx> {
     // stop too, because the caller's ROLLBACK is on its way.
     const identity = session.identity ?? (tx as object);
     const earlier = calls.get(identity);
-    if (earlier) throw (earlier.overlap = new Error("inbox: calls of process overlap in one transaction (hint: await each before the next)"));
+    if (earlier && earlier !== handling.getStore()) throw (earlier.overlap = overlapError());
     const call: Call = {};
     calls.set(identity, call);
     const proceed = () => {
@@ -185,7 +200,9 @@ export class AsyncInbox<Tx> {
         step = await session.run(step.value).then((rows) => claim.next(rows), (error: unknown) => claim.throw(error));
       }
       applied = step.value;
-      if (applied) await handler();
+      if (applied) await handling.run(call, () => unreported(handler));
+      const nested = calls.get(identity);
+      if (nested && nested !== call) throw (nested.overlap = overlapError()); // The handler has not awaited it.
       noteProcessed(message, applied);
     };
     const finish = session.pending?.addHandler();
@@ -207,7 +224,17 @@ export class AsyncInbox<Tx> {
       }
     } finally {
       finish?.();
-      calls.delete(identity);
+      call.ended = true;
+      if (earlier && !earlier.ended) calls.set(identity, earlier);
+      else calls.delete(identity);
     }
+  }
+
+  /**
+   * Resolves to true the first time for this event and name, unless the transaction is rolled back.
+   * Call it before you write a follow-up event. A rebuild then does not write that event again.
+   */
+  once(tx: Tx, cause: InboxMessage<Key>, name: string): Promise<boolean> {
+    return unreported(async () => this.process(tx, ...followUp(this.#options, cause, name), () => {}));
   }
 }

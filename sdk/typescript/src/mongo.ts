@@ -3,7 +3,7 @@
 import { createHash } from "node:crypto";
 import { GapError, NoTransactionError, RowsError } from "./errors.js";
 import { completer, type OutboxEvent, type OutboxOptions, type Row } from "./event.js";
-import { type Entry, entryMaker, type InboxMessage, type InboxOptions } from "./inbox.js";
+import { type Entry, entryMaker, followUp, type InboxMessage, type InboxOptions } from "./inbox.js";
 import { type Bson, type Database, limitAborts, migrationCheck, type Session, Transaction } from "./mongo-session.js";
 import { collectionsOf } from "./names.js";
 import { idsOf, isMany, recorderOf } from "./outbox.js";
@@ -112,6 +112,7 @@ export class MongoInbox<S extends Session> {
   readonly #source: Source<S>;
   readonly #collections;
   readonly #entryOf;
+  readonly #options: InboxOptions;
   readonly #inSequence: boolean;
   readonly #check;
 
@@ -119,6 +120,7 @@ export class MongoInbox<S extends Session> {
     const { inbox, versions } = (this.#collections = collectionsOf(options));
     this.#source = source;
     this.#entryOf = entryMaker(options, false);
+    this.#options = options;
     this.#inSequence = options.versions === "in_sequence";
     this.#check = options.versions ? migrationCheck(inbox, versions) : migrationCheck(inbox);
   }
@@ -147,6 +149,13 @@ export class MongoInbox<S extends Session> {
     const applied = await this.#process(session, consumer, message, handler);
     reportProgress(applied ? "applied" : "skipped");
     return applied;
+  }
+
+  /** Resolves to true the first time for this event and name. Call it before you write a follow-up event. */
+  async once(session: S, cause: InboxMessage<Key>, name: string): Promise<boolean> {
+    const tx = new Transaction(session, `call it in a handler, or ${this.#source.hint}`);
+    const entry = this.#entryOf(...followUp(this.#options, cause, name));
+    return tx.enqueue(() => this.#claim(tx, entry));
   }
 
   async #process(session: S, consumer: string, message: InboxMessage<Key>, handler: (session: S) => unknown): Promise<boolean> {

@@ -13,3 +13,8 @@ export function reportProgress(state: Progress["state"]): void {
   const progress = requestProgress.getStore();
   if (progress) progress.state = state;
 }
+
+/** Runs a handler, so that a call of `process` inside it is not taken for the request's own. */
+export function unreported<T>(handler: () => T): T {
+  return requestProgress.run({}, handler);
+}

@@ -7,7 +7,7 @@ import { bufferOf, type Key } from "./rules.js";
 import type { DialectOption } from "./session.js";
 
 export { assertJob, assertNoJob, type JobMatch, type WrittenJob, writtenJobs } from "./testing-jobs.js";
-export { deliver, type DeliverOptions } from "./deliver.js";
+export { deliver, type DeliverOptions, received } from "./deliver.js";
 export { recordEvents } from "./recording.js";
 
 /** An event as it was written. */

@@ -2,6 +2,7 @@
 // package imports neither framework.
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Answer, answerTo } from "./answer.js";
+import type { Delivery } from "./calls.js";
 import type { ReceivedEvent } from "./cloudevent.js";
 import { decodeWebhook, type WebhookRequest, type WebhookVerifier } from "./decode.js";
 import { ForeignMessageError, SignatureError } from "./errors.js";
@@ -13,7 +14,7 @@ import { requireForwarding } from "./tasks.js";
 type Verifiers = WebhookVerifier | WebhookVerifier[] | "unsigned";
 
 /** Runs `inbox.process` in a transaction, and returns its result after the commit. To ignore an event, it returns true. */
-type Apply = (event: ReceivedEvent) => boolean | PromiseLike<boolean>;
+type Apply = (event: ReceivedEvent, delivery: Delivery) => boolean | PromiseLike<boolean>;
 
 interface Options {
   /** The largest request body in bytes. Default 4 MiB. */
@@ -41,7 +42,7 @@ function receiver(verifiers: Verifiers, apply: Apply, maxBody: number, log: Opti
     const progress: Progress = {};
     let applied: unknown;
     try {
-      applied = await requestProgress.run(progress, () => requireForwarding(event, () => apply(event)));
+      applied = await requestProgress.run(progress, () => requireForwarding(event, () => apply(event, { signal: new AbortController().signal, timeout: Infinity })));
     } catch (cause) {
       // Both frameworks would answer with the error's own status, which the relay could take as a rejection.
       const error = new Error(`webhook: event ${JSON.stringify(event.id)} failed: ${String(cause)}`, { cause });

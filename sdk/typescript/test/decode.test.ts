@@ -21,7 +21,7 @@ test.each(vectors("wire"))("$name", async (c) => {
     expect({ ...got, json: undefined, headers: Object.entries(got.headers).sort() }).toEqual({
       id: text(e.id), source: text(e.source), type: text(e.type), key: text(e.key), contentType: text(e.content_type),
       payload: e.payload === null ? null : bytes(e.payload), headers: Object.entries(mapValues(e.headers, text)).sort(),
-      schemaVersion: e.schema_version, subjectVersion: BigInt(e.subject_version), created: e.created && new Date(e.created), replay: e.replay,
+      schemaVersion: e.schema_version, subjectVersion: BigInt(e.subject_version), created: e.created && new Date(e.created), replay: e.replay, generation: e.replay,
     });
   }
 });

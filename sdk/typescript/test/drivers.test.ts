@@ -296,6 +296,16 @@ describe.each(tiered(drivers, ({ name, server }) => usual.test(`${name} on ${ser
     for (const n of [1, 2]) expect(await d.transaction((tx) => ordered.process(tx, "mail", message(n), () => {}))).toBe(true);
   });
 
+  test("a handler's follow-up event is written once, however often its cause is applied", async () => {
+    for (const consumer of ["billing", "rebuilt"]) {
+      await d.transaction((tx) => inbox().process(tx, consumer, { id: "1" }, async () => {
+        if (await inbox().once(tx, { id: "1" }, "invoice")) await outbox().write(tx, { ...event, key: "once" });
+        await inbox().process(tx, "written", { id: "receipt" }, () => outbox().write(tx, { ...event, key: "nested" }));
+      }));
+    }
+    expect(await written()).toMatchObject([{ key: "once" }, { key: "nested" }]);
+  });
+
   test("calls of the inbox that overlap in one transaction all fail, and record nothing", async () => {
     await d.transaction(async (tx) => {
       const outcomes = await Promise.allSettled(["1", "2", "3"].map((id) => inbox().process(tx, "mail", { id }, () => {})));

@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { GuessedOutageError, StatementTimeoutError, verdictOf } from "../src/failure.js";
 import { byType } from "../src/handlers.js";
+import { received } from "../src/testing.js";
 import { vectors } from "./world.js";
 
 test.each(vectors("errors"))("what a database's error means: $name", ({ state, number, means, free }) => {
@@ -29,4 +30,11 @@ test("a table refuses mistakes", () => {
   expect(() => byType({ placed: undefined as never })).toThrow("not a function");
   expect(() => byType({ placed: String }, { ignore: ["placed"] })).toThrow("twice");
   expect(() => byType({ placed: String }, { ignore: "audit.*" as never })).toThrow("not a list");
+});
+
+test("a table takes a test's event, and answers an ignored one as a webhook needs it", () => {
+  const table = byType({ "order.placed": (event) => [event.topic, event.key, event.generation, event.json()] }, { ignore: ["cart.*"] });
+  const delivery = { signal: new AbortController().signal, timeout: 1 };
+  expect(table(received({ topic: "orders", key: "17", type: "order.placed", payload: { id: 17 } }), delivery)).toEqual(["orders", "17", 0, { id: 17 }]);
+  expect(table(received({ topic: "carts", type: "cart.filled", payload: {} }), delivery)).toBe(true);
 });

@@ -158,9 +158,14 @@ func (c *strictComparison) object(at path, was *schema, now *shape) {
 		c.place(at.member(name), was.Properties[name], now.members[name])
 	}
 	c.place(at.member("*"), was.Additional, now.rest)
+	// A field that goes while another comes is a rename, which a handler's fixture must not hide.
+	kind := Changed
+	if slices.ContainsFunc(names, func(name string) bool { return name != "" && was.Properties[name] == nil }) {
+		kind = Breaking
+	}
 	for _, name := range was.Required {
 		if member := now.members[name]; member != nil && member.values < now.objects {
-			c.report(Changed, "%s is missing in %d of %d cases", at.member(name), now.objects-member.values, now.objects)
+			c.report(kind, "%s is missing in %d of %d cases", at.member(name), now.objects-member.values, now.objects)
 		}
 	}
 }

@@ -78,6 +78,7 @@ func TestStrict_BreakingChanges(t *testing.T) {
 		"a level is removed":       {"breaking: data.object is gone", `{"object":`, "", "30}}", "30}"},
 		"a new null":               {"breaking: paid can now be null", "false", "null"},
 		"a field is always null":   {"breaking: note was string or null, and is now null", `"note":"n"`, `"note":null`},
+		"renamed beside a fixture": {"breaking: paid is missing in 1 of 2 cases", `"paid":false,`, `"settled":false,`},
 		// A new test can cause these two as well, so they are reported without failing the check.
 		"sometimes missing":      {"changed: paid is missing in 1 of 2 cases", `"paid":false,`, ""},
 		"sometimes another type": {"changed: id was integer, and is now string or integer", `"id":2`, `"id":"2"`},

@@ -1,12 +1,15 @@
 """Posts an event through a web framework's test client, as "postrider consume" would send it."""
 
 import inspect
+from dataclasses import replace
 from datetime import datetime, timezone
 from typing import Any
 from urllib.parse import quote
 
-from ._event import JSON, Event
+from ._event import JSON, Event, new_id
+from ._receive import from_webhook
 from ._signature import verifiers
+from ._wire import Received
 
 
 def post(client: Any, path: str, event: Event, secret: str) -> Any:
@@ -17,6 +20,12 @@ def post(client: Any, path: str, event: Event, secret: str) -> Any:
         return client.generic("POST", path, body, content_type, headers=headers)
     argument = "content" if "content" in inspect.signature(client.post).parameters else "data"
     return client.post(path, headers=headers, **{argument: body})
+
+
+def received(event: Event) -> Received:
+    """Return an event as a handler gets it. `record_events` does not save it."""
+    headers = _headers(replace(event, id=event.id or new_id()), "")
+    return from_webhook(headers, event.payload or b"", unsigned=True)
 
 
 def require_success(event: Event, response: Any) -> None:

@@ -8,9 +8,8 @@ from fnmatch import fnmatchcase
 from typing import Any, TypeVar
 
 from ._errors import Error
-from ._wire import Received
 
-_Handler = Callable[[Received], object]
+_Handler = Callable[..., object]
 _H = TypeVar("_H", bound=_Handler)
 
 
@@ -19,7 +18,9 @@ class UnknownTypeError(Error):
 
 
 class Handlers:
-    """A Relay's handler that chooses a function by the event's type, and fails for other types.
+    """A handler that chooses a function by the event's type, and fails for other types.
+
+    The functions take the event under a Relay, and the transaction and the event in a view.
 
     In a type, * matches any text. An exact type wins over patterns, a longer pattern over a
     shorter one, and otherwise the first. Register all types before the relay starts.
@@ -53,15 +54,16 @@ class Handlers:
         for event_type in event_types:
             self._add(event_type, None)
 
-    def __call__(self, event: Received) -> Any:
+    def __call__(self, *arguments: Any) -> Any:
+        """Call the function for the event, which is the last argument."""
         if self._asynchronous:
-            return self._acall(event)
-        handler = self._find(event.type)
-        return None if handler is None else handler(event)
+            return self._acall(*arguments)
+        handler = self._find(arguments[-1].type)
+        return None if handler is None else handler(*arguments)
 
-    async def _acall(self, event: Received) -> object:
-        handler: Any = self._find(event.type)
-        return None if handler is None else await handler(event)
+    async def _acall(self, *arguments: Any) -> object:
+        handler: Any = self._find(arguments[-1].type)
+        return None if handler is None else await handler(*arguments)
 
     def _require_new(self, event_type: str) -> None:
         if not isinstance(event_type, str):
@@ -91,6 +93,19 @@ def is_asynchronous(handler: object) -> bool:
     if isinstance(handler, Handlers):
         return handler._asynchronous
     return any(map(inspect.iscoroutinefunction, (handler, type(handler).__call__)))
+
+
+def require_transaction_argument(handler: object) -> None:
+    """Refuse a Relay's table in a view. Its functions would wait for the view's own claim."""
+    for event_type, function in handler._entries.items() if isinstance(handler, Handlers) else ():
+        try:
+            if function:
+                inspect.signature(function).bind(None, None)
+        except TypeError:
+            raise TypeError(
+                f"the handler of event type {event_type!r} must take the transaction and the event "
+                "(hint: the view begins the transaction and calls the inbox)"
+            ) from None
 
 
 def note_fallback(forwarder: Any, otherwise: object) -> None:

@@ -3,6 +3,7 @@
 import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Generator
+from copy import copy
 from typing import Any, Literal, TypeVar
 
 from ._drivers import AsyncTransaction, Transaction, adapt, adapt_async
@@ -39,6 +40,13 @@ class BaseInbox:
             raise ValueError(f'versions {versions!r}: not "skip_stale", "in_sequence" or None')
         self.consumer, self.names = str.__str__(consumer), names or Names()
         self._versions, self._ids_per_source = versions, ids_per_source
+
+    def _follow_up(self, cause: Received, name: str) -> tuple[Any, Received]:
+        """Return the inbox and the event with which `once` claims a name."""
+        _require("name", name, 255)
+        written = copy(self)
+        written.consumer, written._ids_per_source = "written", False
+        return written, Received(id=f"{name} {self._identity(cause)}")
 
     def _identity(self, event: Received) -> str:
         qualified = f"{event.source} {event.id}"
@@ -127,6 +135,20 @@ class Inbox(BaseInbox):
                 note_processed(event, step)
         return step
 
+    def once(self, tx: Transaction, cause: Received, name: str) -> bool:
+        """Return True the first time for this event and name, unless the transaction is rolled back.
+
+        Call it before you write a follow-up event. A rebuild then does not write that event again.
+        """
+        written, claim = self._follow_up(cause, name)
+        return bool(written.process(tx, claim, lambda *_: None))
+
+    @awaited_before_commit
+    async def aonce(self, tx: AsyncTransaction, cause: Received, name: str) -> bool:
+        """Like `once`, in an asynchronous transaction."""
+        written, claim = self._follow_up(cause, name)
+        return bool(await written.aprocess(tx, claim, do_nothing))
+
     def _check(self, driver: Driver | AsyncDriver, event: Received) -> None:
         # MySQL's INSERT IGNORE would cut a longer value, which would then never be found again.
         if self._check_event(event) and driver.dialect == "mysql":
@@ -176,6 +198,10 @@ class Inbox(BaseInbox):
             if gap and self._versions == "in_sequence":
                 raise GapError(f"event {event.id!r}: version {version} came before version {version - 1}")
         yield apply
+
+
+async def do_nothing(*_: object) -> None:
+    pass
 
 
 def _require(field: str, text: str, limit: int) -> None:

@@ -22,7 +22,7 @@ from ._drivers.guard import awaited_before_commit
 from ._drivers.mongo import AbortLimit, Collections, Steps, Transaction, unfinished_of
 from ._errors import GapError, NoTransactionError, RowsError, ValidationError
 from ._event import Event
-from ._inbox import CommittingInbox, require_finished
+from ._inbox import CommittingInbox, do_nothing, require_finished
 from ._names import Names
 from ._tasks import note_processed
 from ._validate import text_problem
@@ -211,6 +211,20 @@ class Inbox(CommittingInbox):
                 require_finished(await handler(session, event))
             note_processed(event, apply)
         return apply
+
+    def once(self, session: ClientSession, cause: Received, name: str) -> bool:
+        """Return True the first time for this event and name, unless the transaction is rolled back.
+
+        Call it before you write a follow-up event. A rebuild then does not write that event again.
+        """
+        written, claim = self._follow_up(cause, name)
+        return bool(written.process(session, claim, lambda *_: None))
+
+    @_awaited_before_commit
+    async def aonce(self, session: AsyncClientSession, cause: Received, name: str) -> bool:
+        """Like `once`, in an asynchronous transaction."""
+        written, claim = self._follow_up(cause, name)
+        return bool(await written.aprocess(session, claim, do_nothing))
 
     def _check(self, tx: Transaction, event: Received) -> bool:
         """Raise unless the event can be claimed. Return whether to check its version."""

@@ -8,7 +8,7 @@ from typing import Any
 from unittest.mock import patch
 from uuid import UUID
 
-from ._deliver import post, require_success
+from ._deliver import post, received, require_success
 from ._drivers import ADAPTERS, AsyncTransaction, Transaction, adapt, adapt_async
 from ._drivers.base import Args, AsyncDriver, Driver
 from ._event import Event, key_text, new_id
@@ -22,6 +22,7 @@ __all__ = [
     "FakeTransaction",
     "OutboxEvents",
     "outbox_events",
+    "received",
     "record_events",
 ]
 

@@ -9,7 +9,6 @@ every method to a view, so that view answers 405 to all but POST.
 commits a transaction of its own, so its view takes no `transaction`.
 """
 
-import inspect
 import logging
 import math
 from collections.abc import Awaitable, Callable, Iterator, Mapping
@@ -20,6 +19,7 @@ from typing import Any, TypeVar
 from ._commit import aapply_and_commit, apply_and_commit
 from ._errors import DecodeError, NeverRetryError, SignatureError
 from ._failure import verdict
+from ._handlers import is_asynchronous, require_transaction_argument
 from ._inbox import CommittingInbox, Inbox, require_finished
 from ._receive import Headers, from_webhook
 from ._signature import verifiers
@@ -123,7 +123,7 @@ def fastapi_view(
     from starlette.responses import Response
 
     receiver = _Receiver(inbox, handler, transaction, secret, unsigned, topic)
-    asynchronous = any(map(inspect.iscoroutinefunction, (handler, type(handler).__call__)))
+    asynchronous = is_asynchronous(handler)
 
     async def view(request: Request) -> Response:
         body = await request.body()
@@ -152,6 +152,7 @@ class _Receiver:
 
     def __post_init__(self) -> None:
         verifiers(self.secret, self.unsigned)  # a bad secret stops the application when it starts
+        require_transaction_argument(self.handler)
         if isinstance(self.inbox, CommittingInbox) != (self.transaction is None):
             raise TypeError("pass transaction= with an inbox for SQL, and leave it out for MongoDB")
 

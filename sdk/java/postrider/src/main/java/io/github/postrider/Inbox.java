@@ -28,6 +28,9 @@ public final class Inbox {
 
   static final int MAX_IDENTITY = 1024;
 
+  /** The consumer under which {@link #once} records its claims. */
+  static final String WRITTEN = "written";
+
   private static final int MAX_CONSUMER = 255;
 
   private final String consumer;
@@ -87,6 +90,23 @@ public final class Inbox {
     // MySQL's INSERT IGNORE would cut a longer value, which would then never be found again.
     checkSubject(event, tables.dialect() == SqlDialect.MYSQL);
     return tables.addIdentity(identity) && advance(tables, event);
+  }
+
+  /**
+   * Returns true the first time for this event and name, unless the transaction is rolled back. Call it before
+   * you write a follow-up event. A rebuild then does not write that event again.
+   */
+  public boolean once(Connection connection, Received cause, String name) throws SQLException {
+    Transactions.requireWritable(connection);
+    return new InboxTables(connection, SqlDialect.of(connection), names, WRITTEN).addIdentity(followUp(cause, name));
+  }
+
+  /** Returns what {@link #once} claims. */
+  String followUp(Received cause, String name) {
+    ValidationException.check("name", Texts.requiredProblem(name, MAX_CONSUMER));
+    String claim = name + " " + identity(cause);
+    ValidationException.check("id", Texts.requiredProblem(claim, MAX_IDENTITY));
+    return claim;
   }
 
   String consumer() {

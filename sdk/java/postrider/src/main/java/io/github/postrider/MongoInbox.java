@@ -111,18 +111,33 @@ public final class MongoInbox {
     }
   }
 
-  // Unlike an insert, an upsert of a duplicate does not abort the transaction. The order of the fields in an
-  // _id matters.
-  private boolean claim(ClientSession session, String identity, Received event) {
+  /** Is {@link Inbox#once} in the session's transaction. */
+  public boolean once(ClientSession session, Received cause, String name) {
+    MongoCollections.requireTransaction(session);
+    String claim = settings.followUp(cause, name);
     try {
-      var id = new Document("consumer", settings.consumer()).append("event", identity);
-      boolean first = collections.get(claims)
-          .updateOne(session, new Document("_id", id), KEEP_OR_SET_TIME, new UpdateOptions().upsert(true))
-          .getUpsertedId() != null;
-      return first && (!settings.checksVersion(event) || advance(session, event));
+      return add(session, Inbox.WRITTEN, claim);
     } catch (RuntimeException e) {
       throw collections.explain(e);
     }
+  }
+
+  private boolean claim(ClientSession session, String identity, Received event) {
+    try {
+      return add(session, settings.consumer(), identity)
+          && (!settings.checksVersion(event) || advance(session, event));
+    } catch (RuntimeException e) {
+      throw collections.explain(e);
+    }
+  }
+
+  // Unlike an insert, an upsert of a duplicate does not abort the transaction. The order of the fields in an
+  // _id matters.
+  private boolean add(ClientSession session, String consumer, String identity) {
+    var id = new Document("consumer", consumer).append("event", identity);
+    return collections.get(claims)
+        .updateOne(session, new Document("_id", id), KEEP_OR_SET_TIME, new UpdateOptions().upsert(true))
+        .getUpsertedId() != null;
   }
 
   private boolean advance(ClientSession session, Received event) {

@@ -66,6 +66,15 @@ class InboxTest extends DatabaseFixture {
         .build().process(connection, received, apply);
   }
 
+  @Test
+  void aNameIsClaimedOnceForEachCause() throws SQLException {
+    var cause = new Received("orders", Map.of("id", "1"), Map.of(), "", null);
+    var inbox = new Inbox("billing");
+    assertEquals(List.of(true, false, true), List.of(inbox.once(connection, cause, "invoice"),
+        inbox.once(connection, cause, "invoice"), inbox.once(connection, cause, "receipt")));
+    assertEquals(List.of(List.of("written")), query("SELECT DISTINCT consumer FROM inbox"));
+  }
+
   private static Received signedWithSource(String source, String signedSource) {
     Webhook webhook = Webhook.signed("whsec_" + "A".repeat(32));
     String id = signedSource + "%201";

@@ -43,6 +43,15 @@ final class JdbcStorage implements Storage {
     var tables = new H2Tables(source, inbox.names());
     return new Claimer() {
       @Override
+      public boolean once(OpenTransaction transaction, Received cause, String name) {
+        try {
+          return inbox.once(tables.prepare(transaction.connection()), cause, name);
+        } catch (SQLException e) {
+          throw SqlErrors.translate("claim " + name, e);
+        }
+      }
+
+      @Override
       public <X extends Exception> boolean process(
           OpenTransaction transaction, Received event, SpringInbox.Handler<X> handler) throws X {
         try {

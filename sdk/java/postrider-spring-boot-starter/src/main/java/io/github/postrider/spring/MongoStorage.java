@@ -61,6 +61,16 @@ final class MongoStorage implements Storage {
     Function<ClientSession, MongoInbox> inboxes = perDatabase(database -> new MongoInbox(database, inbox));
     return new Claimer() {
       @Override
+      public boolean once(OpenTransaction transaction, Received cause, String name) {
+        ClientSession session = session();
+        try {
+          return inboxes.apply(session).once(session, cause, name);
+        } catch (MongoException e) {
+          throw translate(e);
+        }
+      }
+
+      @Override
       public <X extends Exception> boolean process(
           OpenTransaction transaction, Received event, SpringInbox.Handler<X> handler) throws X {
         ClientSession session = session();

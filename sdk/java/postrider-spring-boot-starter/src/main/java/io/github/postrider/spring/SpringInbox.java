@@ -58,6 +58,11 @@ public class SpringInbox {
     }
   }
 
+  /** Is {@link Inbox#once} in the current transaction, such as a handler's. */
+  public boolean once(Received cause, String name) {
+    return claimer.once(OpenTransaction.require(manager), cause, name);
+  }
+
   /** Uses a transaction of its own, so that a normal return means that the event is committed. */
   <X extends Exception> boolean processAndCommit(Received event, Handler<X> handler) throws X {
     long start = System.nanoTime();

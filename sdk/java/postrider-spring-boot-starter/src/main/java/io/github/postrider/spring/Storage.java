@@ -49,5 +49,7 @@ interface Storage {
   interface Claimer {
     <X extends Exception> boolean process(
         OpenTransaction transaction, Received event, SpringInbox.Handler<X> handler) throws X;
+
+    boolean once(OpenTransaction transaction, Received cause, String name);
   }
 }
