@@ -28,10 +28,14 @@ var (
 	errNotText  = errors.New("not a text in UTF-8, or in UTF-16 with a byte order mark (save the file as UTF-8)")
 )
 
-// ReadBytes is [os.ReadFile] with a size limit, which also ends an endless pipe or device.
+// ReadBytes is [os.ReadFile] with a size limit, which also ends an endless pipe or device. Like all
+// readers of this package, it takes a name that begins with [FromVariable].
 func ReadBytes(name string) ([]byte, error) { return readUpTo(name, maxFile) }
 
 func readUpTo(name string, limit int64) ([]byte, error) {
+	if variable, ok := strings.CutPrefix(name, FromVariable); ok {
+		return readVariable(variable)
+	}
 	file, err := os.Open(name)
 	if err != nil {
 		return nil, err

@@ -36,6 +36,8 @@ func TestCode_NoPackageState(t *testing.T) {
 		"cmd/postrider/internal/test/clitest.entry": true, // TestMain sets it, which avoids an import cycle
 		"outbox/internal/tap.Events":                true, // one line of a test binary reaches all its writers
 
+		"cmd/postrider/internal/config.variableFiles": true, // drivers open such a file by its descriptor for each connection
+
 		"internal/conn/failover.memory":  true, // a broker's Config.Connect has nowhere else to keep the hosts that failed
 		"broker/redis.knownMembers":      true, // nor the members of a cluster
 		"internal/sql/mysqlserver.homes": true, // all pools of a process must choose the same node

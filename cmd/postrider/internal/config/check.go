@@ -365,13 +365,22 @@ func checkFile(name, path string, problems *Problems) {
 		problems.add(path, "is a URL, not the name of a file")
 		return
 	}
-	f, err := os.Open(name)
-	if err == nil {
-		err = cmp.Or(f.Close(), input.CheckSize(name))
-	}
-	if err != nil {
+	if err := canRead(name); err != nil {
 		problems.add(path, "%s", reason(err))
 	}
+}
+
+// canRead does not read a file, which may be a pipe.
+func canRead(name string) error {
+	if strings.HasPrefix(name, input.FromVariable) {
+		_, err := input.ReadBytes(name)
+		return err
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(f.Close(), input.CheckSize(name))
 }
 
 var (

@@ -98,7 +98,10 @@ func optionText(value any) (string, error) {
 // databaseURL returns a database's URL in Postrider's own form, from the file if one is named.
 func databaseURL(text, file string) (string, error) {
 	p, err := parseURL(connstr.Database, text, file)
-	return p.URL, err
+	if err != nil {
+		return p.URL, err
+	}
+	return filesOfURL(p.URL)
 }
 
 // readSecret reads a file that holds one secret. Editors and secret stores end
