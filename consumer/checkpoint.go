@@ -48,6 +48,8 @@ type checkpointer struct {
 	// acked has the group's positions at the last two checkpoints, the older first.
 	acked  map[string][2]int64
 	warned bool
+	// stopped is set while a rebuild empties the read model, which the lost events must wait for.
+	stopped bool
 }
 
 // sourceLog returns nil if the consumer keeps no positions.
@@ -151,7 +153,10 @@ func (k *checkpointer) checkAll(ctx context.Context) error {
 		to, h := acknowledged(p), k.gate.holdOf(p.Name)
 		before, known := k.acked[p.Name]
 		k.acked[p.Name] = [2]int64{before[1], to}
-		if h.lost || h.reading {
+		if k.stopped {
+			k.gate.lose(p.Name, h.overtaken)
+		}
+		if h.lost || h.reading || k.stopped {
 			continue
 		}
 		if !k.trail.prepare(p) && known {
@@ -207,7 +212,7 @@ func (k *checkpointer) remember(name string, at int64) {
 // load reads the positions, and creates those of new and recreated partitions. It restores any that
 // the database has lost altogether.
 func (k *checkpointer) load(ctx context.Context, all []sourcelog.Partition, arrived sourcelog.Place) error {
-	var names []string
+	names := []string{sourcelog.Stopped}
 	for _, p := range all {
 		names = append(names, p.Name, p.Name+sourcelog.Epoch)
 	}
@@ -239,6 +244,8 @@ func (k *checkpointer) load(ctx context.Context, all []sourcelog.Partition, arri
 	if err != nil {
 		return err
 	}
+	k.stopped = stored[sourcelog.Stopped] > 0
+	delete(stored, sourcelog.Stopped)
 	before := k.positions
 	k.positions = sourcelog.Positions{}
 	for name, at := range stored {

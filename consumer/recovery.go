@@ -27,7 +27,9 @@ func (k *checkpointer) release(ctx context.Context) (failure error) {
 		holds[i] = k.gate.holdOf(name)
 	}
 	all, err := k.survey(ctx, holds[0].arrived)
-	k.report(ctx, err)
+	if k.report(ctx, err); k.stopped {
+		return sourcelog.ErrStopped
+	}
 	for i, name := range names {
 		h, at := holds[i], slices.IndexFunc(all, func(p sourcelog.Partition) bool { return p.Name == name })
 		problem := cmp.Or(err, errNotListed)

@@ -37,6 +37,8 @@ type Coverage struct {
 	HistoryGaps []HistoryGap `json:"history_gaps,omitempty"`
 	// GapsUnknown says that a migration or a privilege is missing, as [GapsUnknownNote] explains.
 	GapsUnknown bool `json:"history_gaps_unknown,omitempty"`
+	// ExpiredBefore is set if the period begins before the history: see [Planner.ExpiredBefore].
+	ExpiredBefore time.Time `json:"history_expired_before,omitzero"`
 }
 
 // GapsUnknownNote is the text for [Coverage.GapsUnknown].
@@ -97,14 +99,43 @@ func (pl Planner) findGaps(ctx context.Context, p *Plan) (err error) {
 	if p.Action != Replay || f.Named() && len(p.Identities()) >= named {
 		return nil
 	}
-	p.Coverage, err = pl.reader.Coverage(ctx, f.Since, f.Until)
+	if p.Coverage, err = pl.reader.Coverage(ctx, f.Since, f.Until); err == nil {
+		p.ExpiredBefore, err = pl.ExpiredBefore(ctx, f.Since)
+	}
 	return err
 }
 
-// Incomplete returns an error if a gap in the history may hide events that the plan should have.
+// ExpiredBefore returns when the retention begins, if events that were delivered since a time may have
+// expired. It returns zero if the history reaches that far back, or still has the outbox's first row.
+func (pl Planner) ExpiredBefore(ctx context.Context, since time.Time) (time.Time, error) {
+	if since.IsZero() || pl.retention == 0 {
+		return time.Time{}, nil
+	}
+	now, err := pl.reader.Now(ctx)
+	kept := now.Add(-pl.retention)
+	if err != nil || !since.Before(kept.Add(-time.Minute)) { // --since 24h was read a moment ago
+		return time.Time{}, err
+	}
+	oldest, _, err := pl.reader.Events(ctx, Delivered, Filter{}, "", 100)
+	if err != nil || slices.ContainsFunc(oldest, func(e Event) bool { return e.Row == "1" || !e.At.After(since) }) {
+		return time.Time{}, err
+	}
+	return kept.UTC().Truncate(time.Second), nil
+}
+
+// Expired returns the error for a result of [Reader.ExpiredBefore], or nil for zero.
+func Expired(before time.Time) error {
+	if before.IsZero() {
+		return nil
+	}
+	return errclass.Hint(fmt.Errorf("the period is longer than the retention: events that were delivered before %s may have expired", before.Format(time.RFC3339)),
+		"choose a later --since; if a consumer needs older events, write them again from your own data")
+}
+
+// Incomplete returns an error if a gap or the retention may hide events that the plan should have.
 func (p *Plan) Incomplete() error {
 	if len(p.HistoryGaps) == 0 {
-		return nil
+		return Expired(p.ExpiredBefore)
 	}
 	all := HistoryGap{p.HistoryGaps[0].From, p.HistoryGaps[len(p.HistoryGaps)-1].Until}
 	return errclass.Hint(fmt.Errorf("the replay may be incomplete: %s", all),

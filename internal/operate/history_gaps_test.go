@@ -103,7 +103,7 @@ func checkGapsAreRecorded(w *world) {
 	w.exec("DROP TABLE outbox_history_gap")
 	w.lose()
 	w.claimAndLose()
-	w.equal("without the table", ok(w.Plan(ctx, operate.Replay, all))(w).Coverage, "{[] true}")
+	w.equal("without the table", ok(w.Plan(ctx, operate.Replay, all))(w).Coverage, fmt.Sprint(operate.Coverage{GapsUnknown: true}))
 }
 
 func TestHistoryGap_IsRecordedWithTheSettlement(t *testing.T) {
@@ -169,7 +169,7 @@ func TestHistoryGap_ARecordWithoutSpaceIsWrittenLater(t *testing.T) {
 func TestHistoryGap_IsUnknownWithoutTheVersionDocument(t *testing.T) {
 	on(t, "mongodb", func(w *world) {
 		ok(w.mongo.Collection("outbox_version").DeleteMany(w.t.Context(), bson.M{}))(w)
-		w.equal("coverage", ok(w.Plan(w.t.Context(), operate.Replay, all))(w).Coverage, "{[] true}")
+		w.equal("coverage", ok(w.Plan(w.t.Context(), operate.Replay, all))(w).Coverage, fmt.Sprint(operate.Coverage{GapsUnknown: true}))
 	})
 }
 

@@ -276,6 +276,14 @@ type Entry struct {
 	Reason    string `json:"reason,omitempty"`
 }
 
+// Note tells the audit of an action that changes nothing in the outbox.
+func (j Journal) Note(ctx context.Context, by Actor, action, detail string) error {
+	if err := j.admit(ctx, by); err != nil {
+		return err
+	}
+	return j.writer.Transact(ctx, func(ctx context.Context, tx Tx) error { return tx.Record(ctx, by, action, 0, detail) })
+}
+
 // Audit returns up to limit entries, the newest first. Unless before is 0, their ids are
 // below it.
 func (j Journal) Audit(ctx context.Context, before int64, limit int) ([]Entry, error) {

@@ -32,6 +32,7 @@ package operate
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/stored/selfreport"
@@ -62,6 +63,11 @@ func New(b Backend, competing bool) Outbox {
 func (o *Outbox) Configure(hub string, routes []selfreport.RouteNames) {
 	o.hub, o.configured = hub, routes
 	o.Planner.reader = o.Reader
+}
+
+// UseRetention says how long the history keeps events, so that a longer period can be reported.
+func (o *Outbox) UseRetention(retention time.Duration) {
+	o.retention = retention
 }
 
 // Actor says who acts and why, for the audit. Name is required.

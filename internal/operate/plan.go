@@ -145,6 +145,7 @@ const mostEvents = 500_000
 type Planner struct {
 	reader                Reader
 	competing, claimsHold bool
+	retention             time.Duration // of the history, or 0 if it is unknown
 }
 
 // Takes reports whether an action may be done to an event in its present state.

@@ -34,3 +34,17 @@ type InboxEntry struct {
 	Identity string
 	At       time.Time
 }
+
+// InboxEraser is a [Conn] that can remove what an inbox keeps about keys. It never removes a position.
+type InboxEraser interface {
+	// EraseInInbox returns how many rows it has removed. A missing table has none.
+	EraseInInbox(ctx context.Context, s InboxKeys) (rows int64, err error)
+}
+
+// InboxKeys selects the versions of keys, or the dead letters. An empty field selects all.
+type InboxKeys struct {
+	Consumer, Topic, Key string
+	Dead                 bool
+	// DryRun only counts.
+	DryRun bool
+}

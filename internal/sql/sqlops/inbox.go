@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
 )
 
 // InboxEntries implements [dbapi.InboxReader], along the primary key.
@@ -57,4 +59,30 @@ func (db Database) NextInboxConsumer(ctx context.Context, after string) (string,
 // CheckInboxVisible returns an error if row-level security may hide entries from this user.
 func (db Database) CheckInboxVisible(ctx context.Context) error {
 	return db.checkVisible(ctx, "{{inbox}}")
+}
+
+// EraseInInbox implements [dbapi.InboxEraser]. Without such rows, it needs only SELECT.
+func (db Database) EraseInInbox(ctx context.Context, s dbapi.InboxKeys) (rows int64, err error) {
+	table := "{{inbox_version}}"
+	if s.Dead {
+		table = "{{inbox_dead}}"
+	}
+	from, args := " FROM "+table+" WHERE topic <> $1", []any{sourcelog.PositionTopic}
+	for _, filter := range [][2]string{{"consumer", s.Consumer}, {"topic", s.Topic}, {db.sql().Quote("key"), s.Key}} {
+		if filter[1] != "" {
+			args = append(args, filter[1])
+			from += " AND " + filter[0] + " = $" + strconv.Itoa(len(args))
+		}
+	}
+	err = db.on(db.DB).Row(ctx, "SELECT count(*)"+from, args...)(&rows)
+	if sqldialect.IsMissing(err) {
+		return 0, nil
+	}
+	if err == nil {
+		err = db.checkVisible(ctx, table)
+	}
+	if err != nil || rows == 0 || s.DryRun {
+		return rows, err
+	}
+	return db.exec(ctx, db.DB, "DELETE"+from, args...)
 }

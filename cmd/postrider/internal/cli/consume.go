@@ -54,6 +54,8 @@ func newConsumeCommand(a *app) *cobra.Command {
 	return cmd
 }
 
+var errNoSource = errors.New("has no source")
+
 // load returns a configuration with exactly one consumer and one database.
 func (c *consumeCommand) load(cmd *cobra.Command) (*config.Config, error) {
 	if c.loader.flags.broker != "" {
@@ -85,7 +87,7 @@ func (c *consumeCommand) load(cmd *cobra.Command) (*config.Config, error) {
 	case len(cfg.Databases) == 0:
 		return nil, wrongWithHint("name it with --database URL, in postrider.yaml, or in DATABASE_URL", "%w", errNoDatabase)
 	case !cfg.Consumers[0].From.IsSet():
-		return nil, wrongWithHint("for example: --from 'nats://localhost?stream=orders'", "consumer %q has no source", cfg.Consumers[0].Name)
+		return nil, wrongWithHint("for example: --from 'nats://localhost?stream=orders'", "consumer %q %w", cfg.Consumers[0].Name, errNoSource)
 	}
 	return cfg, nil
 }

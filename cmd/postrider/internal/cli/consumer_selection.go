@@ -12,11 +12,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/relay"
 )
 
 // eventCommands inspect or change the events of either an outbox or a consumer.
-const eventCommands = "status doctor tail events why audit retry skip cancel dead pause resume retire acknowledge replay rewind prune operations"
+const eventCommands = "status doctor tail events why audit retry skip cancel dead pause resume retire acknowledge replay rewind rebuild prune operations"
 
 // defaultConsumer applies POSTRIDER_CONSUMER to such a command, unless a flag selects its tables.
 func (l *configLoader) defaultConsumer(cmd *cobra.Command) {
@@ -42,3 +44,36 @@ func (l *configLoader) noteConsumers(cfg *config.Config) {
 	}
 	l.notes.add(config.Note{Text: "this is about the application's outbox; for a consumer's events, add " + strings.Join(flags, " or ")})
 }
+
+// consumers returns a configuration for each consumer of the file that a command covers besides the
+// outboxes. Each has one consumer and one database. Flags that select tables leave none.
+func (l *configLoader) consumers(cfg *config.Config) (all []*config.Config) {
+	if l.flags.consumer+l.flags.table+l.flags.prefix != "" || len(cfg.Databases) == 0 {
+		return nil
+	}
+	only, _, _ := strings.Cut(l.flags.only, "/")
+	for _, one := range cfg.Consumers {
+		if only != "" && one.Database != "" && one.Database != only {
+			continue
+		}
+		narrow, err := cfg.OfConsumer(one, only)
+		if err != nil {
+			fmt.Fprintf(l.term.stderr, "warning: consumer %q is left out: %v\n", one.Name, err)
+			continue
+		}
+		all = append(all, narrow)
+	}
+	return all
+}
+
+// forConsumer returns an error about a consumer of [configLoader.consumers], whose hint selects it.
+func forConsumer(cfg *config.Config, err error) error {
+	if err == nil {
+		return nil
+	}
+	name := cfg.Consumers[0].Name
+	return relay.Hint(fmt.Errorf("consumer %q: %w", name, err), advice.Scope{Consumer: name}.Hint(relay.HintOf(err)))
+}
+
+// consumerLabel names the tables of such a consumer in a command's output.
+func consumerLabel(cfg *config.Config) string { return "consume:" + cfg.Consumers[0].Name }

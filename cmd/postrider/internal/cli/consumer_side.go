@@ -26,9 +26,14 @@ type consumerSide struct {
 }
 
 func (c *consumerSide) addFlags(cmd *cobra.Command, nameUsage string) {
+	cmd.Flags().StringVar(&c.name, "consumer", "", nameUsage)
+	c.addLocationFlags(cmd, "the consumer's database: a `URL`, @FILE, or a name in the configuration (default: the configured consumer's, or else the producer's)")
+}
+
+// addLocationFlags adds those that say where the inbox is.
+func (c *consumerSide) addLocationFlags(cmd *cobra.Command, databaseUsage string) {
 	flags := cmd.Flags()
-	flags.StringVar(&c.name, "consumer", "", nameUsage)
-	flags.StringVar(&c.database, "consumer-database", "", "the consumer's database: a `URL`, @FILE, or a name in the configuration (default: the configured consumer's, or else the producer's)")
+	flags.StringVar(&c.database, "consumer-database", "", databaseUsage)
 	flags.StringVar(&c.schema, "consumer-schema", "", "database schema that contains the consumer's tables")
 	flags.StringVar(&c.inbox, "inbox-table", "", "name of the inbox table (default: inbox)")
 }
@@ -123,4 +128,15 @@ func (c *consumerSide) openConsumer(ctx context.Context, producer config.Databas
 		return nil, wrong("--consumer-schema or --inbox-table: %w", err)
 	}
 	return c.conn.openWith(ctx, d, plugins.OpenOptions{Names: names})
+}
+
+// openInbox returns the database whose inbox says what the consumer has applied, and its name there.
+func (c *consumerSide) openInbox(ctx context.Context, producer config.Database, cfg *config.Config) (*connection, string, error) {
+	if one := c.configured(cfg); one.CallsFunction() && len(one.Branches) == 0 && c.database == "" {
+		var consumer reconcile.Consumer
+		db, err := c.openFunction(ctx, one, &consumer)
+		return db, consumer.FunctionName, err
+	}
+	db, err := c.openConsumer(ctx, producer, cfg)
+	return db, c.name, err
 }

@@ -24,6 +24,9 @@ import (
 func configure(o *operate.Outbox, cfg *config.Config, d config.Database) {
 	o.Configure(d.Hub, configuredNames(cfg, d))
 	o.UseRoutes(destinationRoutes(cfg, d))
+	if o.HasHistoryTable() {
+		o.UseRetention(time.Duration(d.Retention))
+	}
 }
 
 // destinationRoutes returns the routes and branches that may take events of a database.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -85,11 +87,17 @@ func (c *listCommand) run(cmd *cobra.Command, args []string) error {
 		if c.detail && len(events) == 0 {
 			return relay.Hint(errors.New("no dead letter has this id"), `"postrider why ID" says where the event is`)
 		}
+		var expired time.Time
+		if c.state == string(operate.Delivered) {
+			if expired, err = session.ExpiredBefore(ctx, filter.Since); err != nil {
+				return err
+			}
+		}
 		session.plainKeys = session.plainKeys || c.plainKeys
 		session.hideKeys(events)
 		switch {
 		case c.asJSON:
-			return c.printJSON(ctx, session, events, next)
+			return cmp.Or(c.printJSON(ctx, session, events, next), operate.Expired(expired))
 		case len(events) == 0:
 			fmt.Fprintf(c.term.stdout, "no %s events\n", c.state)
 		case c.detail || c.payload:
@@ -100,7 +108,7 @@ func (c *listCommand) run(cmd *cobra.Command, args []string) error {
 		if err == nil && next != "" {
 			fmt.Fprintln(c.term.stderr, "more: --after "+next)
 		}
-		return err
+		return cmp.Or(err, operate.Expired(expired))
 	})
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,6 +25,7 @@ func newGrantsCommand(a *app) *cobra.Command {
 	c := &grantsCommand{term: a.term, loader: a.loader}
 	cmd := &cobra.Command{Use: "grants", Args: cobra.NoArgs, RunE: c.run}
 	cmd.Flags().StringVar(&c.roles.Writer, "writer", "", "role of the applications that write events")
+	cmd.Flags().StringVar(&c.roles.Handler, "handler", "", "role of the applications that apply events with the inbox (default: --writer, if there is a consumer)")
 	cmd.Flags().StringVar(&c.roles.Relay, "relay", "", "role of the relays")
 	cmd.Flags().StringVar(&c.roles.Monitor, "monitor", "", "role of the monitoring system")
 	cmd.Flags().BoolVar(&c.tail, "tail", false, "also grant what relays need to read the database's log; implied by read: tail")
@@ -39,7 +41,7 @@ func (c *grantsCommand) run(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 	for _, d := range databases {
-		if len(databases) > 1 {
+		if len(databases) > 1 && d.plugin.Tables != "collections" { // mongosh has no such comments
 			fmt.Fprintf(c.term.stdout, "-- database %s\n", oneLine(d.Name))
 		}
 		statements, err := grantsOf(d, c.roles, c.tail)
@@ -61,6 +63,9 @@ func grantsOf(d namedDatabase, roles plugins.Roles, askedForTail bool) ([]string
 	}
 	if d.Columns != nil || d.IsHub() {
 		roles.Writer = ""
+	}
+	if d.IsConsumer() { // only "consume" writes to these tables
+		roles.Writer, roles.Handler = "", cmp.Or(roles.Handler, roles.Writer)
 	}
 	tail, err := wantsTail(d.plugin, d.Database, askedForTail)
 	if err != nil {
@@ -106,6 +111,11 @@ func (c *grantsCommand) namedDatabases(ctx context.Context) ([]namedDatabase, er
 	databases, _, err := c.loader.eachSchema(ctx)
 	if err != nil {
 		return nil, err
+	}
+	for _, one := range c.loader.consumers(cfg) {
+		d := one.Databases[0]
+		d.Name = consumerLabel(one)
+		databases = append(databases, d)
 	}
 	var named []namedDatabase
 	for _, d := range databases {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,9 +63,16 @@ func (c *forgetCommand) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	history, historyCfg := d, cfg
+	if c.consumesHere(cmd.Context(), d, cfg) {
+		loader.flags.consumer = c.name
+		if history, historyCfg, err = loader.oneDatabase(); err != nil {
+			return err
+		}
+	}
 	var filter operate.Filter
 	var plan *operate.Plan
-	err = loader.withSessionOn(cmd.Context(), d, cfg, func(ctx context.Context, session operatorSession) (err error) {
+	err = loader.withSessionOn(cmd.Context(), history, historyCfg, func(ctx context.Context, session operatorSession) (err error) {
 		filter, err = c.selected.read(ctx, session, args)
 		if err == nil {
 			plan, err = session.plan(ctx, operate.Replay, filter, c.all || c.dryRun)
@@ -76,13 +84,30 @@ func (c *forgetCommand) run(cmd *cobra.Command, args []string) error {
 	}
 	printSelected(c.term, "forget", plan, c.dryRun)
 	if plan.Total == 0 {
-		return nothingNamed(plan, filter)
+		return cmp.Or(plan.Incomplete(), nothingNamed(plan, filter))
 	}
-	if err := c.forgetPlanned(cmd.Context(), d, cfg, plan); err != nil || c.dryRun {
-		return err
+	forgotten, err := c.forgetPlanned(cmd.Context(), d, cfg, plan)
+	if err != nil || !forgotten {
+		return cmp.Or(err, plan.Incomplete())
 	}
+	fmt.Fprintln(c.term.stdout, "note: "+repeatsEffects)
 	fmt.Fprintln(c.term.stdout, oneLine(c.term.scoped(`Now send the same events again with "postrider replay `+c.replayFlags(cmd, filter, args)+`".`)))
-	return nil
+	return plan.Incomplete()
+}
+
+const repeatsEffects = "the handler's other effects repeat, such as its emails, and the follow-up events that it writes without a claim"
+
+// consumesHere reports whether the database has the tables of a "postrider consume" of that name. Its
+// outbox then holds what the service has sent, and not what it has received.
+func (c *forgetCommand) consumesHere(ctx context.Context, d config.Database, cfg *config.Config) bool {
+	if at := c.configured(cfg).Database; c.database != "" || at != "" && at != d.Name {
+		return false
+	}
+	d.Prefix, d.Table, d.Columns = config.Consumer{Name: c.name}.Prefix(), "", nil
+	return c.configured(cfg).Name != "" || c.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
+		_, err := o.Backend.Monitor().Controls(ctx)
+		return err
+	}) == nil
 }
 
 func (c *forgetCommand) forgetNamed(ctx context.Context, db *connection, box dbapi.Inbox, entries []string) error {
@@ -105,14 +130,17 @@ func (c *forgetCommand) forgetNamed(ctx context.Context, db *connection, box dba
 	return nil
 }
 
-func (c *forgetCommand) forgetPlanned(ctx context.Context, producer config.Database, cfg *config.Config, plan *operate.Plan) error {
+func (c *forgetCommand) forgetPlanned(ctx context.Context, producer config.Database, cfg *config.Config, plan *operate.Plan) (forgotten bool, _ error) {
 	sources, err := eventSources(producer.Name, cfg.Targets())
 	if err != nil {
-		return err
+		return false, err
+	}
+	if c.parent.loader.flags.consumer != "" { // its history has the events of all its producers
+		sources = nil
 	}
 	db, name, err := c.openInbox(ctx, producer, cfg)
 	if err != nil {
-		return err
+		return false, err
 	}
 	defer db.Close() //nolint:errcheck // the work is done or has failed
 	box, err := optional[interface {
@@ -120,36 +148,25 @@ func (c *forgetCommand) forgetPlanned(ctx context.Context, producer config.Datab
 		dbapi.InboxReader
 	}](db, plugins.InboxCommand)
 	if err != nil {
-		return err
+		return false, err
 	}
 	ids := plan.Identities()
 	entries, err := reconcile.EntriesOf(ctx, box, name, sources, ids)
 	if _, refused := errors.AsType[operate.Refusal](err); refused {
-		return mistake{err}
+		return false, mistake{err}
 	}
 	if err != nil {
-		return relay.Hint(explain(db.cfg, err), "check --consumer-database, --consumer-schema and --inbox-table")
+		return false, relay.Hint(explain(db.cfg, err), "check --consumer-database, --consumer-schema and --inbox-table")
 	}
 	fmt.Fprintf(c.term.stdout, "the inbox of %q has %d of %d\n", name, len(entries), len(ids))
 	switch {
 	case c.dryRun:
 		fmt.Fprintln(c.term.stdout, "dry run: nothing was changed")
-		return nil
+		return false, nil
 	case len(entries) > 0 && !c.yes && attended(c.term.stdin) && !c.term.confirm(&operate.Plan{Action: "forget", Total: int64(len(entries))}):
-		return errors.New("not confirmed: nothing was changed")
+		return false, errors.New("not confirmed: nothing was changed")
 	}
-	return inboxError(db.cfg, c.forget(ctx, box, name, entries, forgetEntries))
-}
-
-// openInbox returns the database whose inbox says what the consumer has applied, and its name there.
-func (c *forgetCommand) openInbox(ctx context.Context, producer config.Database, cfg *config.Config) (*connection, string, error) {
-	if one := c.configured(cfg); one.CallsFunction() && len(one.Branches) == 0 && c.database == "" {
-		var consumer reconcile.Consumer
-		db, err := c.openFunction(ctx, one, &consumer)
-		return db, consumer.FunctionName, err
-	}
-	db, err := c.openConsumer(ctx, producer, cfg)
-	return db, c.name, err
+	return len(entries) > 0, inboxError(db.cfg, c.forget(ctx, box, name, entries, forgetEntries))
 }
 
 // forget removes entries in transactions of a given size. It also prints its count if a later one fails.

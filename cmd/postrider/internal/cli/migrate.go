@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,7 +42,7 @@ func newMigrateCommand(a *app) *cobra.Command {
 					warnOfExposure(cmd.Context(), c.term, m, name)
 				}
 				if slices.Contains(ran, "no-triggers") {
-					fmt.Fprintf(c.term.stderr, "warning: database %q: inserts are no longer checked, and a relay of the first two releases publishes invalid rows\n", name)
+					fmt.Fprintf(c.term.stderr, "warning: database %q: inserts are no longer checked\n", name)
 				}
 				return err
 			}),
@@ -116,14 +117,16 @@ func migrateOptions(cmd *cobra.Command, plugin plugins.Database, d config.Databa
 // does not keep the others from being migrated.
 func (c *migrateCommand) eachMigrator(create bool, do func(*cobra.Command, dbapi.Migrator, string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, _ []string) error {
-		databases, _, err := c.loader.eachSchema(cmd.Context())
+		databases, cfg, err := c.loader.eachSchema(cmd.Context())
 		if err != nil {
 			return err
 		}
-		if cmd.Name() == "down" {
+		consumers := c.loader.consumers(cfg)
+		if cmd.Name() == "down" { // a consumer's tables go only by its name
+			consumers = nil
 			slices.Reverse(databases) // a hub goes last
 		}
-		return eachDatabase(c.term, databases, func(d config.Database) error {
+		migrateOne := func(d config.Database, label string) error {
 			db, err := c.conn.open(cmd.Context(), d, create)
 			if err != nil {
 				return err
@@ -133,14 +136,19 @@ func (c *migrateCommand) eachMigrator(create bool, do func(*cobra.Command, dbapi
 			if err != nil {
 				return explain(d, err)
 			}
-			if err := do(cmd, db.Migrator(options), d.Name); err != nil {
+			if err := do(cmd, db.Migrator(options), label); err != nil {
 				return explain(d, err)
 			}
 			if create {
 				warnOfSchemaChoice(cmd.Context(), c.term, c.conn, db)
 			}
 			return nil
-		})
+		}
+		err = eachDatabase(c.term, databases, func(d config.Database) error { return migrateOne(d, d.Name) })
+		for _, one := range consumers {
+			err = cmp.Or(err, forConsumer(one, migrateOne(one.Databases[0], consumerLabel(one))))
+		}
+		return err
 	}
 }
 

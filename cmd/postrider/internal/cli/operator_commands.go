@@ -323,6 +323,9 @@ func printSelected(term *terminal, verb string, p *operate.Plan, dryRun bool) {
 	for _, gap := range p.HistoryGaps {
 		fmt.Fprintf(term.stdout, "  incomplete: %s\n", gap)
 	}
+	if err := operate.Expired(p.ExpiredBefore); err != nil {
+		fmt.Fprintf(term.stdout, "  incomplete: %v\n", err)
+	}
 	if p.GapsUnknown {
 		fmt.Fprintln(term.stdout, "note: "+operate.GapsUnknownNote)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/consume"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/relay"
@@ -75,6 +76,9 @@ func (c *pauseResumeCommand) run(cmd *cobra.Command, _ []string) error {
 		if f := cmd.Flag(name); f.Changed && f.Value.String() == "" && c.topic+c.branch != "" {
 			return wrongWithHint("is a variable of the shell not set?", "--%s is empty, and the command would %s more than you named", name, c.verb)
 		}
+	}
+	if c.loader.flags.consumer != "" && !slices.ContainsFunc([]string{"topic", "branch", "destination"}, cmd.Flags().Changed) {
+		c.topic = consume.Topic
 	}
 	target := operate.TopicTarget(c.topic, c.branch)
 	if c.destination != "" {
@@ -201,17 +205,13 @@ func (c *pauseResumeCommand) checkName(ctx context.Context, databases []config.D
 
 // confirm waits until the relays obey the pauses that were stored.
 func (c *pauseResumeCommand) confirm(ctx context.Context, databases []config.Database, relays config.Relay, changes []pauseChange) error {
-	lease := time.Duration(relays.Lease)
 	return eachDatabase(c.term, databases, func(d config.Database) error {
 		at := slices.IndexFunc(changes, func(change pauseChange) bool { return change.Name == d.Name })
 		if at < 0 {
 			return nil
 		}
 		return c.conn.withOutbox(ctx, d, func(o operate.Outbox) error {
-			readEvery := time.Duration(max(d.PollInterval, d.SweepInterval))
-			evidence, err := operate.Confirmation{
-				Outbox: o, Hub: d.Hub, Lease: lease, ReadEvery: readEvery, PublishTimeout: time.Duration(relays.PublishTimeout), Within: 2 * lease,
-			}.Await(ctx, changes[at].resolved.Last())
+			evidence, err := confirmationOf(o, d, relays).Await(ctx, changes[at].resolved.Last())
 			for _, text := range evidence.Warnings() {
 				c.warn(d.Name + ": " + text)
 			}
@@ -270,4 +270,11 @@ func notPaused(changes []pauseChange, t operate.Target) error {
 	}
 	slices.Sort(paused)
 	return relay.Hint(fmt.Errorf("%s is not paused", t), "paused: "+cmp.Or(pausedLine(slices.Compact(paused)), "nothing"))
+}
+
+func confirmationOf(o operate.Outbox, d config.Database, relays config.Relay) operate.Confirmation {
+	lease, readEvery := time.Duration(relays.Lease), time.Duration(max(d.PollInterval, d.SweepInterval))
+	return operate.Confirmation{
+		Outbox: o, Hub: d.Hub, Lease: lease, ReadEvery: readEvery, PublishTimeout: time.Duration(relays.PublishTimeout), Within: 2 * lease,
+	}
 }

@@ -74,9 +74,12 @@ func (c *consumeCommand) rewind(ctx context.Context, cfg *config.Config, since t
 	}
 	if err == nil {
 		fmt.Fprintf(c.term.stdout, "rewound %s to %s\n", english.Plural(moved, "partition", ""), reach)
+		fmt.Fprintln(c.term.stderr, "note: "+bringsErasedBack)
 	}
 	return err
 }
+
+const bringsErasedBack = `erased events come back if the broker still has them, so repeat "postrider erase" afterwards`
 
 // rewinding returns the partitions in which a consumer's rewind is unfinished.
 func rewinding(ctx context.Context, conn connector, d config.Database, name string) ([]string, error) {

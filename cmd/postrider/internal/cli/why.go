@@ -36,14 +36,16 @@ type whyCommand struct {
 
 	key, topic, branch string
 	asJSON             bool
+	inbox              consumerSide
 }
 
 func newWhyCommand(a *app) *cobra.Command {
-	c := &whyCommand{term: a.term, loader: a.loader, conn: a.conn}
+	c := &whyCommand{term: a.term, loader: a.loader, conn: a.conn, inbox: consumerSide{term: a.term, conn: a.conn}}
 	cmd := &cobra.Command{Use: "why ID | why --key KEY", Args: cobra.MaximumNArgs(1), RunE: c.run}
-	cmd.Flags().StringVar(&c.key, "key", "", "explain the first waiting event of this ordering key")
+	cmd.Flags().StringVar(&c.key, "key", "", "tell what has become of the events of this ordering key")
 	cmd.Flags().StringVar(&c.topic, "topic", "", "with --key: look only at this topic (default: all topics)")
 	cmd.Flags().StringVar(&c.branch, "branch", "", "look only at this branch (default: all branches)")
+	c.inbox.addLocationFlags(cmd, "with --key and --consumer: also tell whether the inbox in this database has the events; a `URL`, @FILE, or a name in the configuration")
 	jsonFlag(cmd, &c.asJSON)
 	return cmd
 }
@@ -55,6 +57,10 @@ func (c *whyCommand) run(cmd *cobra.Command, args []string) error {
 		return wrongWithHint("for example: postrider why 0190c8e2-..., or: postrider why --key order-17", "needs an id or --key, one of them")
 	case c.topic != "" && !byKey:
 		return wrong("--topic goes with --key")
+	case c.inbox.database != "" && (!byKey || c.loader.flags.consumer == ""):
+		return wrong("--consumer-database goes with --key and --consumer")
+	case c.inbox.database != "": // the outbox is the producer's
+		c.inbox.name, c.loader.flags.consumer = c.loader.flags.consumer, ""
 	}
 	if err := c.loader.takeSchemaOff(cmd.Context(), &c.topic); err != nil {
 		return err
@@ -70,7 +76,7 @@ func (c *whyCommand) run(cmd *cobra.Command, args []string) error {
 	if err := c.conn.checkBranch(cmd.Context(), databases, cfg, c.topic, c.branch); err != nil {
 		return err
 	}
-	all := []finding{}
+	all, past := []finding{}, []pastEvent{}
 	err = eachDatabase(c.term, databases, func(d config.Database) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), time.Minute)
 		defer cancel()
@@ -85,21 +91,27 @@ func (c *whyCommand) run(cmd *cobra.Command, args []string) error {
 			if err == nil {
 				all = append(all, found...)
 			}
+			if err == nil && byKey {
+				var events []pastEvent
+				events, err = c.pastOfKey(ctx, tables, d, cfg)
+				past = append(past, events...)
+			}
 			return err
 		})
 	})
-	if err != nil && len(all) == 0 { // else what the others know is still said
+	if err != nil && len(all)+len(past) == 0 { // else what the others know is still said
 		return err
 	}
 	hideKeys(all, cfg.Log)
 	if c.asJSON {
-		if err := c.term.printJSON(map[string]any{"findings": all}); err != nil {
+		if err := c.term.printJSON(map[string]any{"findings": all, "past_events": past}); err != nil {
 			return err
 		}
 	} else {
 		c.printFindings(all)
+		c.printPast(past)
 	}
-	if len(all) == 0 {
+	if len(all)+len(past) == 0 {
 		return unknown(args)
 	}
 	return err
@@ -122,7 +134,7 @@ func unknown(args []string) error {
 		}
 		return relay.Hint(errors.New("no event of this id is known"), hint)
 	}
-	return relay.Hint(errors.New("the key has no pending and no dead event"), `"postrider events --state delivered --key KEY" lists what was delivered`)
+	return relay.Hint(errors.New("no event of this key is known"), "none was committed, the retention of the delivered ones has ended, or they are in another database")
 }
 
 func whyIn(ctx context.Context, tables operate.Outbox, d config.Database, cfg *config.Config, args []string, topic, key string) ([]finding, error) {

@@ -193,6 +193,14 @@ func (c Consumer) StartTime(now time.Time) (time.Time, error) {
 	return t, nil
 }
 
+// OfConsumer returns the configuration as "--consumer" gives it, but without the consumer's handlers.
+func (c *Config) OfConsumer(one Consumer, only string) (*Config, error) {
+	narrow := *c
+	narrow.Databases = slices.Clone(c.Databases)
+	one.Handler, one.Branches, one.Disposal = Handler{}, nil, Disposal{}
+	return &narrow, narrow.narrowTo(one, only, "")
+}
+
 // narrowTo replaces the application's outboxes, brokers and routes with those of a consumer.
 // Every command then works on the consumer as on any outbox.
 func (c *Config) narrowTo(one Consumer, only, secret string) error {

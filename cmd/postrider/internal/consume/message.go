@@ -3,6 +3,7 @@ package consume
 import (
 	"cmp"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -24,6 +25,14 @@ import (
 // Topic is the topic of every row. The relay orders a key only within a topic, and the events
 // of a key can arrive on several subjects of one stream.
 const Topic = "received"
+
+// OriginalTopic returns the topic from which a stored event was read, given its headers as JSON. It is
+// empty if the headers were not kept.
+func OriginalTopic(headers []byte) string {
+	var all map[string]string
+	_ = json.Unmarshal(headers, &all) // anything else has no topic
+	return all[headerTopic]
+}
 
 const (
 	headerID           = "ce-id"

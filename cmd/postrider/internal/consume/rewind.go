@@ -47,12 +47,21 @@ type Rewound struct {
 // Rewind moves the consumer's positions back to a time. It returns the partitions that it has
 // finished, also after an error. It needs the Name, Source and Table of cfg. Running readers notice
 // it by themselves.
-func Rewind(ctx context.Context, cfg Config, since time.Time) (done []Rewound, _ error) {
-	source, ok := cfg.Source.(sourcelog.Source[consumer.Delivery])
+func Rewind(ctx context.Context, cfg Config, since time.Time) ([]Rewound, error) {
+	return eachPartition(ctx, rewinder{Config: &cfg}, since)
+}
+
+// PreviewRewind is [Rewind] without a change. It sets only Partition, Short and Begins.
+func PreviewRewind(ctx context.Context, cfg Config, since time.Time) ([]Rewound, error) {
+	return eachPartition(ctx, rewinder{Config: &cfg, dryRun: true}, since)
+}
+
+func eachPartition(ctx context.Context, r rewinder, since time.Time) (done []Rewound, _ error) {
+	source, ok := r.Source.(sourcelog.Source[consumer.Delivery])
 	if !ok {
-		return nil, relay.Hint(errors.New("a queue keeps no acknowledged messages"), `"postrider replay" sends events again from the consumer's history`)
+		return nil, relay.Hint(ErrQueue, `"postrider replay" sends events again from the consumer's history`)
 	}
-	r := rewinder{Config: &cfg, log: source.Log()}
+	r.log = source.Log()
 	defer r.log.Close()
 	all, err := r.prepare(ctx)
 	if err != nil {
@@ -75,11 +84,15 @@ func Rewinding(ctx context.Context, cfg Config) ([]string, error) {
 	return sourcelog.Positions(positions).Rewinding(), err
 }
 
+// ErrQueue says that a source cannot be rewound.
+var ErrQueue = errors.New("a queue keeps no acknowledged messages")
+
 var errNoPosition = relay.Hint(errors.New("the consumer has no position in this source"), "check its name and --from; to start a new consumer at a time, use --start")
 
 type rewinder struct {
 	*Config
-	log sourcelog.Log[consumer.Delivery]
+	log    sourcelog.Log[consumer.Delivery]
+	dryRun bool
 	// The positions, and then the marks of the waiting rows, as they were at the beginning.
 	positions sourcelog.Positions
 	waiting   []string
@@ -99,6 +112,9 @@ func (r *rewinder) prepare(ctx context.Context) ([]sourcelog.Partition, error) {
 	r.positions, err = r.Table.Positions(ctx, r.owner())
 	if err != nil || slices.ContainsFunc(all, func(p sourcelog.Partition) bool { return !r.positions.Has(p.Name) }) {
 		return nil, cmp.Or(err, errNoPosition)
+	}
+	if r.InLibrary {
+		return all, nil
 	}
 	list := &dbapi.Withdrawal{Header: headerKeyRule, Choose: func(_ context.Context, values []string) ([]int, error) {
 		r.waiting = values
@@ -123,7 +139,7 @@ func (r *rewinder) rewind(ctx context.Context, p sourcelog.Partition, since time
 	if result.Short = p.Trimmed && to <= p.First; err == nil && result.Short {
 		result.Begins, _, err = oldestTime(locating, r.log, p)
 	}
-	if err != nil {
+	if err != nil || r.dryRun {
 		return result, err
 	}
 	// Reading the log for most rows now keeps the transaction short.
@@ -154,10 +170,11 @@ func (r *rewinder) moveBack(ctx context.Context, w *withdrawal) (bool, error) {
 		}
 		w.to = max(p[name], p[name+sourcelog.Rewound])
 		w.forget()
-		_, err = r.Table.Store(ctx, dbapi.Batch{
-			Consumer: r.owner(), Moves: movesBack(p, name, w.from, w.lowest),
-			Withdraw: &dbapi.Withdrawal{Header: headerKeyRule, Prefix: markPrefix(name), Choose: w.choose},
-		})
+		b := dbapi.Batch{Consumer: r.owner(), Moves: []sourcelog.Move{p.MoveTo(name, w.from)}}
+		if !r.InLibrary {
+			b.Moves, b.Withdraw = movesBack(p, name, w.from, w.lowest), &dbapi.Withdrawal{Header: headerKeyRule, Prefix: markPrefix(name), Choose: w.choose}
+		}
+		_, err = r.Table.Store(ctx, b)
 		if err == nil || !errors.Is(err, sourcelog.ErrMoved) && r.Table.Classify(err) != inboxdb.Busy {
 			return err == nil, err
 		}

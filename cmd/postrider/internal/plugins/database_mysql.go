@@ -8,6 +8,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/consume/sqlconsume"
 	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/sql/mysqlserver"
 	"github.com/postrider/postrider/internal/sql/mysqlurl"
@@ -129,7 +130,10 @@ func connectMySQL(read func() (string, error), follow bool, adjust func(*driver.
 }
 
 func mysqlGrants(d config.Database, roles Roles, tail bool) ([]string, error) {
-	statements := mysql.Grants(NamesOf(d), mysql.Roles(roles))
+	statements := mysql.Grants(NamesOf(d), mysql.Roles{Writer: roles.Writer, Relay: roles.Relay, Monitor: roles.Monitor})
+	if roles.Handler != "" {
+		statements = append(statements, sqlconsume.HandlerGrants(outbox.MySQL, NamesOf(d).WithDefaults(outbox.MySQL), mysqlAccount(roles.Handler))...)
+	}
 	if d.Columns != nil && roles.Relay != "" {
 		grant, _, err := adoptedGrant(outbox.MySQL, d, roles.Relay)
 		if err != nil {

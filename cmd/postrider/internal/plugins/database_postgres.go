@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/consume/sqlconsume"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins/pgconnector"
 	"github.com/postrider/postrider/internal/conn/schemachoice"
 	"github.com/postrider/postrider/internal/conn/switchover"
@@ -235,9 +236,14 @@ func postgresAttachment(d config.Database, hub string) (string, error) {
 // postgresGrants includes the publication of an adopted table, whose owner may differ from
 // that of Postrider's tables.
 func postgresGrants(d config.Database, roles Roles, tail bool) ([]string, error) {
-	statements := postgres.Grants(NamesOf(d), postgres.Roles(roles))
+	ofOutbox := postgres.Roles{Writer: roles.Writer, Relay: roles.Relay, Monitor: roles.Monitor}
+	statements := postgres.Grants(NamesOf(d), ofOutbox)
 	if d.IsHub() {
-		statements = append(statements, postgres.HubGrants(NamesOf(d), postgres.Roles(roles))...)
+		statements = append(statements, postgres.HubGrants(NamesOf(d), ofOutbox)...)
+	}
+	if roles.Handler != "" {
+		names, role := NamesOf(d).WithDefaults(outbox.Postgres), sqldialect.Postgres.Quote(roles.Handler)
+		statements = append(statements, sqlconsume.HandlerGrants(outbox.Postgres, names, role)...)
 	}
 	if roles.Relay == "" {
 		return statements, nil

@@ -160,7 +160,7 @@ func (d Database) HintFor(url string, err error) string {
 }
 
 // Roles name who gets privileges. An empty name gets none.
-type Roles struct{ Writer, Relay, Monitor string }
+type Roles struct{ Writer, Handler, Relay, Monitor string }
 
 // OpenOptions say how a command connects.
 type OpenOptions struct {

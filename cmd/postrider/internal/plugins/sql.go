@@ -250,6 +250,10 @@ func (c *sqlConn) ForgetInInbox(ctx context.Context, consumer string, ids []stri
 	return forgotten, tx.Commit()
 }
 
+func (c *sqlConn) EraseInInbox(ctx context.Context, s dbapi.InboxKeys) (int64, error) {
+	return sqlops.New(c.db, c.driver.dialect, c.names).EraseInInbox(ctx, s)
+}
+
 func (c *sqlConn) Writer(maxPayload int) (dbapi.Writer, error) {
 	writer, err := outbox.NewWriter(c.driver.dialect, outbox.Config{Names: c.names, MaxPayload: maxPayload})
 	return sqlWriter{c.db, writer}, err

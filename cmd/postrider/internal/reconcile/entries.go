@@ -9,7 +9,7 @@ import (
 )
 
 // EntriesOf returns the entries by which an inbox remembers some events of a producer with the given
-// sources. An entry can hold more than the event's id, so it reads all entries of the consumer.
+// sources, or with any if there is none. An entry can hold more than the event's id, so it reads all entries of the consumer.
 func EntriesOf(ctx context.Context, inbox dbapi.InboxReader, consumer string, sources []string, ids []string) (found []string, _ error) {
 	r := &records{check: &check{producer: Producer{Sources: sources}}, claims: entries{reader: inbox, name: consumer}}
 	for _, id := range ids {
@@ -26,7 +26,8 @@ func EntriesOf(ctx context.Context, inbox dbapi.InboxReader, consumer string, so
 		}
 		for _, entry := range page {
 			p.After = entry.Identity
-			if r.match(entry.Identity, claimed) != nil {
+			_, id := r.cutSource(entry.Identity)
+			if r.match(entry.Identity, claimed) != nil || len(sources) == 0 && r.find(id) != nil {
 				found = append(found, entry.Identity)
 			}
 		}

@@ -22,7 +22,7 @@ var groups = []struct{ title, commands string }{
 	{"Set up:", "migrate adopt import capture grants config"},
 	{"Write and deliver events:", "write relay consume"},
 	{"Inspect:", "status tail events why reconcile doctor health audit"},
-	{"Act on events:", "retry skip cancel dead pause resume retire acknowledge replay rewind prune operations inbox"},
+	{"Act on events:", "retry skip cancel dead pause resume retire acknowledge replay rewind rebuild prune erase operations inbox"},
 	{"Plan and test:", "catalog size verify bench"},
 }
 

@@ -1,13 +1,32 @@
 package sqlconsume
 
-import "github.com/postrider/postrider/outbox"
+import (
+	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/outbox"
+)
 
 // Grants returns what a consumer needs beyond a relay's privileges. It keeps the ids of events in
-// the inbox and its positions beside them, and "reconcile" reads the inbox's dead letters.
+// the inbox and its positions beside them, and "reconcile", "rebuild" and "erase" maintain the inbox's other tables.
 func Grants(dialect outbox.Dialect, names outbox.Names, quotedRole string) []string {
 	return []string{
 		names.Expand(dialect, "GRANT SELECT, INSERT, DELETE ON {{inbox}} TO ") + quotedRole,
-		names.Expand(dialect, "GRANT SELECT, INSERT, UPDATE ON {{inbox_version}} TO ") + quotedRole,
-		names.Expand(dialect, "GRANT SELECT ON {{inbox_dead}} TO ") + quotedRole,
+		names.Expand(dialect, "GRANT SELECT, INSERT, UPDATE, DELETE ON {{inbox_version}} TO ") + quotedRole,
+		names.Expand(dialect, "GRANT SELECT, DELETE ON {{inbox_dead}} TO ") + quotedRole,
 	}
+}
+
+// HandlerGrants returns what an application needs to apply events with the inbox, also in a Go consumer.
+func HandlerGrants(dialect outbox.Dialect, names outbox.Names, quotedRole string) (statements []string) {
+	if sqldialect.For(dialect).SearchPath { // its schemas have privileges of their own
+		statements = []string{names.Expand(dialect, "GRANT USAGE ON SCHEMA {{schema}} TO ") + quotedRole}
+	}
+	for _, grant := range []string{
+		"SELECT, INSERT, DELETE ON {{inbox}}",
+		"SELECT, INSERT, UPDATE ON {{inbox_version}}",
+		"SELECT, INSERT, DELETE ON {{inbox_dead}}",
+		"SELECT, INSERT, UPDATE, DELETE ON {{inbox_crash}}",
+	} {
+		statements = append(statements, names.Expand(dialect, "GRANT "+grant+" TO ")+quotedRole)
+	}
+	return statements
 }

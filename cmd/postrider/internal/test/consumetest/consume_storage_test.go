@@ -155,5 +155,6 @@ CREATE CONSTRAINT TRIGGER fail AFTER INSERT ON outbox INITIALLY DEFERRED FOR EAC
 
 func TestConsume_GrantsNeedNoDatabase(t *testing.T) {
 	t.Parallel()
-	clitest.Contains(t, clitest.Must(t, nil, "grants", "--writer", "app", "--consumer", "billing"), `"public"."consume_billing" TO "app"`)
+	clitest.Contains(t, clitest.Must(t, nil, "grants", "--writer", "app", "--relay", "courier", "--consumer", "billing"),
+		`"public"."inbox" TO "app"`, `"public"."consume_billing" TO "courier"`)
 }

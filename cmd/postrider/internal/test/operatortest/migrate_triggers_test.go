@@ -23,7 +23,7 @@ func TestNoTriggers_LastsUntilItIsUndone(t *testing.T) {
 	t.Parallel()
 	d := clitest.NewPG(t)
 	env := d.Env()
-	clitest.Contains(t, clitest.Exits(t, clitest.ExitFine, env, "migrate", "up", "--no-triggers").Shown(), "ran no-triggers", "the first two releases")
+	clitest.Contains(t, clitest.Exits(t, clitest.ExitFine, env, "migrate", "up", "--no-triggers").Shown(), "ran no-triggers", "inserts are no longer checked")
 	clitest.Contains(t, clitest.Must(t, env, "migrate", "up", "--no-triggers"), "nothing to do")
 	clitest.Contains(t, clitest.Must(t, env, "migrate", "up"), "nothing to do")
 	d.Exec(t, clitest.Must(t, env, "migrate", "print", "--format", "sql"))

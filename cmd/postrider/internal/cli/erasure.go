@@ -1,0 +1,178 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/consume"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/relay"
+)
+
+// erasure is the part of an erasure in one outbox.
+type erasure struct {
+	*eraseCommand
+	label    string
+	database config.Database
+	cfg      *config.Config
+	keys     []erasedKey
+	// hasInbox is set once for each database, whose consumers share its inbox.
+	hasInbox bool
+}
+
+func (e erasure) count(ctx context.Context) (remains, error) { return e.visit(ctx, false) }
+func (e erasure) erase(ctx context.Context) (remains, error) { return e.visit(ctx, true) }
+
+// visit goes in the order in which events move, so that it misses none. A cancelled event becomes a dead letter.
+func (e erasure) visit(ctx context.Context, remove bool) (r remains, _ error) {
+	err := e.loader.withSessionOn(ctx, e.database, e.cfg, func(ctx context.Context, s operatorSession) error {
+		for _, step := range []struct {
+			state  operate.State
+			action operate.Action
+			count  *int64
+		}{
+			{operate.Scheduled, operate.Cancel, &r.waiting},
+			{operate.Pending, operate.Cancel, &r.waiting},
+			{operate.Delivered, operate.Prune, &r.delivered},
+			{operate.Dead, operate.Discard, &r.dead},
+		} {
+			if remove && step.action == operate.Cancel && !e.waiting {
+				continue
+			}
+			for _, key := range e.keys {
+				filters, n, unsure, err := e.find(ctx, s, step.state, key)
+				if remove {
+					n, unsure = 0, 0
+					for _, f := range filters {
+						done, actErr := e.act(ctx, s, step.action, f)
+						n, err = n+done, cmp.Or(err, actErr)
+					}
+				}
+				*step.count += n
+				r.unsure += unsure
+				if err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+	if remove {
+		r.dead = max(r.dead-r.waiting, 0)
+	}
+	if err == nil && e.hasInbox {
+		r.inbox, err = e.inInbox(ctx, remove)
+	}
+	return r, err
+}
+
+// find returns the filters that select a key's events in one state, and counts them.
+func (e erasure) find(ctx context.Context, s operatorSession, state operate.State, key erasedKey) (filters []operate.Filter, n, unsure int64, _ error) {
+	byHeader := e.database.IsConsumer() && key.topic != ""
+	f := operate.Filter{Topic: key.topic, Key: key.key}
+	if byHeader {
+		f.Topic = ""
+	}
+	for cursor, more := "", true; more; more = cursor != "" {
+		events, next, err := s.Events(ctx, state, f, cursor, 100)
+		if err != nil {
+			return nil, 0, 0, err
+		}
+		cursor = next
+		if !byHeader {
+			n += int64(len(events))
+			continue
+		}
+		rows, unknown, err := e.ofTopic(ctx, s, events, key.topic)
+		if err != nil {
+			return nil, 0, 0, err
+		}
+		n, unsure = n+int64(len(rows)), unsure+unknown
+		if len(rows) > 0 {
+			filters = append(filters, operate.Filter{Key: key.key, Rows: rows})
+		}
+	}
+	if !byHeader && n > 0 {
+		filters = append(filters, f)
+	}
+	return filters, n, unsure, nil
+}
+
+// ofTopic returns the rows of those events that a consumer has read from a topic.
+func (e erasure) ofTopic(ctx context.Context, s operatorSession, events []operate.Event, topic string) (rows []int64, unknown int64, _ error) {
+	for len(events) > 0 {
+		refs := firstRefs(events)
+		contents, err := s.Contents(ctx, refs)
+		if err != nil {
+			return nil, 0, err
+		}
+		for _, event := range events[:len(refs)] {
+			switch original := consume.OriginalTopic(contents[event.Ref].Headers); {
+			case isTopic(original, topic), original == "" && e.anyTopic:
+				row, _ := strconv.ParseInt(event.Row, 10, 64) // a consumer's rows have numbers
+				rows = append(rows, row)
+			case original == "":
+				unknown++
+			case !slices.ContainsFunc(e.keys, func(k erasedKey) bool { return k.key == event.Key && isTopic(original, cmp.Or(k.topic, original)) }):
+				e.otherTopics[e.label+": "+strconv.Quote(original)] = true
+			}
+		}
+		events = events[len(refs):]
+	}
+	return rows, unknown, nil
+}
+
+// isTopic reports whether a consumer's name for a topic is the topic, perhaps after a route's prefix.
+func isTopic(received, topic string) bool {
+	return received == topic || strings.HasSuffix(received, "."+topic)
+}
+
+// act runs one audited operation.
+func (e erasure) act(ctx context.Context, s operatorSession, action operate.Action, f operate.Filter) (done int64, err error) {
+	if action == operate.Prune {
+		if f.Until, err = s.Now(ctx); err != nil {
+			return 0, err
+		}
+	}
+	plan, err := s.Plan(ctx, action, f)
+	if err != nil || plan.Total == 0 {
+		return 0, err
+	}
+	op, err := s.Start(ctx, plan, e.by())
+	if err == nil {
+		op, err = s.Run(ctx, op.ID, e.by(), operate.Pace{})
+	}
+	if err == nil {
+		_, err = s.CancelCopies(ctx, op, e.by(), operate.Pace{})
+	}
+	return op.Done, err
+}
+
+func (e erasure) inInbox(ctx context.Context, remove bool) (rows int64, _ error) {
+	db, err := e.loader.conn.open(ctx, e.database, false)
+	if err != nil {
+		return 0, err
+	}
+	defer db.Close() //nolint:errcheck // the work is done or has failed
+	inbox, err := optional[dbapi.InboxEraser](db, plugins.InboxCommand)
+	if err != nil {
+		return 0, err
+	}
+	for _, key := range e.keys {
+		for _, dead := range []bool{true, false} {
+			n, err := inbox.EraseInInbox(ctx, dbapi.InboxKeys{Topic: key.topic, Key: key.key, Dead: dead, DryRun: !remove})
+			if err != nil {
+				return rows, relay.Hint(fmt.Errorf("inbox: %w", err), "run the command as the owner of the tables")
+			}
+			rows += n
+		}
+	}
+	return rows, nil
+}

@@ -1,0 +1,269 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/consume"
+	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/relay"
+)
+
+// # Rebuilding a read model
+//
+// The steps are: pause, reset, forget, get the events again, resume. Nothing is applied between the first
+// and the last, so each step can be repeated, and an interrupted rebuild is simply run again. A [course] has
+// the steps for one kind of consumer and one origin of the events.
+
+// rebuildCommand makes a consumer apply the events of a period again.
+type rebuildCommand struct {
+	consumeCommand
+	inbox consumerSide
+
+	since, reset string
+	by           func() operate.Actor
+	dryRun, yes  bool
+	timeout      config.Duration
+}
+
+// clockMargin is how far the inbox's clock may be behind the broker's. An entry that is forgotten in
+// vain does no harm, because its event is not read again.
+const clockMargin = 5 * time.Minute
+
+func newRebuildCommand(a *app) *cobra.Command {
+	c := &rebuildCommand{consumeCommand: consumeCommand{term: a.term, loader: a.loader, conn: a.conn}, inbox: consumerSide{term: a.term, conn: a.conn}}
+	cmd := &cobra.Command{Use: "rebuild --consumer NAME --reset COMMAND", Args: cobra.NoArgs, RunE: c.run}
+	c.by = actorFlags(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&c.from, "from", "", "`URL` of the consumer's broker, or @FILE to read it from a file")
+	flags.StringVar(&c.since, "since", "", "`TIME` from which to apply the events again, or a duration before now (default: the beginning)")
+	flags.StringVar(&c.reset, "reset", "", "shell `command` that empties the read model while the consumer is paused; true if there is nothing to do (required)")
+	flags.StringVar(&c.inbox.name, "handler", "", "the handler's `name` in its inbox (default: the consumer's)")
+	c.inbox.addLocationFlags(cmd, "the handler's database: a `URL`, @FILE, or a name in the configuration (default: the consumer's)")
+	c.timeout = config.Duration(30 * time.Second)
+	flags.Var(&c.timeout, "call-timeout", "for a Go consumer, its Config.Timeout: how long to wait for its running calls")
+	flags.BoolVar(&c.dryRun, "dry-run", false, "show what would be done, and change nothing")
+	flags.BoolVarP(&c.yes, "yes", "y", false, "do not ask for confirmation")
+	return cmd
+}
+
+// rebuild is one run, with its connections.
+type rebuild struct {
+	*rebuildCommand
+	cfg     *config.Config
+	outbox  operate.Outbox
+	source  consume.Config
+	entries rebuiltInbox
+	handler string
+	from    time.Time // zero for the beginning
+	actor   operate.Actor
+}
+
+// course is what a rebuild will do.
+type course struct {
+	// origin says where the events come from.
+	origin string
+	// interrupted is set if an earlier run has begun.
+	interrupted bool
+	steps       []rebuildStep
+	// follow shows the progress until the handler has had the events. The consumer goes on without it.
+	follow func(context.Context) error
+}
+
+type rebuildStep struct {
+	name string
+	run  func(context.Context) error
+}
+
+type rebuiltInbox interface {
+	dbapi.Inbox
+	dbapi.InboxReader
+	dbapi.InboxEraser
+}
+
+func (c *rebuildCommand) run(cmd *cobra.Command, _ []string) (err error) {
+	if c.loader.flags.consumer == "" || c.reset == "" && !c.dryRun {
+		return wrongWithHint(`for example: postrider rebuild --consumer billing --reset 'psql "$DATABASE_URL" -c "TRUNCATE totals"'`, "--consumer and --reset are required")
+	}
+	r, ctx := &rebuild{rebuildCommand: c}, cmd.Context()
+	if cmd.Flags().Changed("since") {
+		if r.from, err = input.Time(c.since, time.Now(), input.Past); err != nil {
+			return wrong("--since: %w", err)
+		}
+	}
+	if r.cfg, err = c.load(cmd); errors.Is(err, errNoSource) {
+		return wrongWithHint(relay.HintOf(err)+"; a handler that reads its own outbox cannot be rebuilt, because a replay there follows newer events", "%v", err)
+	} else if err != nil {
+		return err
+	}
+	c.loader.printNotes()
+	one, d := r.cfg.Consumers[0], r.cfg.Databases[0]
+	r.source.Name = one.Name
+	if r.source.Source, err = plugins.NewSource(one); err != nil {
+		return mistake{fmt.Errorf("from: %w", err)}
+	}
+	defer closeSource(r.source.Source)
+	if r.source.Table, err = openTable(c.conn, d); err != nil {
+		return err
+	}
+	defer r.source.Table.Close() //nolint:errcheck // the work is done or has failed
+	c.inbox.name = cmp.Or(c.inbox.name, one.Name)
+	db, handler, err := c.inbox.openInbox(ctx, d, r.cfg)
+	if err != nil {
+		return err
+	}
+	defer db.Close() //nolint:errcheck // likewise
+	if r.entries, err = optional[rebuiltInbox](db, plugins.InboxCommand); err != nil {
+		return err
+	}
+	plan := r.planForCommand
+	if r.source.InLibrary, err = consume.IsLibrary(ctx, r.source); err != nil {
+		return explain(d, err)
+	} else if r.source.InLibrary { // it has only the application's tables, with their audit log
+		plan, d.Prefix = r.planForLibrary, ""
+		if r.source.Table, err = openTable(c.conn, d); err != nil {
+			return err
+		}
+		defer r.source.Table.Close() //nolint:errcheck // likewise
+	}
+	return c.loader.withSessionOn(ctx, d, r.cfg, func(ctx context.Context, session operatorSession) error {
+		r.outbox, r.handler, r.actor = session.Outbox, handler, c.by()
+		r.actor.Reason = strings.TrimSuffix(r.reasonPrefix()+r.period()+": "+r.actor.Reason, ": ")
+		course, err := plan(ctx)
+		if err != nil {
+			return err
+		}
+		return r.previewAndRun(ctx, course)
+	})
+}
+
+func (r *rebuild) previewAndRun(ctx context.Context, course course) error {
+	var entries int64
+	known, err := r.eachEntry(ctx, func(ids []string) error { entries += int64(len(ids)); return nil })
+	if err != nil {
+		return err
+	}
+	if !known && !course.interrupted { // the handler's real inbox would skip every event
+		return operate.Refuse("name the handler's inbox with --handler and --consumer-database", "the inbox has no entry of %q", r.handler)
+	}
+	fmt.Fprintf(r.term.stdout, "rebuild: %q has applied %d events %s\nthe events come again from %s\nnote: %s\nnote: %s\n",
+		r.handler, entries, r.period(), course.origin, repeatsEffects, bringsErasedBack)
+	switch {
+	case r.dryRun:
+		fmt.Fprintln(r.term.stdout, "dry run: nothing was changed")
+		return nil
+	case !r.yes && !attended(r.term.stdin):
+		return wrongWithHint("add --yes", "a rebuild cannot be undone")
+	case !r.yes && !r.term.confirm(&operate.Plan{Action: "rebuild", Total: entries}):
+		return errors.New("not confirmed: nothing was changed")
+	}
+	for _, step := range course.steps {
+		fmt.Fprintln(r.term.stdout, step.name)
+		if err := step.run(ctx); err != nil {
+			return relay.Hint(fmt.Errorf("%s: %w", step.name, err),
+				strings.TrimPrefix(relay.HintOf(err)+"; the consumer stays paused, so do not resume it, but repeat the rebuild "+r.period(), "; "))
+		}
+	}
+	return course.follow(ctx)
+}
+
+// reasonPrefix begins the reason of all that this handler's rebuilds do.
+func (r *rebuild) reasonPrefix() string { return fmt.Sprintf("rebuild of %q ", r.handler) }
+
+// requireLog returns an error unless the broker has all events of the period.
+func (r *rebuild) requireLog(ctx context.Context) error {
+	partitions, err := consume.PreviewRewind(ctx, r.source, r.start())
+	if i := slices.IndexFunc(partitions, func(p consume.Rewound) bool { return p.Short }); err == nil && i >= 0 {
+		warnOfRewind(r.term, partitions[i])
+		return relay.Hint(fmt.Errorf("%w %s", errLogIsShort, r.period()), laterSince)
+	}
+	return err
+}
+
+// rewindAll moves the positions to the period's beginning.
+func (r *rebuild) rewindAll(ctx context.Context) ([]consume.Rewound, error) {
+	partitions, err := consume.Rewind(ctx, r.source, r.start())
+	if i := slices.IndexFunc(partitions, func(p consume.Rewound) bool { return p.Short }); err == nil && i >= 0 {
+		warnOfRewind(r.term, partitions[i])
+		return nil, errors.New("the broker has removed events of the period meanwhile")
+	}
+	return partitions, err
+}
+
+var errLogIsShort = errors.New("the broker no longer has all events")
+
+const laterSince = "nothing was changed; choose a later --since, with a reset that keeps what is older"
+
+// rest waits between two looks at the progress, longer as the work goes on.
+func rest(ctx context.Context, began time.Time) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(min(time.Since(began)+100*time.Millisecond, 5*time.Second)):
+	}
+}
+
+func (r *rebuild) period() string {
+	if r.from.IsZero() {
+		return "from the beginning"
+	}
+	return "since " + r.from.UTC().Format(time.RFC3339)
+}
+
+// start is the time from which the broker is read.
+func (r *rebuild) start() time.Time { return cmp.Or(r.from, time.Unix(0, 0)) }
+
+// eachEntry calls do for the inbox's entries of the period, some at a time. It reports whether the handler has any entry.
+func (r *rebuild) eachEntry(ctx context.Context, do func(ids []string) error) (known bool, _ error) {
+	for p := (dbapi.InboxPage{Consumer: r.handler, Limit: forgetEntries}); ; {
+		page, err := r.entries.InboxEntries(ctx, p)
+		if err != nil || len(page) == 0 {
+			return p.After != "", err
+		}
+		var ids []string
+		for _, entry := range page {
+			if p.After = entry.Identity; entry.At.After(r.start().Add(-clockMargin)) {
+				ids = append(ids, entry.Identity)
+			}
+		}
+		if err := do(ids); err != nil {
+			return true, err
+		}
+	}
+}
+
+func (r *rebuild) runReset(ctx context.Context) error {
+	shell := []string{"sh", "-c", r.reset}
+	if runtime.GOOS == "windows" {
+		shell = []string{"cmd", "/c", r.reset}
+	}
+	cmd := exec.CommandContext(ctx, shell[0], shell[1:]...)
+	cmd.Env, cmd.Stdout, cmd.Stderr = r.loader.env, r.term.stdout, r.term.stderr
+	return cmd.Run()
+}
+
+// forget also removes the handler's versions, or it would skip the events as stale.
+func (r *rebuild) forget(ctx context.Context) (entries int64, err error) {
+	_, err = r.eachEntry(ctx, func(ids []string) (err error) {
+		if entries += int64(len(ids)); len(ids) > 0 {
+			_, err = r.entries.ForgetInInbox(ctx, r.handler, ids)
+		}
+		return err
+	})
+	if err == nil {
+		_, err = r.entries.EraseInInbox(ctx, dbapi.InboxKeys{Consumer: r.handler})
+	}
+	return entries, err
+}

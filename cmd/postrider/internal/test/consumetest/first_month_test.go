@@ -1,0 +1,158 @@
+//go:build unix
+
+package consumetest
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/test/testenv"
+)
+
+func TestErase_TakesTheKeysOfTheirTopicsEverywhere(t *testing.T) {
+	t.Parallel()
+	test := func(t *testing.T, d clitest.Database) {
+		in, h := newInflow(t), newRecordingHandler(t, acceptAll)
+		env := append(d.Env(), "POSTRIDER_CONFIG="+clitest.PutFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf(
+			`{brokers: [{url: %q}], routes: [{destination: "%s.{topic}"}], consumers: [{name: billing}]}`, testenv.NATS(t).URL(), in.stream)))
+		clitest.Contains(t, clitest.Must(t, env, "migrate", "up"), "consume:billing")
+		write := func(topic, key string) {
+			clitest.Must(t, env, "write", "--topic", topic, "--key", key, "--payload", "{}")
+		}
+		write("orders", "17")
+		clitest.Must(t, env, "cancel", "--all", "--yes")
+		for _, topic := range []string{"orders", "customers", "invoices"} {
+			write(topic, "17")
+		}
+		clitest.Must(t, env, "relay", "--once")
+		r := startConsumer(t, env, "billing", in.url, h.url)
+		h.await(t, r, 3)
+		r.MustStop(t)
+		write("customers", "17")
+		clitest.Contains(t, clitest.Must(t, env, "why", "--key", "17"), `of topic "invoices": delivered at`, `of topic "orders": dead at`, "1 pending")
+
+		erase := []string{"erase", "orders", "17", "--csv", clitest.PutFile(t, t.TempDir(), "keys.csv", "\uFEFFtopic,key\r\ncustomers,17\r\n")}
+		clitest.Contains(t, clitest.Must(t, env, append(erase, "--dry-run")...), "default: found delivered=2 dead=1 waiting=1", "consume:billing: found delivered=2 dead=0", `invoices" is kept`)
+		clitest.Exits(t, clitest.ExitMistake, env, erase...)
+		clitest.Exits(t, clitest.ExitMistake, env, "erase", "*", "17", "--yes")
+		clitest.Contains(t, clitest.Fails(t, env, append(erase, "--yes")...), "1 waiting events are left")
+		clitest.Contains(t, clitest.Must(t, env, append(erase, "--yes", "--waiting")...), "removed delivered=0 dead=0 waiting=1", "nothing is left")
+		left := clitest.Must(t, env, "erase", "*", "17", "--any-topic", "--dry-run")
+		clitest.Contains(t, left, "default: found delivered=1 dead=0 waiting=0", "consume:billing: found delivered=1 dead=0")
+	}
+	clitest.EachKind(t, test)
+	t.Run("mongodb", func(t *testing.T) {
+		t.Parallel()
+		test(t, clitest.Database{URL: testenv.MongoDB(t).Database(t)})
+	})
+}
+
+func TestErase_KeepsTheInboxAndThePositions(t *testing.T) {
+	t.Parallel()
+	clitest.EachKindWith(t, "mariadb", func(t *testing.T, d clitest.Database) {
+		d.Migrated(t)
+		key := map[bool]string{true: "`key`", false: "key"}[d.MySQL != nil]
+		d.Exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '17')")
+		d.Exec(t, "INSERT INTO inbox_version VALUES ('billing', 'orders', '17', 1), ('billing', 'orders', '170', 1), ('billing', 'postrider:position', '17', 1)")
+		d.Exec(t, "INSERT INTO inbox_dead (consumer, identity, topic, "+key+", class, cause) VALUES ('billing', '1', 'orders', '17', 'rejected', '')")
+		clitest.Contains(t, clitest.Must(t, d.Env(), "erase", "*", "17", "--any-topic", "--yes"), "removed delivered=0 dead=0 waiting=0 inbox=2")
+		for table, want := range map[string]int{"inbox": 1, "inbox_version": 2, "inbox_dead": 0} {
+			if got := d.Texts(t, "SELECT consumer FROM "+table); len(got) != want {
+				t.Errorf("%s has %d rows, want %d", table, len(got), want)
+			}
+		}
+	})
+}
+
+func TestCommands_CoverTheConsumersOfTheFile(t *testing.T) {
+	t.Parallel()
+	d, in := clitest.NewPG(t).Migrated(t), newInflow(t)
+	env := append(d.Env(), "POSTRIDER_CONFIG="+consumerFile(t, "max_attempts: 0"))
+	clitest.Contains(t, clitest.Fails(t, env, "doctor"), "consume:billing", "migrate up")
+	clitest.Fails(t, env, "migrate", "status")
+	clitest.Must(t, env, "migrate", "up")
+
+	app, courier := d.PG.Role(t, ""), d.PG.Role(t, "")
+	d.Exec(t, clitest.Must(t, env, "grants", "--writer", app, "--relay", courier))
+	may := func(privilege string) bool {
+		return slices.Equal(d.Texts(t, "SELECT has_table_privilege('"+app+"', "+privilege+")::text"), []string{"true"})
+	}
+	if !may("'outbox', 'INSERT'") || !may("'inbox', 'INSERT'") || may("'consume_billing', 'INSERT'") {
+		t.Error("the application needs the outbox and the inbox, and not the consumer's tables")
+	}
+
+	broken := newRecordingHandler(t, func(body string) int {
+		return map[bool]int{true: http.StatusOK, false: http.StatusUnprocessableEntity}[body == "fine"]
+	})
+	asRelay := append(slices.Clone(env), "POSTRIDER_DATABASE="+testenv.As(t, d.URL, courier))
+	r := clitest.StartCommand(t, asRelay, "consume", "--from", in.url, "--to", broken.url)
+	in.send(t, "1", "k", "{}")
+	clitest.Eventually(t, func() bool { return strings.Contains(clitest.Program(t, env, "doctor").Out, "grants --handler") }, r.Errors.String)
+	clitest.Contains(t, clitest.Must(t, asRelay, "pause", "--consumer", "billing"), "paused")
+	clitest.Must(t, asRelay, "resume", "--consumer", "billing")
+}
+
+func TestForget_SelectsWhatTheConsumerHasReceived(t *testing.T) {
+	t.Parallel()
+	d, in := clitest.NewPG(t).Migrated(t), newInflow(t)
+	r := startConsumer(t, d.Env(), "billing", in.url, readModel(t, d))
+	clitest.InsertEvent(t, d, "outbox", "sent")
+	clitest.Must(t, d.Env(), "relay", "--once", "--broker", "stdout:")
+	in.send(t, "1", "k", "{}")
+	in.send(t, "2", "k", "{}")
+	clitest.AwaitRows(t, d, r, "consume_billing_delivered", 2)
+	said := clitest.Must(t, d.Env(), "inbox", "forget", "--consumer", "billing", "--since", "1h", "--yes")
+	clitest.Contains(t, said, "forgot 2 of 2", "follow-up events", "--consumer billing")
+}
+
+func TestWhy_SaysWhetherAKeysEventsWereApplied(t *testing.T) {
+	t.Parallel()
+	shop, billing := clitest.NewFileDB(t).Migrated(t), clitest.NewFileDB(t).Migrated(t)
+	write := func() string {
+		return strings.TrimSpace(clitest.Must(t, shop.Env(), "write", "--topic", "orders", "--key", "4711", "--payload", "{}"))
+	}
+	applied, lost := write(), write()
+	clitest.Must(t, shop.Env(), "relay", "--once", "--broker", "stdout:")
+	billing.Exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '"+applied+"')")
+	lines := clitest.Lines(clitest.Must(t, shop.Env(), "why", "--key", "4711", "--consumer", "billing", "--consumer-database", billing.URL))
+	if len(lines) != 2 {
+		t.Fatalf("%q", lines)
+	}
+	clitest.Contains(t, lines[0], applied, `applied by "billing"`)
+	clitest.Contains(t, lines[1], lost, `not in the inbox of "billing"`)
+	clitest.Fails(t, shop.Env(), "why", "--key", "4712")
+}
+
+func TestHistory_APeriodBeyondTheRetentionFails(t *testing.T) {
+	t.Parallel()
+	d := clitest.NewFileDB(t).Migrated(t)
+	for range 2 {
+		clitest.InsertEvent(t, d, "outbox", "{}")
+	}
+	clitest.Must(t, d.Env(), "relay", "--once", "--broker", "stdout:")
+	commands := [][]string{{"replay", "--dry-run"}, {"events", "--state", "delivered"}}
+	for _, command := range commands { // the history still has the first event
+		clitest.Must(t, d.Env(), append(command, "--since", "30d")...)
+	}
+	d.Exec(t, "DELETE FROM outbox_delivered WHERE id = 1")
+	for _, command := range commands {
+		clitest.Contains(t, clitest.Fails(t, d.Env(), append(command, "--since", "30d")...), "may have expired")
+		clitest.Must(t, d.Env(), append(command, "--since", "24h")...)
+	}
+}
+
+func TestStatus_ACancellationIsNoIncident(t *testing.T) {
+	t.Parallel()
+	d := clitest.NewFileDB(t).Migrated(t)
+	clitest.InsertEvent(t, d, "outbox", "{}")
+	clitest.Must(t, d.Env(), "cancel", "--all", "--yes")
+	if said := clitest.Must(t, d.Env(), "status"); strings.Contains(said, "dead letter") || !strings.Contains(said, "dead 1") {
+		t.Error(said)
+	}
+	d.Exec(t, "UPDATE outbox_dead SET cause_class = 'rejected'")
+	clitest.Contains(t, clitest.Must(t, d.Env(), "status"), "dead letter")
+}
