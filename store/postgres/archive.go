@@ -17,8 +17,6 @@ import (
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
-var ()
-
 // Archive implements storeapi.Archiver. Each call of the archive opens one connection, within the
 // limit of the store.
 func (s *Store) Archive() storeapi.Archive { return s.db.archive() }

@@ -7,10 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/stored/place"
-
 	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/internal/stored/place"
 )
 
 // Redis and JetStream apply a repeated event again, and can forget far more than a minute. So their
