@@ -58,7 +58,7 @@ func TestRelay_AnotherAddressStandsByUnlessEachRelayHasItsOwn(t *testing.T) {
 	clitest.Eventually(t, func() bool {
 		status = clitest.Program(t, d.Env(), "status")
 		return status.Code == clitest.ExitFailed && strings.Contains(status.Out, "has another broker than the outbox")
-	}, func() string { return status.Shown() })
+	}, func() string { return status.Out + status.Errors })
 	clitest.Contains(t, status.Out, "pending 1", "relay.confirm_move")
 	stray.MustStop(t)
 
