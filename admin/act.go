@@ -96,23 +96,25 @@ func (a actions) goOn(ctx context.Context, r request) (any, error) {
 		return nil, failure{http.StatusConflict, "the operation is running", "to change its rate, abort it first; if its process has died, it soon shows as stalled"}
 	}
 	return a.work(ctx, r, by, op.RateOr(defaultRate), func() (operate.Operation, error) {
-		op.Stage, op.Stalled = operate.Running, false
-		return op, r.outbox.Continue(ctx, op.ID, by)
+		return r.outbox.Continue(ctx, op.ID, by)
 	})
 }
 
 // work begins an operation and leaves the rest to Run, so that it outlives the browser's
 // tab. It begins only once Run has taken it: else it would be running with nobody at it.
 func (a actions) work(ctx context.Context, r request, by operate.Actor, usualRate int, begin func() (operate.Operation, error)) (any, error) {
-	begun := make(chan int64, 1)
+	begun := make(chan operate.Operation, 1)
 	defer close(begun)
 	job := func(ctx context.Context) {
-		if id, ok := <-begun; ok {
+		if started, ok := <-begun; ok {
+			id := started.ID
 			pace := operate.Pace{Rate: cmp.Or(int(r.body.Rate), usualRate), Persist: true, Waiting: func(err error) {
 				a.cfg.Logger.Warn("operation waits", "database", r.Get("database"), "operation", id,
 					"error", a.cfg.Scrub(err.Error()), "hint", "it resumes by itself; abort it if the error lasts")
 			}}
-			op, err := r.outbox.Run(ctx, id, by, pace)
+			own := pace
+			own.Turn = started.Turn
+			op, err := r.outbox.Run(ctx, id, by, own)
 			if err == nil {
 				_, err = r.outbox.CancelCopies(ctx, op, by, pace)
 			}
@@ -131,7 +133,7 @@ func (a actions) work(ctx context.Context, r request, by operate.Actor, usualRat
 	if err != nil {
 		return nil, err
 	}
-	begun <- op.ID
+	begun <- op
 	a.logAction(r, by, string(op.Action))
 	return op, nil
 }

@@ -44,6 +44,8 @@ type Operation struct {
 
 	// Rate is the [Pace].Rate of its last batch, or nil before the first.
 	Rate *int `json:"rate,omitempty"`
+	// Turn counts how often it was started or continued. Only the runner of the last turn may work on it.
+	Turn int64 `json:"-"`
 	// Stalled says that it is running but does not move. Only [Journal.MarkStalled] sets it.
 	Stalled bool `json:"stalled,omitempty"`
 

@@ -17,7 +17,7 @@
 //
 // Each batch is one transaction that locks the operation's row, changes the events and
 // raises the counts. So the account is exact whenever the process dies, an abort takes
-// effect between two batches, and of two processes that run one operation, one gives way. An
+// effect between two batches, and a runner gives way when the operation is continued. An
 // operation whose process died is stalled until somebody continues or aborts it.
 //
 // # Beside relays

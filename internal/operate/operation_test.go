@@ -52,40 +52,46 @@ func TestReplay_AbortedLeavesAnExactAccountAndGoesOnFromThere(t *testing.T) {
 		w.equal("sent", payloads(w.deliver()), "[a1 a2]")
 		w.equal("rate", op.RateOr(1000), "20")
 
-		w.check(w.Continue(w.t.Context(), id, ann))
+		ok(w.Continue(w.t.Context(), id, ann))(w)
 		ctx, interrupt := context.WithCancel(w.t.Context())
 		defer interrupt()
 		ok(w.Run(ctx, id, ann, operate.Pace{Rate: 1, Progress: func(operate.Operation) { interrupt() }}))(w)
 		w.equal("interrupted", w.outcomes(id), "[done done done left left left]")
 
 		w.do(operate.Prune, operate.Filter{Type: "t5", Until: w.later()}, 1)
-		w.check(w.Continue(w.t.Context(), id, ann))
+		ok(w.Continue(w.t.Context(), id, ann))(w)
 		w.run(id)
 		w.equal("finished", w.outcomes(id), "[done done done done missed done]")
 		w.equal("sent", payloads(w.deliver()), "[a3 a4 a6]")
 		audit := w.audit()
 		w.equal("audit", audit[1], "bob replay aborted: all; total=6 done=2 missed=0 left=4")
 		w.equal("audit", audit[len(audit)-1], "ann replay finished: all; total=6 done=5 missed=1 left=0")
-		if w.Continue(w.t.Context(), id, ann) == nil {
+		if _, err := w.Continue(w.t.Context(), id, ann); err == nil {
 			w.t.Error("a finished operation goes on")
 		}
 	})
 }
 
-func TestRun_GivesWayToASecondRunner(t *testing.T) {
+func TestRun_GivesWayToWhoeverContinues(t *testing.T) {
 	on(t, backends, func(w *world) {
 		w.write("orders", "a1 a2 a3 a4")
 		w.deliver()
 		id := w.start(operate.Replay, all)
-		second, shutDown := context.WithCancelCause(w.t.Context())
+		var next operate.Operation
+		first := operate.Pace{Rate: 19, Turn: 1, Progress: func(operate.Operation) {
+			ok(w.Abort(w.t.Context(), id, bob))(w)
+			next = ok(w.Continue(w.t.Context(), id, bob))(w)
+		}}
+		for range 2 { // also if it begins only after the next turn has
+			_, err := w.Run(w.t.Context(), id, ann, first)
+			w.equal("the first has given way", errors.Is(err, operate.ErrTakenOver), "true")
+		}
+
+		ctx, shutDown := context.WithCancelCause(w.t.Context())
 		defer shutDown(nil)
-		_, err := w.Run(w.t.Context(), id, ann, operate.Pace{Rate: 19, Progress: func(operate.Operation) {
-			ok(w.Run(second, id, bob, operate.Pace{Rate: 19, Progress: func(operate.Operation) { shutDown(operate.ErrShutdown) }}))(w)
-			audit := w.audit()
-			w.equal("audit", audit[len(audit)-1], "shutdown replay aborted: all; total=4 done=2 missed=0 left=2")
-			w.check(w.Continue(w.t.Context(), id, bob))
-		}})
-		w.equal("the first has given way", errors.Is(err, operate.ErrTakenOver), "true")
+		ok(w.Run(ctx, id, bob, operate.Pace{Rate: 19, Turn: next.Turn, Progress: func(operate.Operation) { shutDown(operate.ErrShutdown) }}))(w)
+		audit := w.audit()
+		w.equal("audit", audit[len(audit)-1], "shutdown replay aborted: all; total=4 done=2 missed=0 left=2")
 		w.equal("sent", payloads(w.deliver()), "[a1 a2]")
 	})
 }
@@ -443,12 +449,12 @@ func TestReplay_ContinuedPassesOverWhatAnotherHasSentMeanwhile(t *testing.T) {
 			id := w.start(operate.Replay, all)
 			ok(w.Abort(w.t.Context(), id, ann))(w)
 			urgent := w.start(operate.Replay, operate.Filter{Key: "b"})
-			if err := w.Continue(w.t.Context(), id, ann); !errors.Is(err, operate.ErrOverlap) {
+			if _, err := w.Continue(w.t.Context(), id, ann); !errors.Is(err, operate.ErrOverlap) {
 				w.t.Fatalf("beside one that runs: %v", err)
 			}
 			w.run(urgent)
 			w.deliver()
-			w.check(w.Continue(w.t.Context(), id, ann))
+			ok(w.Continue(w.t.Context(), id, ann))(w)
 			w.equal("account", []any{w.run(id), w.outcomes(id)}, "[total=3 done=2 missed=1 left=0 [done missed done]]")
 			w.equal("sent", payloads(w.deliver()), "[a1 c1]")
 		}

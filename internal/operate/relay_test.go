@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -142,19 +141,14 @@ func TestReplay_OperatorsAtOnceBesideARelaySendEachEventOnceAndInOrder(t *testin
 		operators.Wait()
 		w.equal("operations", len(started), "1")
 		id := <-started
-		var finished atomic.Bool
-		for range 2 { // and two processes on that one, of which one may give way
+		for range 2 { // and two processes on that one
 			operators.Go(func() {
-				op, err := w.Run(w.t.Context(), id, ann, operate.Pace{Rate: 20})
-				if err == nil && op.Done == 8 && op.Missed == 0 {
-					finished.Store(true)
-				} else if !errors.Is(err, operate.ErrTakenOver) {
+				if op, err := w.Run(w.t.Context(), id, ann, operate.Pace{Rate: 20}); err != nil || op.Done != 8 || op.Missed != 0 {
 					w.t.Errorf("%s, %v", op.Account(), err)
 				}
 			})
 		}
 		operators.Wait()
-		w.equal("finished", finished.Load(), "true")
 		w.awaitPending("[]")
 		w.equal("sent", append(w.sink.of("a"), w.sink.of("b")...), "[a1 a2 a3 a4 a5 b1 b2 b3]")
 	})

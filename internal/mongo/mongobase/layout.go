@@ -21,7 +21,7 @@ import (
 //	version         {_id: "format", version, outbox, places}; outbox is an ObjectId that identifies this outbox;
 //	                see also fence.go and history_gaps.go
 //	operation       {_id: int64, action, state, selection, actor, reason, total, done, missed,
-//	                remainder, rate, planned_at, updated_at, locks}
+//	                remainder, rate, turn, planned_at, updated_at, locks}
 //	operation_item  {operation, place, identity, ref, missed}
 //	audit           {_id: int64, acted_at, actor, db_user, action, operation, detail, reason}
 //	counter         {_id: "operation" or "audit", value: int64}, the last id that was drawn

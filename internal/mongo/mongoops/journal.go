@@ -24,6 +24,7 @@ type operationDoc struct {
 	Missed    int64          `bson:"missed"`
 	Remainder string         `bson:"remainder"`
 	Rate      *int           `bson:"rate,omitempty"`
+	Turn      int64          `bson:"turn,omitempty"`
 	Planned   time.Time      `bson:"planned_at"`
 	Updated   time.Time      `bson:"updated_at"`
 }
@@ -32,7 +33,7 @@ func (d operationDoc) operation() operate.Operation {
 	return operate.Operation{
 		ID: d.ID, Action: d.Action, Stage: d.Stage, Selection: d.Selection, By: d.By, Reason: d.Reason,
 		Total: d.Total, Done: d.Done, Missed: d.Missed, Left: d.Total - d.Done - d.Missed,
-		Remainder: d.Remainder, Rate: d.Rate, Planned: d.Planned, Updated: d.Updated,
+		Remainder: d.Remainder, Rate: d.Rate, Turn: d.Turn, Planned: d.Planned, Updated: d.Updated,
 	}
 }
 

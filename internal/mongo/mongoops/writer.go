@@ -119,7 +119,7 @@ func (t transaction) LockPeers(ctx context.Context, op operate.Operation) ([]ope
 
 func (t transaction) Save(ctx context.Context, op operate.Operation) error {
 	_, err := t.db.Operation.UpdateByID(ctx, op.ID, bson.M{
-		"$set":         bson.M{"state": op.Stage, "total": op.Total, "done": op.Done, "missed": op.Missed, "remainder": op.Remainder, "rate": op.Rate},
+		"$set":         bson.M{"state": op.Stage, "total": op.Total, "done": op.Done, "missed": op.Missed, "remainder": op.Remainder, "rate": op.Rate, "turn": op.Turn},
 		"$currentDate": bson.M{"updated_at": true},
 	})
 	return err

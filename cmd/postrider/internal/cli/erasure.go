@@ -147,7 +147,7 @@ func (e erasure) act(ctx context.Context, s operatorSession, action operate.Acti
 	}
 	op, err := s.Start(ctx, plan, e.by())
 	if err == nil {
-		op, err = s.Run(ctx, op.ID, e.by(), operate.Pace{})
+		op, err = s.Run(ctx, op.ID, e.by(), operate.Pace{Turn: op.Turn})
 	}
 	if err == nil {
 		_, err = s.CancelCopies(ctx, op, e.by(), operate.Pace{})

@@ -414,7 +414,7 @@ func (r *operationRunner) run(ctx context.Context, session operatorSession, repo
 	}
 	goOn := fmt.Sprintf(`"postrider operations continue %d --rate %d" goes on from there`, op.ID, r.rate)
 	var told time.Time
-	op, err = session.Run(ctx, op.ID, r.by(), operate.Pace{Rate: int(r.rate), Progress: func(op operate.Operation) {
+	op, err = session.Run(ctx, op.ID, r.by(), operate.Pace{Rate: int(r.rate), Turn: op.Turn, Progress: func(op operate.Operation) {
 		if op.Stage == operate.Running && time.Since(told) >= 2*time.Second {
 			told = time.Now()
 			fmt.Fprintln(r.term.stderr, accountOf(op))
@@ -593,7 +593,7 @@ func (c *operationsCommand) continueCommand() *cobra.Command {
 			runner.rate = uint32(op.RateOr(int(runner.rate))) //nolint:gosec // a flag or the page has set it
 		}
 		return runner.run(ctx, session, report, func(ctx context.Context) (operate.Operation, error) {
-			return op, session.Continue(ctx, op.ID, runner.by())
+			return session.Continue(ctx, op.ID, runner.by())
 		})
 	})
 }

@@ -118,7 +118,7 @@ func (r *rebuild) replayOldest(ctx context.Context) (done int64, _ error) {
 	}
 	op, err := r.outbox.Start(ctx, plan, r.actor)
 	if err == nil {
-		op, err = r.outbox.Run(ctx, op.ID, r.actor, operate.Pace{})
+		op, err = r.outbox.Run(ctx, op.ID, r.actor, operate.Pace{Turn: op.Turn})
 	}
 	if err = cmp.Or(err, ctx.Err()); err == nil && (op.Done == 0 || op.Done < op.Total) {
 		err = fmt.Errorf("operation %d could not replay all its events: %s", op.ID, op.Account())

@@ -61,12 +61,13 @@ CREATE TABLE IF NOT EXISTS {{outbox_place}} (
 ) ENGINE=InnoDB ROW_FORMAT=DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
 
 -- An operation keeps its limit of events a second. NULL is unknown, and 0 is no limit.
+-- Its turn counts how often it was started or continued, and so names its one runner.
 SET @postrider_ddl = CONVERT(IF(
     EXISTS (SELECT 1 FROM information_schema.columns
         WHERE table_schema = {{text:schema}} AND table_name = {{text:outbox_operation}} AND column_name = 'rate'),
     'DO 0',
     CONCAT('ALTER TABLE `', REPLACE({{text:schema}}, '`', '``'), '`.`', REPLACE({{text:outbox_operation}}, '`', '``'),
-        '` ADD COLUMN rate BIGINT')
+        '` ADD COLUMN rate BIGINT, ADD COLUMN turn BIGINT NOT NULL DEFAULT 0')
 ) USING utf8mb4);
 PREPARE postrider_ddl FROM @postrider_ddl;
 EXECUTE postrider_ddl;

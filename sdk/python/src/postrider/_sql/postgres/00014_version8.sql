@@ -148,7 +148,8 @@ END $postrider$;
 -- +goose StatementEnd
 
 -- An operation keeps its limit of events a second. NULL is unknown, and 0 is no limit.
-ALTER TABLE {{outbox_operation}} ADD COLUMN IF NOT EXISTS rate bigint;
+-- Its turn counts how often it was started or continued, and so names its one runner.
+ALTER TABLE {{outbox_operation}} ADD COLUMN IF NOT EXISTS rate bigint, ADD COLUMN IF NOT EXISTS turn bigint NOT NULL DEFAULT 0;
 
 -- This step locks writers out until the commit, so it comes last. A running relay locks these
 -- tables in any order, which can cause a deadlock.
@@ -249,7 +250,7 @@ END $postrider$;
 -- +goose StatementEnd
 DROP FUNCTION IF EXISTS {{outbox_commit_order}}() CASCADE;
 ALTER TABLE {{outbox}} DROP COLUMN IF EXISTS failures;
-ALTER TABLE {{outbox_operation}} DROP COLUMN IF EXISTS rate;
+ALTER TABLE {{outbox_operation}} DROP COLUMN IF EXISTS rate, DROP COLUMN IF EXISTS turn;
 ALTER TABLE {{hold}} DROP COLUMN IF EXISTS failures;
 ALTER TABLE {{relay}} DROP COLUMN IF EXISTS protocol, DROP COLUMN IF EXISTS report;
 DROP TABLE IF EXISTS {{outbox_origin}};

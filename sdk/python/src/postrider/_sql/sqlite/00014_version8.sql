@@ -73,6 +73,7 @@ CREATE TABLE {{outbox_place}} (
 );
 
 -- An operation keeps its limit of events a second. NULL is unknown, and 0 is no limit.
+-- Its turn counts how often it was started or continued, and so names its one runner.
 CREATE TEMP TABLE postrider_rows AS SELECT * FROM {{outbox_operation}};
 DROP TABLE {{outbox_operation}};
 CREATE TABLE {{outbox_operation}} (
@@ -88,11 +89,12 @@ CREATE TABLE {{outbox_operation}} (
     remainder  TEXT    NOT NULL,
     planned_at INTEGER NOT NULL,
     updated_at INTEGER NOT NULL,
-    rate       INTEGER
+    rate       INTEGER,
+    turn       INTEGER NOT NULL DEFAULT 0
 );
-INSERT INTO {{outbox_operation}} (id, action, state, selection, actor, reason, total, done, missed, remainder, planned_at, updated_at, rate)
-SELECT id, action, state, selection, actor, reason, total, done, missed, remainder, planned_at, updated_at, rate
-FROM postrider_rows NATURAL LEFT JOIN (SELECT NULL AS rate);
+INSERT INTO {{outbox_operation}} (id, action, state, selection, actor, reason, total, done, missed, remainder, planned_at, updated_at, rate, turn)
+SELECT id, action, state, selection, actor, reason, total, done, missed, remainder, planned_at, updated_at, rate, coalesce(turn, 0)
+FROM postrider_rows NATURAL LEFT JOIN (SELECT NULL AS rate, NULL AS turn);
 DROP TABLE postrider_rows;
 
 UPDATE {{version}} SET version = 8 WHERE version < 8;
