@@ -2,6 +2,7 @@ package brokertest
 
 import (
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -73,6 +74,9 @@ type Faulty struct {
 	// Mute takes the server's voice from the connections that are open now, for ever:
 	// requests get through, replies do not. New connections are whole.
 	Mute func()
+	// Distance gives the network a round trip. It returns a function that counts the
+	// times that the server has answered after the broker had sent something.
+	Distance func(roundTrip time.Duration) (roundTrips func() int)
 }
 
 // Received is a message at the destination.
@@ -113,7 +117,7 @@ type Caps struct {
 
 // Run runs the suite. Cases are parallel.
 func Run(t *testing.T, h Harness) {
-	for _, cases := range [][]testCase{acceptCases, orderCases, contentCases, contextCases, faultCases, clusterCases, tlsCases, dropCases, closeCases} {
+	for _, cases := range [][]testCase{acceptCases, orderCases, contentCases, contextCases, faultCases, distanceCases, clusterCases, tlsCases, dropCases, closeCases} {
 		for _, c := range cases {
 			t.Run(c.name, func(t *testing.T) {
 				t.Parallel()

@@ -34,7 +34,17 @@ func TestAudit(t *testing.T) {
 			testutil.Must(t, err)
 			return s
 		}
+		proxy := testenv.Proxy(t, server.Addr())
 		return adaptertest.Forgetful{
+			Proxy:      proxy,
+			OpenBehind: func() relay.Broker { return open(proxy.URL(t, server.URL())) },
+			Batched: func() bool {
+				if !knowsBatches {
+					t.Skip("this server takes no batches")
+				}
+				inBatch := func(m jetstream.Msg) bool { return m.Headers().Get(batchID) != "" }
+				return slices.ContainsFunc(read(t, connect(t, server.URL()), "orders"), inBatch)
+			},
 			Open:      func() relay.Broker { return open(server.URL()) },
 			Elsewhere: func() relay.Broker { return open(testenv.StartNATS(t, testenv.NATSConfig{}).URL()) },
 			Payloads: func() (all []string) {

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"strconv"
+	"time"
 )
 
 const (
@@ -12,6 +13,15 @@ const (
 	// flight to keep the server busy. A batch needs minBatchEvents for each key in flight.
 	minBatchEvents = 64
 	maxBatchKeys   = 2
+	// From farRoundTrip on, even a short batch saves more than it costs, and the relay gives a key
+	// too few events for minBatchEvents. Batches are then sent for farBatchKeys keys, or for one
+	// in each farKeyWait of the round trip. More keys than that keep the server busy without them.
+	farRoundTrip   = 2 * time.Millisecond
+	farKeyWait     = 300 * time.Microsecond
+	farBatchKeys   = 32
+	farBatchEvents = 8
+	// maxOpenBatches leaves other clients a share of the 50 that a stream stages by default.
+	maxOpenBatches = 16
 	// maxBatchEvents is the server's default limit.
 	maxBatchEvents = 1000
 	// maxBatchBytes limits the payloads of a batch, because acks wait while it is written.
@@ -52,17 +62,29 @@ type batcher struct {
 	policy   *batchPolicy
 	slots    chan struct{} // the broker's
 	borrowed int           // slots that batches hold beyond those of their first events
+	open     int           // batches in flight
 	message  message
+}
+
+// batchLimits returns for how many keys in flight batches pay, and from how many events on.
+func batchLimits(roundTrip time.Duration, keys int) (mostKeys, leastEvents int) {
+	if roundTrip < farRoundTrip {
+		return maxBatchKeys, minBatchEvents * keys
+	}
+	return max(farBatchKeys, int(roundTrip/farKeyWait)), farBatchEvents
 }
 
 // start sends the events that follow an accepted event as a batch, and reports whether it
 // did. The answer to that event names the stream and shows that it takes the subject.
-func (t *batcher) start(c *call, accepted int32, answer []byte) bool {
+func (t *batcher) start(c *call, accepted int32, answer []byte, roundTrip time.Duration) bool {
 	keys := len(t.slots) - t.borrowed
-	if keys > maxBatchKeys || c.state[c.heads[len(c.heads)-1]].Load() == unsent {
+	most, least := batchLimits(roundTrip, keys)
+	if keys > most || t.open == maxOpenBatches {
 		return false
 	}
-	least := minBatchEvents * keys
+	if c.state[c.heads[len(c.heads)-1]].Load() == unsent { // more keys are about to be sent
+		return false
+	}
 	if cap(t.slots)-len(t.slots) < least || batchable(c, accepted, least) < least {
 		return false
 	}
@@ -77,6 +99,7 @@ func (t *batcher) start(c *call, accepted int32, answer []byte) bool {
 		c.batches = make(map[int32]batch)
 	}
 	c.batches[first] = b
+	t.open++
 	if err := t.send(c, first, b); err != nil {
 		// The server drops the uncommitted batch. Single publishes find the event at fault.
 		t.abandon(c, first)
@@ -158,4 +181,5 @@ func (t *batcher) release(c *call, first int32) {
 		t.borrowed--
 	}
 	delete(c.batches, first)
+	t.open--
 }

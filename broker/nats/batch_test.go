@@ -183,6 +183,20 @@ func TestBatch_TooManyInFlight(t *testing.T) {
 	}
 }
 
+func TestBatch_NoLongerAllowedHandsBackWhatDoesNotFit(t *testing.T) {
+	t.Parallel()
+	s, cfg := batchServer(t, ""), busyStream()
+	cfg.AllowAtomicPublish = false
+	js, proxy := connect(t, s.ClientURL()), testenv.Proxy(t, s.Addr().String())
+	proxy.SetDelay(10 * time.Millisecond)
+	b := connectedBroker(t, nats.Config{URL: "nats://" + proxy.Addr()})
+	b.AssumeBatches(makeStream(t, js, cfg))
+	adaptertest.HandsBack(t, b, proxy, "busy.a", func() int { return len(read(t, js, "busy")) })
+	if n := b.Pending(); n != 0 {
+		t.Errorf("%d slots are still in use", n)
+	}
+}
+
 // publishUntilMidBatch returns when the proxy has paused in the second half of a batch.
 func publishUntilMidBatch(ctx context.Context, t *testing.T, proxy *testenv.FaultProxy, b *nats.Broker, events []relay.Event) <-chan []error {
 	t.Helper()

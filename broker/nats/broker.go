@@ -91,7 +91,7 @@ func (b *Broker) publish(ctx context.Context, l *link, events []relay.Event) []e
 	if want := relay.SiteOf(ctx); want != "" && want != b.Epoch() {
 		return keychain.FailAll(errs, errOtherServer)
 	}
-	c := newCall(events, errs)
+	c := newCall(ctx, events, errs)
 	if b.cfg.CreateStream {
 		b.streams.ensure(ctx, b, l, c)
 	}

@@ -23,6 +23,9 @@ func BenchmarkPublish(b *testing.B) {
 	brokertest.Bench(b, h)
 }
 
+// knowsBatches is false when the soak selects an old server.
+var knowsBatches = os.Getenv("POSTRIDER_TEST_NATS_VERSION") == ""
+
 func harness() brokertest.Harness {
 	return brokertest.Harness{
 		New: func(t testing.TB) *brokertest.Target {
@@ -41,7 +44,7 @@ func harness() brokertest.Harness {
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, nats.Config{URL: "nats://" + testenv.UnusedAddr(t)})
 		},
-		Caps: brokertest.Caps{Ordered: true, Headers: true, Dedup: true, MaxBytes: 1 << 20},
+		Caps: brokertest.Caps{Ordered: true, Headers: true, Dedup: true, Batched: knowsBatches, MaxBytes: 1 << 20},
 	}
 }
 

@@ -8,10 +8,12 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	natsgo "github.com/nats-io/nats.go"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
+	"github.com/postrider/postrider/broker/internal/roundtrip"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -33,6 +35,9 @@ type call struct {
 	// lastAcks has one entry for each stream.
 	lastAcks []lastAck
 
+	began  time.Time
+	cutoff keychain.Cutoff
+
 	left  int // not decided
 	over  bool
 	done  chan struct{}
@@ -45,10 +50,11 @@ const (
 	decided
 )
 
-func newCall(events []relay.Event, errs []error) *call {
+func newCall(ctx context.Context, events []relay.Event, errs []error) *call {
 	c := &call{
 		events: events,
 		errs:   errs,
+		cutoff: keychain.NewCutoff(ctx),
 		state:  make([]atomic.Uint32, len(events)),
 		left:   len(events),
 		done:   make(chan struct{}),
@@ -133,6 +139,8 @@ type acks struct {
 	inbox string
 
 	batcher batcher
+	// roundTrip is measured on the first event of each call.
+	roundTrip roundtrip.Quickest
 }
 
 // replies makes the reply subjects of one call.
@@ -151,7 +159,7 @@ func (a *acks) begin(c *call) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.last++
-	c.id = a.last
+	c.id, c.began = a.last, time.Now()
 	c.reply.prefix = a.replyPrefix(c.id)
 	a.calls[c.id] = c
 }
@@ -222,6 +230,9 @@ func (a *acks) handle(b *Broker, l *link, msg *natsgo.Msg) {
 	if c == nil || i >= uint64(len(c.events)) {
 		return
 	}
+	if i == 0 {
+		a.roundTrip.Note(time.Since(c.began))
+	}
 	if isBatch {
 		a.handleBatch(c, b, l, int32(i), msg.Data)
 		return
@@ -277,7 +288,11 @@ func (a *acks) follow(c *call, b *Broker, l *link, i int32, answer []byte, err e
 			<-b.slots // refused before it was sent, with the rest of its key
 			return
 		}
-		if a.batcher.start(c, i, answer) {
+		if c.cutoff.Passed() {
+			i, err = next, relay.ErrNotSent
+			continue
+		}
+		if a.batcher.start(c, i, answer, a.roundTrip.Get()) {
 			return
 		}
 		if err = a.send(c, l, next); err == nil {

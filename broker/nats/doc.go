@@ -14,9 +14,11 @@
 // any failure, the later events of that key report relay.ErrHeld.
 //
 // To save a busy key a round trip per event, a long run of events after an acknowledged
-// one goes as an atomic batch, if the stream is known to store batches safely. The events
-// of a refused batch are sent singly. A batch without an answer fails its first event and
-// holds the rest; the stream may have stored them, in order, and then drops their retries.
+// one goes as an atomic batch, if the stream is known to store batches safely. The longer
+// the round trip, the more keys get batches. The events of a refused batch are sent singly,
+// and those that remain after half of the call's time report relay.ErrNotSent. A batch
+// without an answer fails its first event and holds the rest; the stream may have stored
+// them, in order, and then drops their retries.
 //
 // All acknowledgements arrive on one wildcard subscription, and their subject identifies
 // the call and the event. This replaces the futures of nats.go, which decode each

@@ -7,8 +7,10 @@ func (b *Broker) InspectStream(domain, name string) (bool, error) {
 	return b.link.Load().acks.batcher.policy.inspect(streamID{domain, name})
 }
 
-// AssumeBatches makes a connected broker send batches to a stream until one fails.
+// AssumeBatches makes a connected broker send batches to a stream until one fails. The server
+// then counts as local, however busy the machine is.
 func (b *Broker) AssumeBatches(name string) {
+	b.link.Load().acks.roundTrip.Note(time.Microsecond)
 	b.link.Load().acks.batcher.policy.record(streamID{Name: name}, true, time.Hour)
 }
 

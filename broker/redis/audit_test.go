@@ -2,6 +2,7 @@ package redis_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,7 +26,13 @@ func TestAudit(t *testing.T) {
 	t.Parallel()
 	adaptertest.Forgets(t, func(t *testing.T) adaptertest.Forgetful {
 		server := testenv.StartRedis(t, testenv.RedisConfig{})
+		proxy := testenv.Proxy(t, server.Addr())
 		return adaptertest.Forgetful{
+			Proxy:      proxy,
+			OpenBehind: func() relay.Broker { return newBroker(t, redis.Config{URL: proxy.URL(t, server.URL())}) },
+			Batched: func() bool {
+				return strings.Contains(fmt.Sprint(server.Do(t, "INFO", "commandstats")), "cmdstat_eval:")
+			},
 			Open:       func() relay.Broker { return newBroker(t, redis.Config{URL: server.URL()}) },
 			Elsewhere:  func() relay.Broker { return newBroker(t, redis.Config{URL: server.URL() + "/2"}) },
 			Payloads:   func() []string { return payloadsOf(t, server) },

@@ -75,7 +75,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 
 func (b *Broker) publish(ctx context.Context, home string, events []relay.Event) []error {
 	errs := make([]error, len(events))
-	c := &call{events: events, errs: errs, reached: make([]int32, len(events)), home: home}
+	c := &call{events: events, errs: errs, reached: make([]int32, len(events)), home: home, cutoff: keychain.NewCutoff(ctx)}
 	c.chains, c.turn = keychain.New(events)
 	for len(c.turn) > 0 && ctx.Err() == nil && !b.links.closed() {
 		b.takeTurn(ctx, c)

@@ -65,7 +65,7 @@ func harness() brokertest.Harness {
 		Unreachable: func(t testing.TB) relay.Broker {
 			return newBroker(t, redis.Config{URL: "redis://" + testenv.UnusedAddr(t)})
 		},
-		Caps: brokertest.Caps{Ordered: true, Headers: true, Tombstones: true, MaxBytes: maxBytes},
+		Caps: brokertest.Caps{Ordered: true, Headers: true, Tombstones: true, Batched: true, MaxBytes: maxBytes},
 	}
 }
 

@@ -29,6 +29,7 @@ type call struct {
 	reached []int32
 	// singly says that the rest of the call sends no runs.
 	singly bool
+	cutoff keychain.Cutoff
 	// home is the master, or the node that knows where a cluster's streams are.
 	home string
 }
@@ -54,6 +55,7 @@ func (b *Broker) takeTurn(ctx context.Context, c *call) {
 		nodes.Wait()
 	}
 	c.turn = c.turn[:0]
+	late := c.cutoff.Passed()
 	for _, from := range batches {
 		for n, i := range from.events {
 			err := from.errs[n]
@@ -67,10 +69,21 @@ func (b *Broker) takeTurn(ctx context.Context, c *call) {
 				c.turn, c.singly = append(c.turn, i), true
 			} else if err != nil {
 				c.chains.Fail(c.errs, i, err)
-			} else if next := c.chains.Next(c.reached[i]); next >= 0 {
-				c.turn = append(c.turn, next)
+			} else {
+				c.follow(c.reached[i], late)
 			}
 		}
+	}
+}
+
+// follow gives the next turn to the successor of a stored event, unless the call is late.
+func (c *call) follow(stored int32, late bool) {
+	switch next := c.chains.Next(stored); {
+	case next < 0:
+	case late:
+		c.chains.Fail(c.errs, next, relay.ErrNotSent)
+	default:
+		c.turn = append(c.turn, next)
 	}
 }
 
@@ -160,7 +173,7 @@ func (b *Broker) pipeline(ctx context.Context, l *link, c *call, w *writer, even
 		if c.sentOn[i].asking {
 			_ = pipe.Process(ctx, goredis.NewStatusCmd(ctx, "ASKING")) // queues; cannot fail
 		}
-		if run := b.run(c, w, i, args); run != nil {
+		if run := b.run(l, c, w, i, args); run != nil {
 			sent[n] = goredis.NewSliceCmd(ctx, run...)
 		} else {
 			sent[n] = goredis.NewStringCmd(ctx, args...)
@@ -175,7 +188,10 @@ func (b *Broker) pipeline(ctx context.Context, l *link, c *call, w *writer, even
 		confirmed = b.wait(ctx)
 		_ = pipe.Process(ctx, confirmed)
 	}
-	_, _ = pipe.Exec(ctx) // its error is the first of the commands'
+	began := time.Now()
+	if _, err := pipe.Exec(ctx); err == nil { // an error is the first of the commands'
+		l.roundTrip.Note(time.Since(began))
+	}
 	stillMaster := sync.OnceValue(func() error { return b.stillMaster(ctx, l) })
 	last := -1 // of the events that were accepted
 	for n, cmd := range sent {

@@ -14,7 +14,8 @@
 // stop the next. An event is therefore sent only after the previous event of its key was
 // accepted. After any failure, the later events of that key are not sent and report
 // relay.ErrHeld. Many keys share a pipeline, and a few busy keys send several events
-// in one script each, if the user may run scripts.
+// in one script each, if the user may run scripts. The longer the round trip, the more keys
+// do. The events that still wait after half of the call's time report relay.ErrNotSent.
 //
 // # Why a late command cannot reorder a key
 //

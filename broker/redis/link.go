@@ -9,6 +9,8 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"github.com/postrider/postrider/broker/internal/roundtrip"
 )
 
 // link is a client of go-redis with one connection, which one call uses at a
@@ -24,6 +26,8 @@ type link struct {
 	socket atomic.Pointer[net.Conn]
 	// server is the run id of the server that the connection has reached.
 	server atomic.Pointer[string]
+	// roundTrip is measured on the greeting and on each pipeline.
+	roundTrip roundtrip.Quickest
 	// up is set when a connection has passed its greeting.
 	up atomic.Bool
 	// dead is set when the link must not be used again.
@@ -69,9 +73,12 @@ func (b *Broker) newLink(addr string, db int, who login) *link {
 
 // greet names the connection, where the user may do that.
 func (l *link) greet(ctx context.Context, conn *goredis.Conn, name string) error {
+	began := time.Now()
 	if err := conn.ClientSetName(ctx, name).Err(); err != nil && !isAnswer(err) {
 		return err
 	}
+	l.roundTrip.Forget()
+	l.roundTrip.Note(time.Since(began))
 	l.up.Store(true)
 	return nil
 }

@@ -25,10 +25,11 @@ return {stored, id}`
 
 const (
 	// With more than runKeys keys in a turn, a pipeline costs the server less than scripts do.
+	// A distant server would be idle meanwhile, so it gets runs for one key in each runWait of the round trip.
 	runKeys = 16
-	// A script blocks the server, so runEvents and runBytes keep it to about a millisecond.
+	runWait = 20 * time.Microsecond
+	// A script blocks the server, so runEvents and a key's share of maxPipeline keep it to about a millisecond.
 	runEvents = 128
-	runBytes  = maxPipeline / runKeys
 	// runArguments is the most that ElastiCache Serverless takes in one request.
 	runArguments = 3999
 	// scriptRest is how long no script is sent after a server has refused one.
@@ -39,13 +40,15 @@ var errRunRefused = errors.New("the script stored no event")
 
 // run returns the command that stores event i with its successors, or nil if the event is to be
 // sent alone. xadd is the event's own command.
-func (b *Broker) run(c *call, w *writer, i int32, xadd []any) []any {
-	if c.singly || len(c.turn) > runKeys || c.chains.Next(i) < 0 {
+func (b *Broker) run(l *link, c *call, w *writer, i int32, xadd []any) []any {
+	mostKeys := max(runKeys, int(l.roundTrip.Get()/runWait))
+	if c.singly || len(c.turn) > mostKeys || c.chains.Next(i) < 0 {
 		return nil
 	}
 	if at := b.scriptsRefused.Load(); at != nil && time.Since(*at) < scriptRest {
 		return nil
 	}
+	runBytes := maxPipeline / max(runKeys, len(c.turn))
 	stream, size, events := c.events[i].Destination, sizeOf(&c.events[i]), 1
 	command := append([]any{"EVAL", runScript, 1, stream, len(xadd) - 2}, xadd[2:]...)
 	for i = c.chains.Next(i); i >= 0 && events < runEvents; i = c.chains.Next(i) {

@@ -53,6 +53,14 @@ func TestRun_ABusyKeyTakesFewRoundTrips(t *testing.T) {
 	}
 }
 
+func TestRun_WithoutScriptsACallHandsBackWhatDoesNotFit(t *testing.T) {
+	t.Parallel()
+	s := testenv.StartRedis(t, testenv.RedisConfig{Extra: "user plain on nopass ~* +xadd"})
+	proxy := testenv.Proxy(t, s.Addr())
+	b := newBroker(t, redis.Config{URL: "redis://plain@" + proxy.Addr()})
+	adaptertest.HandsBack(t, b, proxy, "s", func() int { return len(read(t, s.Client(t), "s")) })
+}
+
 func TestRun_StopsAtItsFirstFailure(t *testing.T) {
 	t.Parallel()
 	s := testenv.StartRedis(t, testenv.RedisConfig{})

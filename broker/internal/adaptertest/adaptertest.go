@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -46,6 +47,10 @@ func Behind(proxy *testenv.FaultProxy, d *brokertest.Target, restart func()) *br
 		FindAcks: proxy.Resume,
 		Cut:      proxy.Cut,
 		Mute:     func() { proxy.Mute(func([]byte) bool { return false }) },
+		Distance: func(roundTrip time.Duration) func() int {
+			proxy.SetDelay(roundTrip / 2)
+			return proxy.RoundTrips
+		},
 	}
 }
 
@@ -141,6 +146,29 @@ func SilentServer(t *testing.T, open func(addr string) relay.Broker) {
 		if err := <-results; err == nil || relay.IsPermanent(err) {
 			t.Errorf("%v, want an error that is not the event's", err)
 		}
+	}
+}
+
+// HandsBack checks a broker that needs a round trip for each event of a busy key. A call with
+// more events than fit in its time must return the rest unsent, instead of timing out.
+func HandsBack(t *testing.T, b relay.Broker, proxy *testenv.FaultProxy, destination string, stored func() int) {
+	t.Helper()
+	const oneWay, timeout = 10 * time.Millisecond, 4 * time.Second
+	proxy.SetDelay(oneWay)
+	events := make([]relay.Event, timeout/oneWay)
+	for i := range events {
+		events[i] = Event(strconv.Itoa(i), "k", destination, nil)
+	}
+	testutil.Must(t, PublishOne(t, b, events[0]))
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	errs := b.Publish(ctx, events[1:])
+	accepted := slices.IndexFunc(errs, func(err error) bool { return err != nil })
+	if accepted < 1 || !errors.Is(errs[accepted], relay.ErrNotSent) || !errors.Is(errs[len(errs)-1], relay.ErrHeld) {
+		t.Fatalf("%q, want some events accepted, and the rest not sent", slices.Compact(errs))
+	}
+	if n := stored() - 1; n != accepted {
+		t.Errorf("%d events stored, and %d accepted", n, accepted)
 	}
 }
 

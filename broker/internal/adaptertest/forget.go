@@ -5,9 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -17,6 +19,11 @@ import (
 type Forgetful struct {
 	// Open returns a new broker for the server, and Elsewhere one for another server that is empty.
 	Open, Elsewhere func() relay.Broker
+	// Proxy leads to the server, and OpenBehind returns a new broker that uses it.
+	Proxy      *testenv.FaultProxy
+	OpenBehind func() relay.Broker
+	// Batched reports whether the server has got events in a batch or a script since its last crash.
+	Batched func() bool
 	// Payloads returns those that the server has, in order.
 	Payloads func() []string
 	// Save makes all events so far outlive Crash, which restarts the server without the others.
@@ -71,6 +78,28 @@ var forgetCases = map[string]func(f *forgetting){
 		f.Crash()
 		f.mustDeliver(0)
 		f.want("1 2 3 4")
+	},
+	"a busy key's batches are sent again, as batches": func(f *forgetting) {
+		const busy = 300
+		f.Proxy.SetDelay(5 * time.Millisecond)
+		f.Open = f.OpenBehind
+		f.mustDeliver(1)
+		f.Save()
+		f.mustDeliver(busy)
+		if !f.Batched() {
+			f.t.Error("the events were sent singly")
+		}
+		f.Crash()
+		f.mustDeliver(1)
+		got := FirstArrivals(f.Payloads())
+		for i, payload := range got {
+			if payload != fmt.Sprint(i+1) {
+				f.t.Fatalf("event %s has arrived in place %d", payload, i+1)
+			}
+		}
+		if len(got) != busy+2 || !f.Batched() {
+			f.t.Errorf("%d of %d events have arrived, batched: %t", len(got), busy+2, f.Batched())
+		}
 	},
 	"another producer hides no loss": func(f *forgetting) {
 		f.mustDeliver(1)

@@ -7,10 +7,12 @@
 package keychain
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -102,6 +104,23 @@ func (c Chains) ShareOutage(errs []error) {
 		}
 	}
 }
+
+// Cutoff is when a call stops sending the later events of its keys, and reports them as
+// [relay.ErrNotSent]. The relay sizes a call by the pace of the earlier ones. If a server stops
+// taking batches, the call needs a round trip for each event, and its timeout would pass for a failure.
+type Cutoff struct{ at time.Time }
+
+// NewCutoff returns the moment at which half of a call's remaining time has passed.
+func NewCutoff(ctx context.Context) Cutoff {
+	deadline, limited := ctx.Deadline()
+	if !limited {
+		return Cutoff{}
+	}
+	return Cutoff{deadline.Add(-time.Until(deadline) / 2)}
+}
+
+// Passed is never true for a call without a deadline.
+func (c Cutoff) Passed() bool { return !c.at.IsZero() && time.Until(c.at) < 0 }
 
 // Untried marks err as the reason why an event was not sent at all. See [Postpone].
 func Untried(err error) error { return untried{err} }

@@ -18,6 +18,7 @@ type FaultProxy struct {
 	changed chan struct{} // closed and replaced with every change of the faults
 	targets []string      // new connections go to each in turn
 	dialed  int
+	answers int // replies that followed a request
 	closed  bool
 	faults  faults
 	conns   map[*proxied]struct{}
@@ -38,6 +39,7 @@ type faults struct {
 type proxied struct {
 	client net.Conn
 	server net.Conn // nil until it is dialed
+	asked  bool     // a request has passed since the last reply
 	lost   bool     // replies were thrown away: it cannot be continued
 	// but are the replies that pass, while others are thrown away for ever; nil for all.
 	but func(reply []byte) bool
@@ -142,6 +144,13 @@ func (p *FaultProxy) SetDelay(d time.Duration) { p.change(func(f *faults) { f.de
 // Resume ends Refuse, Pause and DropReplies.
 func (p *FaultProxy) Resume() {
 	p.change(func(f *faults) { *f = faults{delay: f.delay} }, func(c *proxied) bool { return c.lost })
+}
+
+// RoundTrips counts the times that a server has replied after a request, over all connections.
+func (p *FaultProxy) RoundTrips() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.answers
 }
 
 // Conns is the number of open connections.

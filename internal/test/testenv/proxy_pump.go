@@ -68,6 +68,7 @@ func (p *FaultProxy) pump(c *proxied, to, from net.Conn, replies bool) {
 			p.pauseIfAsked(buf[:n])
 		}
 		if n > 0 && p.pass(c, replies, n) && !(replies && p.mutes(c, buf[:n])) {
+			p.count(c, replies)
 			if _, err := to.Write(buf[:n]); err != nil {
 				return
 			}
@@ -109,6 +110,15 @@ func (p *FaultProxy) pass(c *proxied, replies bool, n int) bool {
 		}
 		timer.Stop()
 	}
+}
+
+func (p *FaultProxy) count(c *proxied, reply bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if reply && c.asked {
+		p.answers++
+	}
+	c.asked = !reply
 }
 
 // cuts counts a chunk from a client, and resets its connection if CutAt named that chunk.
