@@ -1,7 +1,5 @@
 """Checks, before a migration, that the project does not join another application's outbox."""
 
-import re
-from base64 import b64decode
 from typing import Any
 
 from django.conf import settings
@@ -19,13 +17,14 @@ _SEES_HOMES = """
     WHERE relnamespace = to_regnamespace('public') AND relname = %s AND attname = 'home_schema'
         AND has_schema_privilege(relnamespace, 'USAGE') AND has_table_privilege(c.oid, 'SELECT')"""
 # A killed relay's row stays, so a row counts for a minute. A beat is twice the time in milliseconds.
+# The check precedes the migration that adds the column `report`, so to_jsonb reads it.
 _RIVAL = """
-    SELECT home_schema, unreachable FROM {{relay}} WHERE home_schema <> current_schema()
+    SELECT home_schema, coalesce(to_jsonb(r) ->> 'report', '') FROM {{relay}} r
+    WHERE home_schema <> current_schema()
         AND greatest(beat / 2000, extract(epoch FROM started_at)) > extract(epoch FROM now()) - 60
     ORDER BY home_schema"""
-# A relay's report is JSON in base64 without padding, and has the name of its handler.
-_REPORT = re.compile("(?:[A-Za-z0-9+/]{4}){8,}")
-_FORWARDER = b"handler postrider.celery.forward("
+# A relay's report has the name of its handler.
+_FORWARDER = "handler postrider.celery.forward("
 
 
 def check_schema(using: str, plan: Any = None, **_: Any) -> None:
@@ -63,9 +62,5 @@ def _rival(cursor: Any, names: Names, only_forwarders: bool = False) -> str | No
     if not cursor.fetchone():
         return None
     cursor.execute(expand(_RIVAL, names, "postgres"))
-    homes = (home for home, report in cursor.fetchall() if not only_forwarders or _forwards_tasks(report))
+    homes = (home for home, report in cursor.fetchall() if not only_forwarders or _FORWARDER in report)
     return next(homes, None)
-
-
-def _forwards_tasks(report: str) -> bool:
-    return any(_FORWARDER in b64decode(text) for text in _REPORT.findall(report))
