@@ -2,6 +2,7 @@ package outboxsql
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -110,5 +111,18 @@ func TestCommitOrder_FailsNoSerializableWriter(t *testing.T) {
 	}
 	for _, tx := range open {
 		must(t, tx.commit())
+	}
+}
+
+// The function runs as the outbox's owner, and reads whichever table of that name is in its trigger's schema.
+func TestCommitOrder_IsForNoOtherRolesTrigger(t *testing.T) {
+	t.Parallel()
+	pg := testenv.Postgres(t)
+	url := pg.Database(t, testenv.Migrated(outbox.Names{}))
+	_, err := connect(t, url, pgx.QueryExecModeSimpleProtocol).Exec(t.Context(), "SET ROLE "+pg.Role(t, "")+`;
+		CREATE TEMP TABLE own (id bigint);
+		CREATE TRIGGER own AFTER INSERT ON own FOR EACH ROW EXECUTE FUNCTION outbox_commit_order()`)
+	if err == nil || !strings.Contains(err.Error(), "permission denied for function") {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }
