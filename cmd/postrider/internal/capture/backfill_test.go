@@ -380,3 +380,23 @@ func TestBackfill_TheCopiesOfAnEventAnswerForOneRow(t *testing.T) {
 		}
 	})
 }
+
+// MySQL copies each JSON value that a statement reads into its sort buffer, which has 256 KiB.
+func TestBackfill_SortsNoLargePayload(t *testing.T) {
+	t.Parallel()
+	d := capturetest.Open(t, "mysql")
+	d.Exec("CREATE TABLE events (id char(36) PRIMARY KEY, t text, k text, p json, created_at datetime(6) DEFAULT now(6))")
+	rollOut(t, d, events())
+	dropTriggers(t, d)
+	for n := 1; n <= 30; n++ {
+		insertRows(d, "a", n, n)
+	}
+	d.Exec("UPDATE events SET p = JSON_ARRAY(REPEAT('x', 400000)) WHERE id = '" + uuidOf(7) + "'")
+	rollOut(t, d, events())
+	backfill(t, d, events(), nil)
+	var want []int
+	for n := 1; n <= 30; n++ {
+		want = append(want, n)
+	}
+	wantWaiting(t, d, want...)
+}

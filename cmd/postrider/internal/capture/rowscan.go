@@ -39,7 +39,7 @@ func newRowScan(ctx context.Context, d *Database, table TableName, c config.Capt
 		return nil, err
 	}
 	var primaryKey []*Column
-	var numbered, created, id string
+	var numbered, created, id, lastTerm string
 	s := d.surveyor()
 	err = sqldialect.Each(ctx, d.db, s.keys, []any{table.Schema, table.Name}, func(scan sqldialect.Scan) error {
 		var name string
@@ -49,6 +49,9 @@ func newRowScan(ctx context.Context, d *Database, table TableName, c config.Capt
 		}
 		if inKey {
 			primaryKey = append(primaryKey, columns[name])
+		}
+		if columns[name].Type == "json" {
+			lastTerm = s.sortsResult
 		}
 		switch quoted := d.sql.Quote(name); {
 		case isNumbered:
@@ -71,7 +74,10 @@ func newRowScan(ctx context.Context, d *Database, table TableName, c config.Capt
 	if r.described = strings.Join(order, ", "); r.described == "" && s.insertOrder != "" {
 		r.described = "the transaction that last wrote each row"
 	}
-	r.order = cmp.Or(strings.Join(append(order, nonEmpty(s.insertOrder, r.address.order)...), ", "), "NULL")
+	if order = append(order, nonEmpty(s.insertOrder, r.address.order)...); order != nil {
+		order = append(order, nonEmpty(lastTerm)...)
+	}
+	r.order = cmp.Or(strings.Join(order, ", "), "NULL")
 	text := func(column string) string {
 		if column == "" {
 			return "''"

@@ -31,6 +31,8 @@ type surveyor struct {
 	isolation sql.IsolationLevel
 	// insertOrder is the order of insertion as far as the database knows it without a column, or "".
 	insertOrder string
+	// sortsResult is a last term for the ORDER BY of a table with a JSON column, or "".
+	sortsResult string
 	// asTrigger gives the session the settings of a trigger, and asBefore takes them back. asBefore is "" if the transaction's end does that.
 	asTrigger, asBefore string
 }

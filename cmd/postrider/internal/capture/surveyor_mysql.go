@@ -28,6 +28,8 @@ var mysqlSurveyor = surveyor{
 SELECT column_name, column_key = 'PRI', extra LIKE '%auto_increment%'
 FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`,
 	address: mysqlAddress,
+	// A large JSON value does not fit into the sort buffer. With this, MySQL sorts the statement's result in place of the rows.
+	sortsResult: "0 * RAND()",
 	// At a higher level, INSERT … SELECT would lock the application's rows.
 	isolation: sql.LevelReadCommitted,
 	asTrigger: "SET @postrider_sql_mode = @@sql_mode, SESSION sql_mode = 'NO_ENGINE_SUBSTITUTION'",
