@@ -156,10 +156,10 @@ func (s *sampler) readEnds(ctx context.Context) error {
 			continue
 		}
 		by := "ORDER BY t." + s.sql().identifier(order)
-		rows, err := s.read(ctx, by, 2*sampleRows)
+		rows, err := s.readSorted(ctx, by, 2*sampleRows)
 		if err == nil && len(rows) == 2*sampleRows {
 			var newest []Row
-			newest, err = s.read(ctx, by+" DESC", sampleRows)
+			newest, err = s.readSorted(ctx, by+" DESC", sampleRows)
 			slices.Reverse(newest)
 			rows = append(rows[:sampleRows], newest...)
 		}
@@ -174,6 +174,16 @@ func (s *sampler) readEnds(ctx context.Context) error {
 	rows, err := s.read(ctx, "", 2*sampleRows)
 	s.Sample = &Sample{Rows: rows}
 	return err
+}
+
+// readSorted gets around MySQL's sort buffer, which a large JSON value does not fit into. A random last
+// term makes the server sort the result in place of the rows, but also keeps it from using an index.
+func (s *sampler) readSorted(ctx context.Context, by string, limit int) ([]Row, error) {
+	rows, err := s.read(ctx, by, limit)
+	if err != nil && strings.Contains(err.Error(), "Error 1038") {
+		return s.read(ctx, by+", RAND()", limit)
+	}
+	return rows, err
 }
 
 // ageColumn returns a column that grows as rows are written, or "".
