@@ -54,13 +54,27 @@ func (s *Status) failingRelays() (all []Concern) {
 				Hint: "It has stopped, or cannot write to the database. Read its log, or start another relay.",
 			})
 		case !r.expired && r.unreadable != nil:
-			all = append(all, Concern{Kind: "unknown", Text: "The state of the relay on " + r.name() + " is unknown", Cause: r.unreadable.Error(), Hint: unreadableHint})
+			all = append(all, r.unknown())
 		case !r.expired && r.report.Error != "":
 			c := Concern{Kind: "down", Text: "A relay gets errors from the database", Cause: r.report.Error, Hint: cmp.Or(r.report.Hint, "See Doctor.")}
 			if strings.Contains(c.Cause, "SQLSTATE 42501") { // insufficient_privilege, on another table than those checked
 				c.Role = r.role
 			}
 			all = append(all, c)
+		}
+	}
+	return all
+}
+
+func (r Relay) unknown() Concern {
+	return Concern{Kind: "unknown", Text: "The state of the relay on " + r.name() + " is unknown", Cause: r.unreadable.Error(), Hint: unreadableHint}
+}
+
+// DamagedReports is about the running relays of this release whose reports cannot be read.
+func DamagedReports(relays []Relay) (all []Concern) {
+	for _, r := range relays {
+		if r.damaged && !r.expired {
+			all = append(all, r.unknown())
 		}
 	}
 	return all

@@ -40,3 +40,14 @@ func TestStatus_ShowsASilentRelay(t *testing.T) {
 		}
 	})
 }
+
+func TestStatus_FailsForADamagedReport(t *testing.T) {
+	t.Parallel()
+	d := clitest.NewFileDB(t)
+	env := append(d.Env(), "POSTRIDER_RELAY__LEASE=1h")
+	clitest.Must(t, env, "migrate", "up")
+	d.Exec(t, fmt.Sprintf(`INSERT INTO outbox_relay (instance, epoch, beat, host, version, protocol, report) VALUES ('a', 1, %d, 'h', 'v', %d, '{"read')`,
+		time.Now().UnixMilli()*2, protocol.Number))
+	d.Exec(t, "UPDATE outbox_lane SET owner = 'a'")
+	clitest.Complains(t, env, clitest.ExitFailed, []string{"the state of the relay on h is unknown"}, "status")
+}
