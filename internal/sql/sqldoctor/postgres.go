@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/internal/errclass"
 	"github.com/postrider/postrider/internal/operate/doctor"
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/internal/storeapi"
 )
 
@@ -113,24 +114,29 @@ ORDER BY 2 DESC LIMIT 10`
 	})
 }
 
-// postgresFiring reports which of the two triggers of Postrider's own outbox are in effect.
-func (e *exam) postgresFiring(ctx context.Context) (checks, rings bool, err error) {
+// postgresFiring reports which triggers of Postrider's own outbox are in effect.
+func (e *exam) postgresFiring(ctx context.Context) (checks, rings, orders bool, err error) {
 	const query = postgresFamily + `
-SELECT count(*) FILTER (WHERE tgname = $3) > 0, count(*) FILTER (WHERE tgname = $4) > 0
+SELECT count(*) FILTER (WHERE tgname = $3) > 0, count(*) FILTER (WHERE tgname = $4) > 0, count(*) FILTER (WHERE tgname = $5) > 0
 FROM family f JOIN pg_trigger t ON t.tgrelid = f.oid WHERE tgenabled IN ('O', 'A')`
-	err = e.DB.QueryRowContext(ctx, query, e.Names.Schema, e.Names.Table, e.Names.Prefix+"_check", e.Names.Prefix+"_bell").Scan(&checks, &rings)
-	return checks, rings, err
+	prefix := e.Names.Prefix
+	err = e.DB.QueryRowContext(ctx, query, e.Names.Schema, e.Names.Table, prefix+"_check", prefix+"_bell", prefix+"_commit_order").Scan(&checks, &rings, &orders)
+	return checks, rings, orders, err
 }
 
 func (e *exam) postgresTriggers(ctx context.Context) error {
-	const hint = `run no relay of the first two releases, which do not check rows; "postrider migrate up --triggers" restores the triggers`
-	checks, rings, err := e.postgresFiring(ctx)
+	const hint = `"postrider migrate up --triggers" restores the triggers`
+	checks, rings, orders, err := e.postgresFiring(ctx)
 	switch {
-	case err != nil || checks || e.Adopted != nil:
-	case rings:
+	case err != nil || e.Adopted != nil:
+	case (checks || rings) && !orders && schema.OrdersCommits(e.Names):
+		e.find(doctor.Action, hint, "the outbox has no order trigger: a key's events may not be delivered in the order of their commits")
+	case checks:
+	case rings || orders:
 		e.find(doctor.Note, hint, "the outbox has no check trigger: an invalid row is held instead of refused")
 	default:
-		e.find(doctor.Note, hint, "the outbox has no triggers (--no-triggers): an invalid row is held instead of refused, and no doorbell wakes an idle relay")
+		e.find(doctor.Note, hint, "the outbox has no triggers (--no-triggers): an invalid row is held instead of refused, no doorbell wakes an idle relay, "+
+			"and a transaction must lock its row before it writes its event")
 	}
 	return err
 }
@@ -138,7 +144,7 @@ func (e *exam) postgresTriggers(ctx context.Context) error {
 // postgresDoorbell listens as a relay does. That is what a pooler in transaction mode
 // breaks, and the only thing.
 func (e *exam) postgresDoorbell(ctx context.Context) error {
-	if checks, rings, err := e.postgresFiring(ctx); err != nil || !checks && !rings { // postgresTriggers reports that
+	if checks, rings, _, err := e.postgresFiring(ctx); err != nil || !checks && !rings { // postgresTriggers reports that
 		return err
 	}
 	if waker, ok := e.Store.(storeapi.Waker); ok && e.Doorbell {

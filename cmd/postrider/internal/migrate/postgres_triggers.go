@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/advice"
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -44,7 +45,7 @@ const removeTriggers = `DO $postrider$ BEGIN
     DROP TRIGGER IF EXISTS {{name:outbox_commit_order}} ON {{outbox}};
 END $postrider$`
 
-// restoreTriggers takes the condition for the doorbell.
+// restoreTriggers takes the conditions for the order trigger and for the doorbell.
 const restoreTriggers = `DO $postrider$
 DECLARE invalid bigint;
 BEGIN
@@ -52,8 +53,10 @@ BEGIN
 ` + firePending + `    CREATE OR REPLACE TRIGGER {{name:outbox_check}} BEFORE INSERT ON {{outbox}}
         FOR EACH ROW EXECUTE FUNCTION {{check}}();
     DROP TRIGGER IF EXISTS {{name:outbox_commit_order}} ON {{outbox}};
-    CREATE CONSTRAINT TRIGGER {{name:outbox_commit_order}} AFTER INSERT ON {{outbox}}
-        DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION {{outbox_commit_order}}();
+    IF %t THEN
+        CREATE CONSTRAINT TRIGGER {{name:outbox_commit_order}} AFTER INSERT ON {{outbox}}
+            DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION {{outbox_commit_order}}();
+    END IF;
     IF %s THEN
         CREATE OR REPLACE TRIGGER {{name:outbox_bell}} AFTER INSERT ON {{outbox}}
             FOR EACH STATEMENT EXECUTE FUNCTION {{ring}}();
@@ -81,26 +84,27 @@ func triggersSQL(t dbapi.Triggers, names outbox.Names, o outbox.MigrationOptions
 	if t == dbapi.RemoveTriggers {
 		return names.Expand(outbox.Postgres, removeTriggers)
 	}
-	return names.Expand(outbox.Postgres, fmt.Sprintf(restoreTriggers, doorbellCondition(o)))
+	return names.Expand(outbox.Postgres, fmt.Sprintf(restoreTriggers, schema.OrdersCommits(names), doorbellCondition(o)))
 }
 
-// selectTriggers tells whether the table $2 of schema $1 exists, and whether the triggers $3 and
-// $4 fire. It takes the condition for the doorbell, and returns its value.
+// selectTriggers tells whether the table $2 of schema $1 exists, and whether the triggers $3, $4
+// and $5 fire. It takes the condition for the doorbell, and returns its value.
 const selectTriggers = `
-SELECT count(*) > 0, count(*) FILTER (WHERE t.tgname = $3) > 0, count(*) FILTER (WHERE t.tgname = $4) > 0, %s
+SELECT count(*) > 0, count(*) FILTER (WHERE t.tgname = $3) > 0, count(*) FILTER (WHERE t.tgname = $4) > 0,
+	count(*) FILTER (WHERE t.tgname = $5) > 0, %s
 FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
 	LEFT JOIN pg_catalog.pg_trigger t ON t.tgrelid = c.oid AND t.tgenabled IN ('O', 'A')
 WHERE n.nspname = $1 AND c.relname = $2`
 
 // state describes the restoration of the triggers if that was asked for, or else their removal.
 func (s triggerSwitch) state(ctx context.Context) (dbapi.Migration, error) {
-	var table, check, bell, wantsBell bool
+	var table, check, bell, order, wantsBell bool
 	err := s.db.QueryRowContext(ctx, fmt.Sprintf(selectTriggers, doorbellCondition(s.options)),
-		s.names.Schema, s.names.Table, s.names.Prefix+"_check", s.names.Prefix+"_bell").Scan(&table, &check, &bell, &wantsBell)
+		s.names.Schema, s.names.Table, s.names.Prefix+"_check", s.names.Prefix+"_bell", s.names.Prefix+"_commit_order").Scan(&table, &check, &bell, &order, &wantsBell)
 	if s.want == dbapi.RestoreTriggers {
-		return dbapi.Migration{Name: "triggers", Applied: check && (bell || !wantsBell)}, err
+		return dbapi.Migration{Name: "triggers", Applied: check && (bell || !wantsBell) && (order || !schema.OrdersCommits(s.names))}, err
 	}
-	return dbapi.Migration{Name: "no-triggers", Applied: table && !check && !bell}, err
+	return dbapi.Migration{Name: "no-triggers", Applied: table && !check && !bell && !order}, err
 }
 
 // apply adds to ran what it did. It looks first, because the change blocks writers.

@@ -50,6 +50,25 @@ func TestNoTriggers_LastsUntilItIsUndone(t *testing.T) {
 	clitest.Must(t, env, "migrate", "down")
 }
 
+func TestDoctor_FindsAMissingOrderTrigger(t *testing.T) {
+	t.Parallel()
+	d := clitest.NewPG(t)
+	const finding = "action (triggers)"
+	for _, flags := range [][]string{nil, {"--consumer", "billing"}} { // a consumer's outbox needs none
+		clitest.Must(t, d.Env(), append([]string{"migrate", "up"}, flags...)...)
+		clitest.Contains(t, clitest.Must(t, d.Env(), append([]string{"migrate", "up", "--triggers"}, flags...)...), "nothing to do")
+		if out := clitest.Program(t, d.Env(), append([]string{"doctor"}, flags...)...).Out; strings.Contains(out, finding) {
+			t.Error(out)
+		}
+	}
+	d.Exec(t, "ALTER TABLE outbox DISABLE TRIGGER outbox_commit_order")
+	clitest.Contains(t, clitest.Program(t, d.Env(), "doctor").Out, finding, "order of their commits", "migrate up --triggers")
+	clitest.Contains(t, clitest.Must(t, d.Env(), "migrate", "up", "--triggers"), "ran triggers")
+	if out := clitest.Program(t, d.Env(), "doctor").Out; strings.Contains(out, finding) {
+		t.Error(out)
+	}
+}
+
 func TestNoTriggers_IsPrinted(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
