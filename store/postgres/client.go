@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -22,7 +21,6 @@ import (
 	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/pgtext"
 	"github.com/postrider/postrider/internal/sql/silence"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
 )
 
 // client owns the connections to the server, and runs transactions on them.
@@ -36,8 +34,8 @@ type client struct {
 	always []setting
 	// guards are statements that end every transaction, see guardPolicies.
 	guards []statement
-	// unnamed says that prepared statements do not last here.
-	unnamed atomic.Bool
+	// naming says where prepared statements last.
+	naming  pgserver.Naming
 	lineage lineage
 }
 
@@ -229,7 +227,7 @@ func (db *client) runOn(ctx context.Context, conn *pooled, settings []setting, l
 }
 
 func (db *client) transact(ctx context.Context, pg *pgconn.PgConn, settings []setting, list []statement) error {
-	direct, err := db.direct(ctx, pg)
+	direct, err := db.naming.Direct(ctx, pg)
 	if err != nil {
 		return err
 	}
@@ -240,13 +238,13 @@ func (db *client) transact(ctx context.Context, pg *pgconn.PgConn, settings []se
 	all := slices.Concat(beginOn(pg, configure), list, db.guards)
 	if direct {
 		if err := name(ctx, pg, configure, all[1:]); err != nil {
-			db.noteNames(err)
+			db.naming.Note(err)
 			return err
 		}
 	}
 	all = append(all, commit)
 	err = pipeline(ctx, pg, all)
-	db.noteNames(err)
+	db.naming.Note(err)
 	return err
 }
 
@@ -314,16 +312,17 @@ func pipeline(ctx context.Context, pg *pgconn.PgConn, list []statement) error {
 // are wanted do not depend on them. plan_test.go looks at the plans made with
 // the values; burst_test.go counts the rows that the others read.
 //
-// Behind a pooler in transaction mode the next transaction may be another
-// server session's, where the name is unknown. There statements stay unnamed and
-// are planned each time. A pooler is told by the process id: it makes up the one
-// that it gives its clients. Should one pass for the server all the same, the
-// first "no such statement" ends naming for this store.
+// Behind a pooler, which [pgserver.Naming] detects, statements stay unnamed and are
+// planned each time.
 
-// prepared is what a connection knows of itself.
-type prepared struct {
-	direct bool
-	names  map[string]string // by text
+// namesOn returns the names of a connection's prepared statements, by their text.
+func namesOn(pg *pgconn.PgConn) map[string]string {
+	names, ok := pg.CustomData()[preparedKey].(map[string]string)
+	if !ok {
+		names = map[string]string{}
+		pg.CustomData()[preparedKey] = names
+	}
+	return names
 }
 
 const preparedKey = "postrider.prepared"
@@ -334,40 +333,11 @@ var genericPlans = setting{"plan_cache_mode", "force_generic_plan"}
 // few dozen statements; many schemas have as many each.
 const maxPrepared = 300
 
-// direct reports whether names last on this connection. It looks once.
-func (db *client) direct(ctx context.Context, pg *pgconn.PgConn) (bool, error) {
-	if db.unnamed.Load() {
-		return false, nil
-	}
-	data := pg.CustomData()
-	if p, ok := data[preparedKey].(*prepared); ok {
-		return p.direct, nil
-	}
-	pid, err := serverPID(ctx, pg)
-	if err != nil {
-		return false, err
-	}
-	p := &prepared{names: map[string]string{}, direct: pid != 0 && pid == pg.PID()}
-	data[preparedKey] = p
-	return p.direct, nil
-}
-
-const queryPID = "SELECT pg_catalog.pg_backend_pid()"
-
-// serverPID returns the process id of the server session that answers, or 0 if it gives none.
-func serverPID(ctx context.Context, pg *pgconn.PgConn) (uint32, error) {
-	result := pg.ExecParams(ctx, queryPID, nil, nil, nil, binaryResults).Read()
-	if result.Err != nil || len(result.Rows) != 1 || len(result.Rows[0][0]) != 4 {
-		return 0, result.Err
-	}
-	return binary.BigEndian.Uint32(result.Rows[0][0]), nil
-}
-
 // named gives the statements their names, and reports whether all of them are prepared already.
 func named(pg *pgconn.PgConn, list []statement) bool {
-	p := pg.CustomData()[preparedKey].(*prepared)
+	names := namesOn(pg)
 	for i := range list {
-		if list[i].name = p.names[list[i].sql]; list[i].name == "" {
+		if list[i].name = names[list[i].sql]; list[i].name == "" {
 			return false
 		}
 	}
@@ -378,17 +348,17 @@ func named(pg *pgconn.PgConn, list []statement) bool {
 // connection has not met. configure is the statement of the transaction's
 // settings: preparing locks the tables too, and must not wait longer for them.
 func name(ctx context.Context, pg *pgconn.PgConn, configure statement, list []statement) error {
-	p := pg.CustomData()[preparedKey].(*prepared)
-	if len(p.names) > maxPrepared {
+	names := namesOn(pg)
+	if len(names) > maxPrepared {
 		if _, err := pg.Exec(ctx, "DEALLOCATE ALL").ReadAll(); err != nil {
 			return err
 		}
-		clear(p.names)
+		clear(names)
 	}
 	var missing []statement
 	for i := range list {
 		st := &list[i]
-		if st.name = p.names[st.sql]; st.name != "" {
+		if st.name = names[st.sql]; st.name != "" {
 			continue
 		}
 		sum := sha256.Sum256([]byte(st.sql))
@@ -402,7 +372,7 @@ func name(ctx context.Context, pg *pgconn.PgConn, configure statement, list []st
 	}
 	n, err := prepare(ctx, pg, configure, missing)
 	for _, st := range missing[:n] {
-		p.names[st.sql] = st.name
+		names[st.sql] = st.name
 	}
 	return err
 }
@@ -436,13 +406,6 @@ func prepare(ctx context.Context, pg *pgconn.PgConn, configure statement, list [
 		}
 	}
 	return n, cmp.Or(err, requests.Close())
-}
-
-// noteNames ends naming if names turn out not to last.
-func (db *client) noteNames(err error) {
-	if sqlcode.Postgres(err) == sqlcode.LostStatement {
-		db.unnamed.Store(true)
-	}
 }
 
 // # Restored from a snapshot

@@ -287,7 +287,7 @@ func (le *leaser) checkLocks(ctx context.Context, f driver.Fence, watched []driv
 		return false, nil, err
 	}
 	defer func() { le.db.release(conn, err) }()
-	direct, err := le.db.direct(ctx, conn.Value)
+	direct, err := le.db.naming.Direct(ctx, conn.Value)
 	if err != nil {
 		return false, nil, err
 	}
@@ -331,7 +331,7 @@ func (le *leaser) sendLocks(ctx context.Context, pg *pgconn.PgConn, direct bool,
 	if err == nil {
 		err = pipeline(ctx, pg, list)
 	}
-	le.db.noteNames(err)
+	le.db.naming.Note(err)
 	return err
 }
 

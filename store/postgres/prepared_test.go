@@ -66,16 +66,16 @@ func TestPrepared_ANameThatIsTakenEndsNaming(t *testing.T) {
 	conn, err := store.db.acquireFor(t.Context(), connpool.Lease)
 	must(t, err)
 	pg := conn.Value
-	_, err = store.db.direct(t.Context(), pg)
+	_, err = store.db.naming.Direct(t.Context(), pg)
 	must(t, err)
 	must(t, name(t.Context(), pg, store.db.configure(silence.Limits{}, nil), taken))
-	delete(pg.CustomData()[preparedKey].(*prepared).names, taken[0].sql)
+	delete(namesOn(pg), taken[0].sql)
 
 	const duplicateStatement = "42P05"
 	if err := store.db.runOn(t.Context(), conn, nil, taken); sqlcode.State(err) != duplicateStatement {
 		t.Fatalf("error %v, want that of a name that is taken", err)
 	}
-	if !store.db.unnamed.Load() {
+	if !store.db.naming.Ended() {
 		t.Error("the store still names its statements")
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/conn/connpool"
 	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/storeapi"
 )
 
@@ -163,6 +164,6 @@ func TestResolve_HoldsUpNothingElse(t *testing.T) {
 
 func leasePID(t *testing.T, store *Store) (pid int32) {
 	t.Helper()
-	must(t, store.db.runLease(t.Context(), statement{sql: queryPID, row: func(v [][]byte) error { pid = int4Value(v[0]); return nil }}))
+	must(t, store.db.runLease(t.Context(), statement{sql: pgserver.QueryPID, row: func(v [][]byte) error { pid = int4Value(v[0]); return nil }}))
 	return pid
 }

@@ -130,7 +130,9 @@ func (s *Schemas) storeOf(ctx context.Context, t *tenant) (*Store, error) {
 		return nil, errNotOpen
 	}
 	store.db.pool = s.hub.db.pool
-	store.db.unnamed.Store(s.hub.db.unnamed.Load())
+	if s.hub.db.naming.Ended() {
+		store.db.naming.End()
+	}
 	store.db.always = []setting{{"lock_timeout", milliseconds(s.cfg.LockTimeout)}}
 	store.db.sql.bury = c.expand(queryBury(s.hub.db.cfg.expand("{{relay}}")))
 	if t.schema != s.cfg.Hub {

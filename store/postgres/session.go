@@ -52,7 +52,7 @@ func (db *client) poll(ctx context.Context, settings []setting, list ...statemen
 	}
 	defer func() { db.release(conn, err) }()
 	pg := conn.Value
-	direct, err := db.direct(ctx, pg)
+	direct, err := db.naming.Direct(ctx, pg)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (db *client) poll(ctx context.Context, settings []setting, list ...statemen
 	all := slices.Concat(beyondSession(settings), list, db.guards)
 	err = db.nameOnce(ctx, pg, all)
 	if err != nil {
-		db.noteNames(err)
+		db.naming.Note(err)
 		return err
 	}
 	if !s.ready || s.limits != limits {
@@ -72,7 +72,7 @@ func (db *client) poll(ctx context.Context, settings []setting, list ...statemen
 	}
 	err = pipeline(ctx, pg, all)
 	s.ready, s.limits = err == nil, limits // an error may have rolled the settings back
-	db.noteNames(err)
+	db.naming.Note(err)
 	return err
 }
 

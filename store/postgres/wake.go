@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/silence"
 )
 
@@ -211,17 +212,17 @@ var errNoEcho = errclass.Hint(errors.New("a NOTIFY does not arrive here: a poole
 func (no *notifier) proveOwnSession(ctx context.Context, pg *pgconn.PgConn) error {
 	ctx, cancel := context.WithTimeout(ctx, no.db.cfg.StatementTimeout)
 	defer cancel()
-	first, err := serverPID(ctx, pg)
+	first, err := pgserver.PID(ctx, pg)
 	if err != nil || first == pg.PID() {
 		return err
 	}
 	for range sessionRounds {
-		again, err := serverPID(ctx, pg)
+		again, err := pgserver.PID(ctx, pg)
 		if err != nil {
 			return err
 		}
 		var other uint32
-		if err := no.db.run(ctx, nil, statement{sql: queryPID, row: func(v [][]byte) error { other = uint32(int4Value(v[0])); return nil }}); err != nil {
+		if err := no.db.run(ctx, nil, statement{sql: pgserver.QueryPID, row: func(v [][]byte) error { other = uint32(int4Value(v[0])); return nil }}); err != nil {
 			return err
 		}
 		if again != first || other == first {
