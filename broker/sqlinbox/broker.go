@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/sql/reconnect"
 	"github.com/postrider/postrider/relay"
@@ -21,6 +22,8 @@ type Broker struct {
 	turns  turns
 	guard  *dropguard.Guard
 	closed shutdown.Signal
+	// pipelines is nil except for PostgreSQL with several connections.
+	pipelines *pipelines
 	whereabouts
 }
 
@@ -32,9 +35,10 @@ type target struct {
 }
 
 var (
-	_ relay.Broker  = (*Broker)(nil)
-	_ relay.Queuer  = (*Broker)(nil)
-	_ relay.Checker = (*Broker)(nil)
+	_ relay.Broker      = (*Broker)(nil)
+	_ relay.Queuer      = (*Broker)(nil)
+	_ relay.Checker     = (*Broker)(nil)
+	_ ability.Lookahead = (*Broker)(nil)
 )
 
 var errClosed = errors.New("sql inbox: closed")
@@ -62,7 +66,11 @@ func New(cfg Config) (*Broker, error) {
 		return nil, err
 	}
 	b.turns = make(turns, b.db.Stats().MaxOpenConnections)
-	if p, ok := b.dialect.(*postgres); ok && !cfg.RecordOnly {
+	p, isPostgres := b.dialect.(*postgres)
+	if isPostgres && cfg.MaxConns > 1 { // one connection takes one event at a time, in the outbox's order
+		b.pipelines = &pipelines{postgres: p, waiting: make(chan *request)}
+	}
+	if isPostgres && !cfg.RecordOnly {
 		b.guard = dropguard.New(cfg.AcceptDrops, func(*relay.Event) string { return "" },
 			func(ctx context.Context, _ *relay.Event) (dropguard.Rule, error) { return p.checkStrict(ctx, b.db) })
 	}
@@ -74,12 +82,24 @@ func (b *Broker) Concurrency() int { return cap(b.turns) }
 
 // Publish implements [relay.Broker].
 func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
-	errs := make([]error, len(events))
 	if len(events) == 0 {
-		return errs
+		return []error{}
 	}
 	ctx, cancel := b.closed.Bind(ctx, nil)
 	defer cancel()
+	errs := []error{b.pipe(ctx, events)}
+	if errors.Is(errs[0], errAlone) {
+		errs = b.publishAlone(ctx, events)
+	}
+	if b.pipelines != nil && errors.Is(errs[0], context.DeadlineExceeded) {
+		b.pipelines.depth.rest()
+	}
+	return errs
+}
+
+// publishAlone gives each transaction a connection of its own.
+func (b *Broker) publishAlone(ctx context.Context, events []relay.Event) []error {
+	errs := make([]error, len(events))
 	ctx, end, ok := b.turns.take(ctx)
 	if !ok {
 		return keychain.FailAll(errs, relay.ErrNotSent)
@@ -99,13 +119,13 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 func (b *Broker) apply(ctx context.Context, e *relay.Event) error {
 	m, err := spell(e)
 	if err != nil {
-		return relay.Permanent(fmt.Errorf("apply event of topic %q: %w", e.Topic, err))
+		return relay.Permanent(fmt.Errorf("%s: %w", applying(e.Topic), err))
 	}
 	if err := ctx.Err(); err != nil {
-		return keychain.Untried(b.explain(ctx, fmt.Sprintf("apply event of topic %q", e.Topic), err))
+		return keychain.Untried(b.explain(ctx, applying(e.Topic), err))
 	}
 	if err := b.deliver(ctx, m); err != nil {
-		return b.explain(ctx, fmt.Sprintf("apply event of topic %q", e.Topic), err)
+		return b.explain(ctx, applying(e.Topic), err)
 	}
 	return nil
 }
@@ -115,10 +135,15 @@ func (b *Broker) apply(ctx context.Context, e *relay.Event) error {
 func (b *Broker) connect(ctx context.Context) error {
 	conn, err := b.dialect.connect(ctx, b.db)
 	if err != nil {
-		return b.explain(ctx, "connect to the inbox's database", err)
+		return b.explain(ctx, connecting, err)
 	}
 	return conn.Close()
 }
+
+// connecting and applying say in an error what has failed.
+const connecting = "connect to the inbox's database"
+
+func applying(topic string) string { return fmt.Sprintf("apply event of topic %q", topic) }
 
 // explain says why something failed. An ended context is the caller's doing, and
 // leaves the fate of what was on its way unknown.

@@ -49,7 +49,8 @@ type Config struct {
 	// Inbox is the inbox's table. Default "inbox".
 	Inbox string
 	// MaxConns is how many events are applied at the same time, each on a
-	// connection of its own; SQLite has one writer. Default 8.
+	// connection of its own; SQLite has one writer. With a distant PostgreSQL, more
+	// wait in the connections' pipelines. Default 8.
 	MaxConns int
 	// AcceptDrops also sends events to a STRICT function, which PostgreSQL does not call for a tombstone.
 	// Default false: they wait in the outbox.

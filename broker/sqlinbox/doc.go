@@ -26,6 +26,10 @@
 // exactly one event. Several connections work concurrently, and the events of one key are
 // applied one at a time.
 //
+// The statement is prepared unless a pooler is in between. Without a pooler, a distant server
+// also gets the transactions of several keys in one round trip. An event that waits behind a
+// slow one is soon sent on another connection, and the server skips its first copy.
+//
 // In MySQL, one request holds everything from START TRANSACTION to COMMIT. Only a failed
 // transaction waits for the relay, which rolls it back.
 //

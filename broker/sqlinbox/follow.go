@@ -2,7 +2,6 @@ package sqlinbox
 
 import (
 	"context"
-	"database/sql/driver"
 	"errors"
 	"strings"
 	"sync/atomic"
@@ -49,9 +48,9 @@ func (b *Broker) deliver(ctx context.Context, m *message) error {
 			return err
 		}
 		reached, err := b.dialect.apply(ctx, b.db, conn, m, want)
-		astray := b.Moves() && want != "" && reached != "" && reached != want
+		astray := b.isAstray(want, reached)
 		if astray {
-			_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // the pool discards it
+			discard(conn)
 		}
 		if _ = conn.Close(); !astray {
 			if want == "" {
@@ -62,6 +61,11 @@ func (b *Broker) deliver(ctx context.Context, m *message) error {
 	}
 	b.lost.Store(true)
 	return relay.ErrOtherSite
+}
+
+// isAstray reports whether a transaction has changed nothing, because it reached another server.
+func (b *Broker) isAstray(want, reached string) bool {
+	return b.Moves() && want != "" && reached != "" && reached != want
 }
 
 // withoutID rewrites a query for a server that refuses the expression id.
@@ -88,7 +92,7 @@ func (b *Broker) Locate(ctx context.Context) (relay.Site, error) {
 	}
 	if time.Since(b.checked) >= shareCheck || b.lost.Load() || b.unchecked.Load() {
 		if err := b.locate(ctx); err != nil {
-			return relay.Site{}, b.explain(ctx, "connect to the inbox's database", err)
+			return relay.Site{}, b.explain(ctx, connecting, err)
 		}
 	}
 	return b.site, nil
@@ -109,6 +113,9 @@ func (b *Broker) locate(ctx context.Context) error {
 	if b.unnamed.Store(unnamed); r.Moved {
 		b.moved.Store(&r.Switchover)
 		reconnect.CloseIdle(b.db)
+		if b.pipelines != nil {
+			b.pipelines.roundTrip.Forget()
+		}
 	}
 	if lost := b.lost.Swap(false); !r.Sole && !lost && b.site.ID != "" && b.site.ID != r.Reached.ID {
 		return errUnsteady

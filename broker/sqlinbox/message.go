@@ -31,6 +31,10 @@ func (m *message) args() []any {
 	return []any{m.topic, m.key, m.typ, m.payload, m.headers, m.identity}
 }
 
+func (m *message) size() int {
+	return len(m.topic) + len(m.key) + len(m.typ) + len(m.identity) + len(m.payload) + len(m.headers)
+}
+
 func spell(e *relay.Event) (*message, error) {
 	if e.Identity == "" || len(e.Identity) > maxIdentity {
 		return nil, fmt.Errorf("identity: %d bytes, an inbox holds 1 to %d", len(e.Identity), maxIdentity)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"strings"
@@ -15,11 +14,11 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/broker/internal/dropguard"
+	"github.com/postrider/postrider/broker/internal/roundtrip"
 	"github.com/postrider/postrider/internal/conn/switchover"
 	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/sql/pgserver"
 	"github.com/postrider/postrider/internal/sql/pgtext"
-	"github.com/postrider/postrider/internal/sql/reconnect"
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
@@ -35,16 +34,20 @@ import (
 // the planner from leaving out a call whose result is not used.
 const (
 	applyPostgres = claimPostgres + `, applied AS MATERIALIZED (
-    SELECT {{schema}}.%s($4::text, $5::text, $6::text, $7::bytea, $8::jsonb, $2::text) FROM new
+    SELECT {{schema}}.%s($5::text, $6::text, $7::text, $8::bytea, $9::jsonb, $2::text) FROM new
 )
-SELECT ` + pgserver.ID + ` FROM applied HAVING pg_catalog.count(*) >= 0`
+SELECT ` + answerPostgres + ` FROM applied HAVING pg_catalog.count(*) >= 0`
 
-	recordPostgres = claimPostgres + ` SELECT ` + pgserver.ID
+	recordPostgres = claimPostgres + ` SELECT ` + answerPostgres
 
 	claimPostgres = `WITH new AS (
-    INSERT INTO {{inbox}} (consumer, identity) SELECT $1::text, $2::text WHERE $3::text IN ('', ` + pgserver.ID + `)
+    INSERT INTO {{inbox}} (consumer, identity) SELECT $1::text, $2::text WHERE $3::text IN ('', ` + pgserver.ID + `) AND ` + inTime + `
     ON CONFLICT DO NOTHING RETURNING 1
 )`
+
+	// inTime has one value in a statement. Its time is when the server began it, and not when it arrived.
+	inTime         = `pg_catalog.statement_timestamp() < $4::pg_catalog.timestamptz`
+	answerPostgres = pgserver.ID + `, ` + inTime + `, pg_catalog.clock_timestamp()`
 )
 
 // connectTimeout is in seconds, for URLs that name none: shorter than a publish
@@ -57,6 +60,10 @@ type postgres struct {
 	acceptDrops     bool
 	// Names for check: the inbox, and the function with its parameters.
 	inbox, function string
+
+	naming pgserver.Naming
+	// roundTrip is measured on direct connections only.
+	roundTrip roundtrip.Quickest
 }
 
 func (c Config) openPostgres(url string) (target, error) {
@@ -124,35 +131,13 @@ func (c Config) parsePostgres(text string) (*pgx.ConnConfig, error) {
 	if cc.RuntimeParams["application_name"] == "" {
 		cc.RuntimeParams["application_name"] = "postrider"
 	}
-	// Unnamed statements, which a pooler in transaction mode can serve.
+	// The checks use unnamed statements, which a pooler in transaction mode can serve.
 	cc.DefaultQueryExecMode = pgx.QueryExecModeExec
 	cc.StatementCacheCapacity, cc.DescriptionCacheCapacity = 0, 0
 	return cc, nil
 }
 
 func (*postgres) connect(ctx context.Context, db *sql.DB) (*sql.Conn, error) { return db.Conn(ctx) }
-
-func (p *postgres) apply(ctx context.Context, db *sql.DB, conn *sql.Conn, m *message, server string) (reached string, err error) {
-	args := []any{p.consumer, m.identity, server}
-	if !p.recordOnly {
-		args = append(args, m.topic, m.key, m.typ, m.payload, m.headers)
-	}
-	// The row arrives before the commit. pgx reads on to the commit's outcome before Scan returns.
-	err = conn.Raw(func(raw any) error {
-		session, query := raw.(*stdlib.Conn).Conn(), p.query
-		if pgserver.Unidentified(session.PgConn()) {
-			query = withoutID(query, pgserver.ID)
-		}
-		return session.QueryRow(ctx, query, args...).Scan(&reached)
-	})
-	if sqlcode.Postgres(err) == sqlcode.ReadOnly || reconnect.MayHelp(err) {
-		// The connections may lead to a former primary, or belong to a former login. The
-		// relay's circuit breaker limits how often this happens.
-		_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // the pool discards it
-		reconnect.CloseIdle(db)
-	}
-	return reached, err
-}
 
 // checkPostgres reads catalogs only; a missing object gives NULL.
 const checkPostgres = `SELECT pg_is_in_recovery() OR current_setting('transaction_read_only') = 'on',
