@@ -7,6 +7,8 @@ export interface ReceivedEvent {
   /** The same in every delivery of the event. */
   id: string;
   source: string;
+  /** The topic, subject or queue from which `postrider consume` has read the event. Other messages name none. */
+  topic?: string;
   /** The event's type, or its topic if the writer gave no type. */
   type: string;
   key: string;
@@ -79,9 +81,11 @@ function eventOf(known: Fields, headers: Fields, contentType: string, payload: B
     if (value !== undefined && !headers.get(name)) headers.set(name, value);
   }
   const generation = Number(integerOf(known.get("ce-generation"), maxInt32));
+  const topic = headers.get("postrider-topic");
   return {
     id,
     source: known.get("ce-source") ?? "",
+    ...(topic !== undefined && { topic }),
     type: known.get("ce-type") ?? "",
     key: known.get("ce-subject") ?? "",
     contentType,

@@ -26,6 +26,11 @@ test.each(vectors("wire"))("$name", async (c) => {
   }
 });
 
+test("an event of postrider consume has its topic", () => {
+  const headers = { "ce-specversion": "1.0", "ce-id": "1", "postrider-topic": "orders" };
+  expect(decodeWebhook({ headers, body: Buffer.from("1") }, "unsigned").topic).toBe("orders");
+});
+
 test("a webhook is refused without a verifier or without its raw body", () => {
   const request = { headers: { "ce-specversion": "1.0", "ce-id": "1" }, body: Buffer.from("[1]") };
   expect(decodeWebhook(request, "unsigned").json()).toEqual([1]);
