@@ -29,6 +29,8 @@ type eraseCommand struct {
 
 	// otherTopics are those in which a consumer has one of the keys, although they were not named.
 	otherTopics map[string]bool
+	// renamed has the keys under the consumers' names for their topics, which the inbox uses too.
+	renamed map[erasedKey]bool
 }
 
 // erasedKey is a key of one topic, or of an unknown one if topic is empty.
@@ -44,7 +46,7 @@ type remains struct {
 func (r remains) total() int64 { return r.delivered + r.dead + r.waiting + r.inbox + r.unsure }
 
 func newEraseCommand(a *app) *cobra.Command {
-	c := &eraseCommand{term: a.term, loader: a.loader, otherTopics: map[string]bool{}}
+	c := &eraseCommand{term: a.term, loader: a.loader, otherTopics: map[string]bool{}, renamed: map[erasedKey]bool{}}
 	cmd := &cobra.Command{Use: "erase TOPIC KEY [TOPIC KEY...]", Args: cobra.ArbitraryArgs, RunE: c.run}
 	c.by = actorFlags(cmd)
 	flags := cmd.Flags()
@@ -103,10 +105,13 @@ func (c *eraseCommand) run(cmd *cobra.Command, args []string) error {
 	}
 	var places []erasure
 	for _, d := range databases {
-		places = append(places, erasure{eraseCommand: c, label: d.Name, database: d, cfg: cfg, keys: keys, hasInbox: true})
+		places = append(places, erasure{eraseCommand: c, label: d.Name, database: d, cfg: cfg, keys: keys})
 	}
 	for _, one := range c.loader.consumers(cfg) { // after the producers, which may still be sending to them
 		places = append(places, erasure{eraseCommand: c, label: consumerLabel(one), database: one.Databases[0], cfg: one, keys: keys})
+	}
+	for i, e := range places {
+		places[i].hasInbox = !slices.ContainsFunc(places[i+1:], func(later erasure) bool { return later.database.Name == e.database.Name })
 	}
 	found, err := c.each(ctx, places, "found", erasure.count)
 	for _, topic := range slices.Sorted(maps.Keys(c.otherTopics)) {

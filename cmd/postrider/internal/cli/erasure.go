@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,7 +24,7 @@ type erasure struct {
 	database config.Database
 	cfg      *config.Config
 	keys     []erasedKey
-	// hasInbox is set once for each database, whose consumers share its inbox.
+	// hasInbox is set for the last place of each database, when its consumers have named their topics.
 	hasInbox bool
 }
 
@@ -118,6 +119,7 @@ func (e erasure) ofTopic(ctx context.Context, s operatorSession, events []operat
 			case isTopic(original, topic), original == "" && e.anyTopic:
 				row, _ := strconv.ParseInt(event.Row, 10, 64) // a consumer's rows have numbers
 				rows = append(rows, row)
+				e.renamed[erasedKey{cmp.Or(original, topic), event.Key}] = true
 			case original == "":
 				unknown++
 			case !slices.ContainsFunc(e.keys, func(k erasedKey) bool { return k.key == event.Key && isTopic(original, cmp.Or(k.topic, original)) }):
@@ -165,7 +167,22 @@ func (e erasure) inInbox(ctx context.Context, remove bool) (rows int64, _ error)
 	if err != nil {
 		return 0, err
 	}
+	named, anywhere := maps.Clone(e.renamed), map[erasedKey]bool{}
 	for _, key := range e.keys {
+		named[key], anywhere[erasedKey{key: key.key}] = true, true
+	}
+	if rows, err = eraseInInbox(ctx, inbox, named, remove); err != nil || remove {
+		return rows, err
+	}
+	all, err := eraseInInbox(ctx, inbox, anywhere, false)
+	if all > rows {
+		e.otherTopics[e.label+": another topic in the inbox"] = true
+	}
+	return rows, err
+}
+
+func eraseInInbox(ctx context.Context, inbox dbapi.InboxEraser, keys map[erasedKey]bool, remove bool) (rows int64, _ error) {
+	for key := range keys {
 		for _, dead := range []bool{true, false} {
 			n, err := inbox.EraseInInbox(ctx, dbapi.InboxKeys{Topic: key.topic, Key: key.key, Dead: dead, DryRun: !remove})
 			if err != nil {
