@@ -251,7 +251,7 @@ func (r *rebuild) runReset(ctx context.Context) error {
 	}
 	cmd := exec.CommandContext(ctx, shell[0], shell[1:]...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = r.loader.env, r.term.stdout, r.term.stderr
-	return cmd.Run()
+	return runTied(cmd)
 }
 
 // forget also removes the handler's versions, or it would skip the events as stale.
