@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -141,11 +142,11 @@ func (c *rebuildCommand) run(cmd *cobra.Command, _ []string) (err error) {
 	}
 	return c.loader.withSessionOn(ctx, d, r.cfg, func(ctx context.Context, session operatorSession) error {
 		r.outbox, r.handler, r.actor = session.Outbox, handler, c.by()
-		r.actor.Reason = strings.TrimSuffix(r.reasonPrefix()+r.period()+": "+r.actor.Reason, ": ")
 		course, err := plan(ctx)
 		if err != nil {
 			return err
 		}
+		r.actor.Reason = strings.TrimSuffix(r.reasonPrefix()+r.period()+": "+r.actor.Reason, ": ")
 		return r.previewAndRun(ctx, course)
 	})
 }
@@ -169,6 +170,9 @@ func (r *rebuild) previewAndRun(ctx context.Context, course course) error {
 		return wrongWithHint("add --yes", "a rebuild cannot be undone")
 	case !r.yes && !r.term.confirm(&operate.Plan{Action: "rebuild", Total: entries}):
 		return errors.New("not confirmed: nothing was changed")
+	}
+	if err := r.note(ctx, notedPeriod+strconv.Quote(r.since), r.start()); err != nil {
+		return err
 	}
 	for _, step := range course.steps {
 		fmt.Fprintln(r.term.stdout, step.name)

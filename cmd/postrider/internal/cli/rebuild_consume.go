@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,10 +27,11 @@ func (r *rebuild) planForCommand(ctx context.Context) (course, error) {
 	if len(pauses) > 0 && !paused {
 		return course{}, operate.Refuse(`resume it first; "postrider status" shows the pause`, "%s is paused, but not by this rebuild", operate.TargetOf(pauses[0]))
 	}
-	switch stopped, err := consume.IsStopped(ctx, r.source); {
-	case err != nil:
+	stopped, err := consume.IsStopped(ctx, r.source)
+	if err = cmp.Or(err, r.keepPeriod(ctx, paused || stopped)); err != nil {
 		return course{}, err
-	case stopped: // an earlier run has checked the history, and may have moved a part of it
+	}
+	if stopped { // an earlier run has checked the history, and may have moved a part of it
 		return r.fromHistory(paused, true), nil
 	}
 	switch err := r.requireLog(ctx); {

@@ -17,7 +17,7 @@ import (
 // planForLibrary plans the rebuild of a Go consumer.
 func (r *rebuild) planForLibrary(ctx context.Context) (course, error) {
 	stopped, err := consume.IsStopped(ctx, r.source)
-	if err = cmp.Or(err, r.requireLog(ctx)); err != nil {
+	if err = cmp.Or(err, r.keepPeriod(ctx, stopped), r.requireLog(ctx)); err != nil {
 		return course{}, err
 	}
 	turn := func(stop bool, detail string) func(context.Context) error {
