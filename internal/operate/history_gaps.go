@@ -105,8 +105,32 @@ func (pl Planner) findGaps(ctx context.Context, p *Plan) (err error) {
 	return err
 }
 
+// DatedHistory is an optional interface of a [HistoryReader] whose rows are not numbered from 1.
+type DatedHistory interface {
+	// Created returns when the outbox was created.
+	Created(ctx context.Context) (time.Time, error)
+}
+
+// Span returns the time of the history's oldest delivery, and one before which the outbox has delivered
+// nothing. Each is zero if there is none, or none is known.
+func (r Reader) Span(ctx context.Context) (oldest, beginning time.Time, _ error) {
+	events, _, err := r.Events(ctx, Delivered, Filter{}, "", 100)
+	if err != nil || len(events) == 0 {
+		return oldest, beginning, err
+	}
+	oldest = events[0].At
+	if dated, ok := r.backend.History().(DatedHistory); ok {
+		if beginning, err = dated.Created(ctx); beginning.After(oldest) { // its record was made anew
+			beginning = time.Time{}
+		}
+	} else if slices.ContainsFunc(events, func(e Event) bool { return e.Row == "1" }) {
+		beginning = oldest
+	}
+	return oldest, beginning, err
+}
+
 // ExpiredBefore returns when the retention begins, if events that were delivered since a time may have
-// expired. It returns zero if the history reaches that far back, or still has the outbox's first row.
+// expired. It returns zero if the history reaches that far back, or to the outbox's beginning.
 func (pl Planner) ExpiredBefore(ctx context.Context, since time.Time) (time.Time, error) {
 	if since.IsZero() || pl.retention == 0 {
 		return time.Time{}, nil
@@ -116,11 +140,17 @@ func (pl Planner) ExpiredBefore(ctx context.Context, since time.Time) (time.Time
 	if err != nil || !since.Before(kept.Add(-time.Minute)) { // --since 24h was read a moment ago
 		return time.Time{}, err
 	}
-	oldest, _, err := pl.reader.Events(ctx, Delivered, Filter{}, "", 100)
-	if err != nil || slices.ContainsFunc(oldest, func(e Event) bool { return e.Row == "1" || !e.At.After(since) }) {
+	oldest, beginning, err := pl.reader.Span(ctx)
+	if err != nil || Reaches(instant.Later(since, beginning), oldest, kept) {
 		return time.Time{}, err
 	}
 	return kept.UTC().Truncate(time.Second), nil
+}
+
+// Reaches reports whether no delivery since a time can have expired, given the oldest one in the
+// history and the beginning of the retention.
+func Reaches(since, oldest, kept time.Time) bool {
+	return !since.Before(kept) || !oldest.IsZero() && !oldest.After(since)
 }
 
 // Expired returns the error for a result of [Reader.ExpiredBefore], or nil for zero.

@@ -110,6 +110,15 @@ func TestHistoryGap_IsRecordedWithTheSettlement(t *testing.T) {
 	on(t, ownTables+" mysql mongodb", checkGapsAreRecorded)
 }
 
+func TestHistory_OfAYoungOutboxHasNotExpired(t *testing.T) {
+	on(t, ownTables+" mongodb", func(w *world) {
+		w.write("t", "a1")
+		w.deliver()
+		w.UseRetention(time.Hour)
+		w.equal("expired", !ok(w.ExpiredBefore(w.t.Context(), time.Unix(0, 0)))(w).IsZero(), "false")
+	})
+}
+
 func TestHistoryGap_OfATableWhoseSentRowsAreDeleted(t *testing.T) {
 	tier.Full(t)
 	on(t, ownTables, func(w *world) {

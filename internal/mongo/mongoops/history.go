@@ -18,6 +18,14 @@ import (
 // history implements [operate.HistoryReader], along [mongobase.IndexTime].
 type history backend
 
+// Created implements [operate.DatedHistory].
+func (h history) Created(ctx context.Context) (time.Time, error) {
+	return with(ctx, h.source, "version", func(db *mongobase.DB) (time.Time, error) {
+		format, err := db.Format(ctx)
+		return format.Outbox.Timestamp(), err
+	})
+}
+
 func (h history) Deliveries(ctx context.Context, since, until time.Time, limit int) ([]operate.Delivery, error) {
 	return with(ctx, h.source, "history", func(db *mongobase.DB) ([]operate.Delivery, error) {
 		fields := bounded("topic", "seq", "created_at", "queued_at", "available_at", "delivered_at", "last_error")
