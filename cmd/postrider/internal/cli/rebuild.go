@@ -89,6 +89,11 @@ type rebuildStep struct {
 	run  func(context.Context) error
 }
 
+// givenUp is the error of a step that has let the consumer go on.
+type givenUp struct{ error }
+
+func (g givenUp) Unwrap() error { return g.error }
+
 type rebuiltInbox interface {
 	dbapi.Inbox
 	dbapi.InboxReader
@@ -176,7 +181,9 @@ func (r *rebuild) previewAndRun(ctx context.Context, course course) error {
 	}
 	for _, step := range course.steps {
 		fmt.Fprintln(r.term.stdout, step.name)
-		if err := step.run(ctx); err != nil {
+		if err := step.run(ctx); errors.As(err, new(givenUp)) {
+			return err
+		} else if err != nil {
 			return relay.Hint(fmt.Errorf("%s: %w", step.name, err),
 				strings.TrimPrefix(relay.HintOf(err)+"; the consumer stays paused, so do not resume it, but repeat the rebuild "+r.period(), "; "))
 		}

@@ -39,7 +39,7 @@ func (r *rebuild) planForCommand(ctx context.Context) (course, error) {
 		steps := append(r.emptying(), rebuildStep{"rewinding", r.rewind}, rebuildStep{"resuming", r.resume})
 		return course{origin: "the broker", interrupted: paused, steps: steps, follow: r.follow}, nil
 	case !paused && (errors.Is(err, errLogIsShort) || errors.Is(err, consume.ErrQueue)):
-		if lack := r.requireHistory(ctx); lack != nil {
+		if _, lack := r.requireHistory(ctx); lack != nil {
 			return course{}, relay.Hint(fmt.Errorf("%w, and %w", err, lack), laterSince)
 		}
 		return r.fromHistory(false, false), nil

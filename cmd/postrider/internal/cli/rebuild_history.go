@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,37 +23,40 @@ const replayRows = 5000
 func (r *rebuild) fromHistory(paused, stopped bool) course {
 	var steps []rebuildStep
 	if !paused {
-		steps = []rebuildStep{{"stopping the reading", r.drain}}
+		steps = []rebuildStep{{"stopping the reading", r.drain}, {"checking the history", r.recheck}}
 	}
+	var lack error // found when the reset has run, so that going on is better than staying paused
 	steps = slices.Concat(steps, r.emptying(), []rebuildStep{
-		{"replaying", r.replay},
+		{"replaying", func(ctx context.Context) error {
+			k, err := r.keeping(ctx)
+			if err == nil {
+				lack, err = k.lack, r.replay(ctx)
+			}
+			now, clockErr := r.outbox.Now(ctx)
+			if err = cmp.Or(err, clockErr); err != nil || !k.whole {
+				return err
+			}
+			return r.note(ctx, notedWhole, now) // all events are delivered anew
+		}},
 		{"resuming", r.resume},
 		{"reading again", func(ctx context.Context) error { return consume.SetStopped(ctx, r.source, false) }},
 	})
-	return course{origin: "the consumer's history", interrupted: stopped, steps: steps, follow: r.follow}
+	return course{origin: "the consumer's history", interrupted: stopped, steps: steps, follow: func(ctx context.Context) error {
+		if lack != nil {
+			return relay.Hint(fmt.Errorf("the consumer goes on, but the read model may lack events: %w", lack), "restore what is older from your own data")
+		}
+		return r.follow(ctx)
+	}}
 }
 
-// requireHistory returns an error unless the history has all events of the period.
-func (r *rebuild) requireHistory(ctx context.Context) error {
-	coverage, err := r.outbox.Coverage(ctx, r.from, time.Time{})
-	expired, expiryErr := r.outbox.ExpiredBefore(ctx, r.start())
-	var events, omitted int
-	listErr := r.eachEvent(ctx, operate.Delivered, r.from, func(e operate.Event) {
-		if events++; e.Omitted {
-			omitted++
-		}
-	})
-	switch err = errors.Join(err, expiryErr, listErr); {
-	case err != nil:
-		return fmt.Errorf("the history cannot be read: %w", err)
-	case events == 0:
-		return errors.New("the history has no event of the period")
-	case !expired.IsZero():
-		return fmt.Errorf("the history may lack those before %s", expired.Format(time.RFC3339))
-	case len(coverage.HistoryGaps) > 0:
-		return fmt.Errorf("the history has a gap until %s", coverage.HistoryGaps[len(coverage.HistoryGaps)-1].Until.Format(time.RFC3339))
-	case omitted > 0:
-		return fmt.Errorf("the history lacks the payloads of %d events", omitted)
+// recheck gives the rebuild up if the history has changed while the waiting events were applied.
+func (r *rebuild) recheck(ctx context.Context) error {
+	k, err := r.requireHistory(ctx)
+	if err != nil {
+		return cmp.Or(consume.SetStopped(ctx, r.source, false), error(givenUp{relay.Hint(err, laterSince)}))
+	}
+	if k.whole { // the replay will take the proof out of the history
+		return r.note(ctx, notedWhole, k.oldest)
 	}
 	return nil
 }

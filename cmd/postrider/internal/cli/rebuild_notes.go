@@ -9,8 +9,12 @@ import (
 
 // A rebuild leaves times for later runs in the audit log. Each note is a text and a time.
 
-// notedPeriod begins the note of a run, whose time is what its --since has meant.
-const notedPeriod = "started with --since "
+const (
+	// notedPeriod begins the note of a run, whose time is what its --since has meant.
+	notedPeriod = "started with --since "
+	// notedWhole says that every event of the consumer is delivered at the note's time or later.
+	notedWhole = "the history begins"
+)
 
 func (r *rebuild) note(ctx context.Context, text string, t time.Time) error {
 	return r.outbox.Note(ctx, r.actor, "rebuild", text+": "+t.UTC().Format(time.RFC3339Nano))

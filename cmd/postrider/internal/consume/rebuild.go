@@ -25,6 +25,12 @@ func IsLibrary(ctx context.Context, cfg Config) (bool, error) {
 	return len(plain) > 0, err
 }
 
+// IsQueue reports whether the Source keeps no log.
+func IsQueue(cfg Config) bool {
+	_, isLog := cfg.Source.(sourcelog.Source[consumer.Delivery])
+	return !isLog
+}
+
 // IsStopped reports whether a rebuild has stopped the consumer's reading.
 func IsStopped(ctx context.Context, cfg Config) (bool, error) {
 	positions, err := cfg.Table.Positions(ctx, cfg.owner())

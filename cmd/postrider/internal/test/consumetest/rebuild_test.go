@@ -134,12 +134,7 @@ func TestRebuild_ReadsTheBrokerAgain(t *testing.T) {
 
 func TestRebuild_TakesTheHistoryIfTheBrokerLacksThePeriod(t *testing.T) {
 	t.Parallel()
-	c := behindConsume(t)
-	stream, err := c.in.js.Stream(t.Context(), c.in.stream)
-	testutil.Must(t, err)
-	testutil.Must(t, stream.Purge(t.Context()))
-	clitest.Eventually(t, func() bool { return len(c.d.Texts(t, "SELECT id FROM consume_billing")) == 0 }, func() string { return "events wait" })
-	c.check(t, "from the consumer's history")
+	behindHistory(t).check(t, "from the consumer's history")
 }
 
 // The model is a file, so that one handler and one reset serve each database. No transaction fails after its call.
