@@ -39,7 +39,7 @@ WITH RECURSIVE family(oid) AS (
 
 // postgresRights looks at those without which a relay starts all the same.
 func (e *exam) postgresRights(ctx context.Context) error {
-	if err := e.postgresOwners(ctx); err != nil {
+	if err := cmp.Or(e.postgresOwners(ctx), e.postgresHandler(ctx)); err != nil {
 		return err
 	}
 	const query = postgresFamily + `

@@ -96,6 +96,21 @@ func TestCommands_CoverTheConsumersOfTheFile(t *testing.T) {
 	clitest.Must(t, asRelay, "resume", "--consumer", "billing")
 }
 
+func TestDoctor_FindsAHandlerWithoutPrivilegesBeforeItsFirstEvent(t *testing.T) {
+	t.Parallel()
+	d := clitest.NewPG(t).Migrated(t)
+	env := append(d.Env(), "POSTRIDER_CONFIG="+consumerFile(t, "max_attempts: 0"))
+	clitest.Must(t, env, "migrate", "up")
+	app, courier := d.PG.Role(t, ""), d.PG.Role(t, "")
+	d.Exec(t, clitest.Must(t, d.Env(), "grants", "--writer", app))
+	d.Exec(t, clitest.Must(t, env, "grants", "--relay", courier))
+	clitest.Contains(t, clitest.Fails(t, env, "doctor"), "may not write to the inbox", "grants --handler")
+	d.Exec(t, clitest.Must(t, env, "grants", "--handler", d.PG.Role(t, "")))
+	if said := clitest.Program(t, env, "doctor").Out; strings.Contains(said, "grants --handler") {
+		t.Error(said)
+	}
+}
+
 func TestForget_SelectsWhatTheConsumerHasReceived(t *testing.T) {
 	t.Parallel()
 	d, in := clitest.NewPG(t).Migrated(t), newInflow(t)
