@@ -212,6 +212,7 @@ const countedHistory = 10_000
 func (s *Server) counts(ctx context.Context, r request) (any, error) {
 	o := r.outbox.source
 	counts := map[operate.State]operate.Count{}
+	var cancelled int64
 	history, _ := o.historyOf(r.outbox)
 	if history != historyAdopted {
 		n, err := r.outbox.CountDelivered(ctx, countedHistory+1)
@@ -228,6 +229,11 @@ func (s *Server) counts(ctx context.Context, r request) (any, error) {
 		if o.Hub != "" {
 			report = reportOfSchema(report, r.outbox.Backend.Traits().Schema)
 		}
+		for _, t := range d.Topics {
+			if o.Hub == "" || strings.HasPrefix(t.Topic, naming.SchemaPrefix(r.outbox.Backend.Traits().Schema)) {
+				cancelled += t.CancelledEvents
+			}
+		}
 		for state, n := range map[operate.State]int64{
 			operate.Pending: report.PendingEvents, operate.Held: report.HeldEvents,
 			operate.Scheduled: report.ScheduledEvents, operate.Dead: report.DeadEvents,
@@ -235,7 +241,7 @@ func (s *Server) counts(ctx context.Context, r request) (any, error) {
 			counts[state] = operate.Count{Events: n, AtLeast: d.Estimated && n > 0}
 		}
 	}
-	return object{"counts": counts, "history": history}, nil
+	return object{"counts": counts, "history": history, "cancelled": cancelled}, nil
 }
 
 // reportOfSchema adds up the topics of one schema of a pattern.

@@ -4,7 +4,7 @@ import { h } from "./dom.js";
 import { count } from "./format.js";
 import { quiet } from "./parts.js";
 
-/** @typedef {{ history: string, counts: Record<string, { events: number, at_least?: boolean } | undefined> }} Counts */
+/** @typedef {{ history: string, cancelled: number, counts: Record<string, { events: number, at_least?: boolean } | undefined> }} Counts */
 
 /** @type {Record<string, string | undefined>} */
 const historyNotes = {
@@ -21,7 +21,7 @@ const historyNotes = {
 export function tabCount(answer, state) {
   const known = answer?.counts[state];
   if (!known) return false;
-  const needsAttention = known.events > 0 && ["held", "blocked", "dead"].includes(state);
+  const needsAttention = known.events > (state === "dead" ? answer.cancelled : 0) && ["held", "blocked", "dead"].includes(state);
   return h("span", { class: needsAttention ? "count warn" : "count" }, count(known.events, known.at_least));
 }
 

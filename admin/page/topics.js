@@ -6,6 +6,7 @@ import { capital, count, number } from "./format.js";
 import { badge, folded, link, quiet, table, topicName } from "./parts.js";
 import { latency, rate } from "./plot.js";
 import { awaitsTraffic, flowColumns, flowNote, trafficOf } from "./traffic.js";
+import { failedEvents } from "./trouble.js";
 
 /** @import { Database, Status, TopicFlow, TopicReport } from "./traffic.js" */
 /** @typedef {TopicReport & Partial<TopicFlow>} Topic */
@@ -33,7 +34,7 @@ function merge(d, flows, status) {
   /** @type {Map<string, Topic>} */
   const byName = new Map(flows.map((flow) => [nameOf(flow), { ...nothingWaits, ...flow }]));
   for (const t of d.topics) byName.set(nameOf(t), { ...byName.get(nameOf(t)), ...t });
-  const troubled = d.topics.filter((t) => t.held_events + t.dead_events > 0 || t.oldest_pending_seconds >= status.late_after_seconds);
+  const troubled = d.topics.filter((t) => t.held_events + failedEvents(t) > 0 || t.oldest_pending_seconds >= status.late_after_seconds);
   return [...new Set([...troubled.map(nameOf), ...byName.keys()])].flatMap((name) => byName.get(name) ?? []);
 }
 

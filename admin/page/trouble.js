@@ -10,9 +10,12 @@ import { badge, destinationName, eventLink, folded, keyLink, keyTitle, link, pro
 const keepFor = 30_000;
 const mostSchemas = 3;
 
+// A cancelled event is kept as a dead letter, but is no trouble.
+export const failedEvents = (t) => t.dead_events - (t.cancelled_events ?? 0);
+
 const kinds = [
-  { route: "held", count: "held_events", title: "Keys with held events", draw: heldKeys },
-  { route: "causes", count: "dead_events", title: "Dead letters by cause", draw: causes },
+  { route: "held", count: "held_events", ofTopic: (t) => t.held_events, title: "Keys with held events", draw: heldKeys },
+  { route: "causes", count: "dead_events", ofTopic: failedEvents, title: "Dead letters by cause", draw: causes },
 ];
 
 const known = new Map();
@@ -23,7 +26,7 @@ export const forgetDetails = () => known.forEach((part) => (part.readAt = 0));
 function partsOf(d) {
   if (!outboxOf(d.name)) return [];
   return kinds.flatMap((kind) => {
-    const schemas = new Set(d.topics.filter((t) => t[kind.count] > 0).map((t) => topicScope(d.name, t.topic).schema));
+    const schemas = new Set(d.topics.filter((t) => kind.ofTopic(t) > 0).map((t) => topicScope(d.name, t.topic).schema));
     return [...schemas].slice(0, mostSchemas).map((schema) => {
       const key = JSON.stringify([kind.route, d.name, schema]);
       if (!known.has(key)) known.set(key, { ...kind, scope: { database: d.name, schema }, readAt: 0 });

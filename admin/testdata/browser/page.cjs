@@ -238,6 +238,14 @@ const steps = {
     await see("Class: cancelled");
   },
 
+  async "a cancelled event is no trouble"() {
+    await page.goto(`${ORIGIN}/branched/#events?state=dead`);
+    await page.getByRole("link", { name: "Dead" }).locator(".count:not(.warn)").waitFor();
+    await page.goto(`${ORIGIN}/branched/`);
+    await view("Topics");
+    assert.equal(await page.getByText("Dead letters by cause").count(), 0);
+  },
+
   async "a pause that no relay confirms leaves a warning on the screen"() {
     await page.goto(`${ORIGIN}/branched/#activity`);
     await still("Activity");
