@@ -50,6 +50,9 @@ func (r request) plan(ctx context.Context) (*operate.Plan, error) {
 	if indexed := f.Named() && !r.outbox.HasHistoryTable(); action == operate.Replay && f.Since.IsZero() && !indexed {
 		return nil, operate.Refuse(`set "since", for example to 1h, so that the whole history is not searched`, "a replay needs a start time")
 	}
+	if retention, _ := r.outbox.source.retention(r.outbox.Backend); r.outbox.HasHistoryTable() {
+		r.outbox.UseRetention(retention)
+	}
 	return r.outbox.Plan(ctx, action, f)
 }
 

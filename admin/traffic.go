@@ -20,13 +20,26 @@ const (
 	historyPerSchema = "per_schema" // the request names no schema of a pattern
 )
 
+// retention returns how long the history keeps events, if the store says so.
+func (o *source) retention(backend operate.Backend) (_ time.Duration, known bool) {
+	if traits := backend.Traits(); traits.Copies {
+		return traits.CopyRetention, true
+	}
+	switch store := o.Database.Store.(type) {
+	case interface{ HistoryPolicy() (time.Duration, bool) }:
+		retention, _ := store.HistoryPolicy()
+		return retention, true
+	case interface{ Retention() time.Duration }:
+		return max(store.Retention(), 0), store.Retention() != 0
+	}
+	return 0, false
+}
+
 // historyOf says what kind of history the tables have, and how much of it the charts cover.
 func (o *source) historyOf(tables operatorSession) (kind string, span time.Duration) {
-	retention := recentSpan
-	if traits := tables.Backend.Traits(); traits.Copies {
-		retention = traits.CopyRetention
-	} else if store, ok := o.Database.Store.(interface{ HistoryPolicy() (time.Duration, bool) }); ok {
-		retention, _ = store.HistoryPolicy()
+	retention, known := o.retention(tables.Backend)
+	if !known {
+		retention = recentSpan
 	}
 	switch {
 	case !tables.HasHistoryTable():

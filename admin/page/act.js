@@ -73,7 +73,7 @@ async function operate(params) {
   draw(dialog, "Preview", quiet("Searching. Nothing has been changed yet."), closer(dialog));
   try {
     const { plan, digest, since = params.since, until = params.until } = await post("preview", params);
-    if (plan.total === 0) return draw(dialog, "Nothing to do", quiet(`No ${action.noun} matches. ${missingPeriods(plan) ?? ""}`.trim()), closer(dialog));
+    if (plan.total === 0) return draw(dialog, "Nothing to do", quiet(`No ${action.noun} matches. ${missingPeriods(plan)}`.trim()), closer(dialog));
     const title = `${action.verb} ${plural(plan.total, action.noun)}`;
     draw(dialog, `${title}?`, h("p", {}, action.effect), preview(plan, params),
       confirmation(dialog, title, action, async (body) => {
@@ -88,10 +88,13 @@ async function operate(params) {
 
 const place = ({ database, schema }) => [["Database", database], ["Schema", schema]];
 
-/** @param {{ history_gaps?: { from: string, until: string }[] }} plan */
+/** @param {{ history_gaps?: { from: string, until: string }[], history_expired_before?: string }} plan */
 function missingPeriods(plan) {
   const periods = plan.history_gaps?.map((gap) => `between ${moment(gap.from)} and ${moment(gap.until)}`);
-  return periods && `The history lacks events that were delivered ${periods.join(", and ")}. They cannot be replayed.`;
+  return [
+    periods && `The history lacks events that were delivered ${periods.join(", and ")}. They cannot be replayed.`,
+    plan.history_expired_before && `Events that were delivered before ${moment(plan.history_expired_before)} may have expired.`,
+  ].filter(Boolean).join(" ");
 }
 
 const tally = (counts = {}) => Object.entries(counts).map(([name, n]) => `${name} (${number(n)})`).join(", ");

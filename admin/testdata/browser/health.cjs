@@ -140,6 +140,15 @@ module.exports = ({ currentPage, view, still, audit, confirm }) => {
       await see("To replay a range");
     },
 
+    async "a replay says that its period is longer than the history"() {
+      const page = currentPage();
+      await page.goto(`${ORIGIN}/busy/#events?state=delivered&topic=payments&since=30d`);
+      await role("button", "Replay all that match").click();
+      await see("may have expired");
+      await page.keyboard.press("Escape");
+      await page.goto(`${ORIGIN}/busy/#events?state=delivered`);
+    },
+
     async "JSON is indented and nothing else changes"() {
       const page = currentPage();
       await delivered("first", 1);
