@@ -142,7 +142,7 @@ func mysqlGrants(d config.Database, roles Roles, tail bool) ([]string, error) {
 		statements = append(statements, grant)
 	}
 	if roles.Relay != "" {
-		statements = append(statements, consumerGrants(outbox.MySQL, d, mysqlAccount(roles.Relay))...)
+		statements = append(statements, consumerGrants(outbox.MySQL, d, roles, mysqlAccount(roles.Relay))...)
 		statements = append(statements, mysqlCaptureGrants(d, mysqlAccount(roles.Relay))...)
 	}
 	if tail && roles.Relay != "" {

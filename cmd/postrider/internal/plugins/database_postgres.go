@@ -248,7 +248,7 @@ func postgresGrants(d config.Database, roles Roles, tail bool) ([]string, error)
 	if roles.Relay == "" {
 		return statements, nil
 	}
-	statements = append(statements, consumerGrants(outbox.Postgres, d, sqldialect.Postgres.Quote(roles.Relay))...)
+	statements = append(statements, consumerGrants(outbox.Postgres, d, roles, sqldialect.Postgres.Quote(roles.Relay))...)
 	if d.Columns != nil {
 		grant, mapping, err := adoptedGrant(outbox.Postgres, d, roles.Relay)
 		if err != nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-// consumerGrants returns nothing unless the tables are those of a "postrider consume".
-func consumerGrants(dialect outbox.Dialect, d config.Database, quotedRole string) []string {
-	if !d.IsConsumer() {
+// consumerGrants lets the relay's role use the inbox, if there is a "postrider consume" or a handler.
+func consumerGrants(dialect outbox.Dialect, d config.Database, roles Roles, quotedRole string) []string {
+	if !d.IsConsumer() && roles.Handler == "" {
 		return nil
 	}
 	return sqlconsume.Grants(dialect, NamesOf(d).WithDefaults(dialect), quotedRole)

@@ -167,6 +167,11 @@ func TestRebuild_ServesAGoConsumer(t *testing.T) {
 			}
 		})
 		c := rebuilt{d: d, in: in, empty: ": >" + model, flags: []string{"--call-timeout", "2s"}}
+		if d.PG != nil {
+			operator := d.PG.Role(t, "")
+			d.Exec(t, clitest.Must(t, d.Env(), "grants", "--handler", d.PG.Role(t, ""), "--relay", operator))
+			c.d.URL = testenv.As(t, d.URL, operator)
+		}
 		c.ids = func() []string {
 			text, err := os.ReadFile(model)
 			testutil.Must(t, err)
