@@ -32,11 +32,10 @@ func (r *rebuild) fromHistory(paused, stopped bool) course {
 			if err == nil {
 				lack, err = k.lack, r.replay(ctx)
 			}
-			now, clockErr := r.outbox.Now(ctx)
-			if err = cmp.Or(err, clockErr); err != nil || !k.whole {
+			if err != nil || !k.whole {
 				return err
 			}
-			return r.note(ctx, notedWhole, now) // all events are delivered anew
+			return r.noteNow(ctx, notedWhole) // all events are delivered anew
 		}},
 		{"resuming", r.resume},
 		{"reading again", func(ctx context.Context) error { return consume.SetStopped(ctx, r.source, false) }},
@@ -98,23 +97,43 @@ func (r *rebuild) replay(ctx context.Context) error {
 			_, err = r.outbox.Abort(ctx, op.ID, r.actor)
 		}
 	}
-	for replayed := int64(0); err == nil; {
+	parts, noteErr := r.parts(ctx)
+	if err = cmp.Or(err, noteErr); err == nil {
+		err = r.noteNow(ctx, notedReplaying)
+	}
+	for replayed := int64(0); err == nil && len(parts) > 0; {
 		var done int64
-		if done, err = r.replayOldest(ctx); err == nil && done == 0 {
-			return r.checkOrder(ctx)
+		if done, err = r.replayOldest(ctx, parts[0]); done == 0 {
+			parts = parts[1:]
+			continue
 		}
 		replayed += done
 		fmt.Fprintf(r.term.stderr, "replayed %d events\n", replayed)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return cmp.Or(r.noteNow(ctx, notedReplayed), r.checkOrder(ctx))
 }
 
-func (r *rebuild) replayOldest(ctx context.Context) (done int64, _ error) {
-	oldest, _, err := r.outbox.Events(ctx, operate.Delivered, operate.Filter{Since: r.from}, "", replayRows)
+// parts returns the times since which the history is replayed, in their turn. If somebody has resumed
+// the consumer after an interrupted replay, the oldest events were delivered after the others.
+func (r *rebuild) parts(ctx context.Context) (since []time.Time, err error) {
+	err = r.eachNote(ctx, func(text, _ string, t time.Time) bool {
+		if text == notedReplaying && t.After(r.from) {
+			since = append(since, t)
+		}
+		return text != notedReplayed
+	})
+	return append(since, r.from), err
+}
+
+func (r *rebuild) replayOldest(ctx context.Context, since time.Time) (done int64, _ error) {
+	oldest, _, err := r.outbox.Events(ctx, operate.Delivered, operate.Filter{Since: since}, "", replayRows)
 	if err != nil || len(oldest) == 0 {
 		return 0, err
 	}
-	plan, err := r.outbox.Plan(ctx, operate.Replay, operate.Filter{Since: r.from, Until: oldest[len(oldest)-1].At.Add(time.Millisecond)})
+	plan, err := r.outbox.Plan(ctx, operate.Replay, operate.Filter{Since: since, Until: oldest[len(oldest)-1].At.Add(time.Millisecond)})
 	if err != nil {
 		return 0, err
 	}

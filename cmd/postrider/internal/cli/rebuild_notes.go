@@ -14,27 +14,51 @@ const (
 	notedPeriod = "started with --since "
 	// notedWhole says that every event of the consumer is delivered at the note's time or later.
 	notedWhole = "the history begins"
+	// These enclose a replay.
+	notedReplaying, notedReplayed = "replay started", "replay finished"
 )
 
 func (r *rebuild) note(ctx context.Context, text string, t time.Time) error {
 	return r.outbox.Note(ctx, r.actor, "rebuild", text+": "+t.UTC().Format(time.RFC3339Nano))
 }
 
-// lastNote returns the newest note whose text and reason have the prefixes, or zeros.
-func (r *rebuild) lastNote(ctx context.Context, prefix, reason string) (text string, _ time.Time, _ error) {
+// eachNote visits the notes, the newest first, until visit returns false.
+func (r *rebuild) eachNote(ctx context.Context, visit func(text, reason string, t time.Time) bool) error {
 	for before := int64(0); ; {
 		entries, err := r.outbox.Audit(ctx, before, 1000)
 		if err != nil || len(entries) == 0 {
-			return "", time.Time{}, err
+			return err
 		}
 		for _, e := range entries {
 			at := strings.LastIndex(e.Detail, ": ")
-			if before = e.ID; e.Action == "rebuild" && at >= 0 && strings.HasPrefix(e.Detail, prefix) && strings.HasPrefix(e.Reason, reason) {
-				t, err := time.Parse(time.RFC3339Nano, e.Detail[at+2:])
-				return e.Detail[:at], t, err
+			if before = e.ID; e.Action != "rebuild" || at < 0 {
+				continue
+			}
+			if t, err := time.Parse(time.RFC3339Nano, e.Detail[at+2:]); err != nil || !visit(e.Detail[:at], e.Reason, t) {
+				return err
 			}
 		}
 	}
+}
+
+// lastNote returns the newest note whose text and reason have the prefixes, or zeros.
+func (r *rebuild) lastNote(ctx context.Context, textPrefix, reasonPrefix string) (last string, at time.Time, err error) {
+	err = r.eachNote(ctx, func(text, reason string, t time.Time) bool {
+		if strings.HasPrefix(text, textPrefix) && strings.HasPrefix(reason, reasonPrefix) {
+			last, at = text, t
+		}
+		return last == ""
+	})
+	return last, at, err
+}
+
+// noteNow is note with the database's time.
+func (r *rebuild) noteNow(ctx context.Context, text string) error {
+	now, err := r.outbox.Now(ctx)
+	if err != nil {
+		return err
+	}
+	return r.note(ctx, text, now)
 }
 
 // keepPeriod gives a repeated command the period of the interrupted one, because --since 2h moves with the clock.

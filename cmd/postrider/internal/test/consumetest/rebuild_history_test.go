@@ -76,3 +76,18 @@ func TestRebuild_KnowsTheBeginningOfAQueue(t *testing.T) {
 	clitest.Must(t, d.Env(), "erase", "--consumer", "billing", queue, "erased", "--yes")
 	clitest.Contains(t, clitest.Must(t, d.Env(), "rebuild", "--consumer", "billing", "--from", from, "--dry-run"), "from the consumer's history")
 }
+
+// The replay here stands for a rebuild that was killed in the middle of its own.
+func TestRebuild_KeepsTheOrderIfAHalfReplayedHistoryWasResumed(t *testing.T) {
+	t.Parallel()
+	c := behindHistory(t)
+	c.d.Exec(t, "ALTER TABLE consume_billing ADD CONSTRAINT refuse CHECK (generation = 0)")
+	clitest.Contains(t, c.rebuild(t, c.empty, "--yes").Errors, "replaying")
+	c.d.Exec(t, "ALTER TABLE consume_billing DROP CONSTRAINT refuse")
+	clitest.Must(t, c.d.Env(), "operations", "abort", "1", "--consumer", "billing")
+	clitest.Must(t, c.d.Env(), "replay", "--consumer", "billing", "--to-row", "10", "--yes")
+	clitest.Must(t, c.d.Env(), "resume", "--consumer", "billing")
+	c.await(t, 10)
+	clitest.Contains(t, c.rebuild(t, c.empty, "--yes").Shown(), "rebuild finished")
+	c.checkOrder(t, beforeRebuild)
+}

@@ -102,7 +102,12 @@ func (c rebuilt) check(t *testing.T, origin string) {
 		t.Fatal(result.Shown())
 	}
 	writer.Wait()
-	c.await(t, afterRebuild)
+	c.checkOrder(t, afterRebuild)
+}
+
+func (c rebuilt) checkOrder(t *testing.T, events int) {
+	t.Helper()
+	c.await(t, events)
 	var seen [rebuiltKeys]int
 	for _, text := range c.ids() {
 		n, _ := strconv.Atoi(text)
