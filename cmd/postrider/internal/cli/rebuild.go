@@ -77,9 +77,7 @@ type rebuild struct {
 type course struct {
 	// origin says where the events come from.
 	origin string
-	// interrupted is set if an earlier run has begun.
-	interrupted bool
-	steps       []rebuildStep
+	steps  []rebuildStep
 	// follow shows the progress until the handler has had the events. The consumer goes on without it.
 	follow func(context.Context) error
 }
@@ -159,10 +157,11 @@ func (c *rebuildCommand) run(cmd *cobra.Command, _ []string) (err error) {
 func (r *rebuild) previewAndRun(ctx context.Context, course course) error {
 	var entries int64
 	known, err := r.eachEntry(ctx, func(ids []string) error { entries += int64(len(ids)); return nil })
-	if err != nil {
+	earlier, _, noteErr := r.lastNote(ctx, notedPeriod, r.reasonPrefix()) // it may have emptied the inbox
+	if err = cmp.Or(err, noteErr); err != nil {
 		return err
 	}
-	if !known && !course.interrupted { // the handler's real inbox would skip every event
+	if !known && earlier == "" { // the handler's real inbox would skip every event
 		return operate.Refuse("name the handler's inbox with --handler and --consumer-database", "the inbox has no entry of %q", r.handler)
 	}
 	fmt.Fprintf(r.term.stdout, "rebuild: %q has applied %d events %s\nthe events come again from %s\nnote: %s\nnote: %s\n",

@@ -32,17 +32,17 @@ func (r *rebuild) planForCommand(ctx context.Context) (course, error) {
 		return course{}, err
 	}
 	if stopped { // an earlier run has checked the history, and may have moved a part of it
-		return r.fromHistory(paused, true), nil
+		return r.fromHistory(paused), nil
 	}
 	switch err := r.requireLog(ctx); {
 	case err == nil:
 		steps := append(r.emptying(), rebuildStep{"rewinding", r.rewind}, rebuildStep{"resuming", r.resume})
-		return course{origin: "the broker", interrupted: paused, steps: steps, follow: r.follow}, nil
+		return course{origin: "the broker", steps: steps, follow: r.follow}, nil
 	case !paused && (errors.Is(err, errLogIsShort) || errors.Is(err, consume.ErrQueue)):
 		if _, lack := r.requireHistory(ctx); lack != nil {
 			return course{}, relay.Hint(fmt.Errorf("%w, and %w", err, lack), laterSince)
 		}
-		return r.fromHistory(false, false), nil
+		return r.fromHistory(false), nil
 	default:
 		return course{}, err
 	}

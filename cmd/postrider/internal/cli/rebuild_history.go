@@ -19,8 +19,8 @@ import (
 // replayRows bounds a page of events, and so one operation and its memory.
 const replayRows = 5000
 
-// fromHistory takes whether an earlier run has paused the consumer, and whether it has stopped the reading.
-func (r *rebuild) fromHistory(paused, stopped bool) course {
+// fromHistory takes whether an earlier run has paused the consumer.
+func (r *rebuild) fromHistory(paused bool) course {
 	var steps []rebuildStep
 	if !paused {
 		steps = []rebuildStep{{"stopping the reading", r.drain}, {"checking the history", r.recheck}}
@@ -40,7 +40,7 @@ func (r *rebuild) fromHistory(paused, stopped bool) course {
 		{"resuming", r.resume},
 		{"reading again", func(ctx context.Context) error { return consume.SetStopped(ctx, r.source, false) }},
 	})
-	return course{origin: "the consumer's history", interrupted: stopped, steps: steps, follow: func(ctx context.Context) error {
+	return course{origin: "the consumer's history", steps: steps, follow: func(ctx context.Context) error {
 		if lack != nil {
 			return relay.Hint(fmt.Errorf("the consumer goes on, but the read model may lack events: %w", lack), "restore what is older from your own data")
 		}

@@ -31,10 +31,11 @@ func (r *rebuild) requireHistory(ctx context.Context) (keeping, error) {
 			omitted++
 		}
 	})
-	switch err = errors.Join(err, keepingErr, listErr); {
+	waiting, backlogErr := r.source.Table.Backlog(ctx, 1) // they are delivered before the replay
+	switch err = errors.Join(err, keepingErr, listErr, backlogErr); {
 	case err != nil:
 		return k, fmt.Errorf("the history cannot be read: %w", err)
-	case events == 0:
+	case events+waiting == 0:
 		return k, errors.New("the history has no event of the period")
 	case len(coverage.HistoryGaps) > 0:
 		return k, fmt.Errorf("the history has a gap until %s", coverage.HistoryGaps[len(coverage.HistoryGaps)-1].Until.Format(time.RFC3339))

@@ -28,7 +28,7 @@ func (r *rebuild) planForLibrary(ctx context.Context) (course, error) {
 			return consume.SetStopped(ctx, r.source, stop)
 		}
 	}
-	return course{origin: "the broker", interrupted: stopped, follow: r.followPositions, steps: []rebuildStep{
+	return course{origin: "the broker", follow: r.followPositions, steps: []rebuildStep{
 		{"pausing the consumer", turn(true, "paused")},
 		{"emptying the inbox, and waiting for running calls", r.awaitQuiet},
 		{"running the reset", r.resetUndisturbed},

@@ -137,6 +137,24 @@ func TestRebuild_ReadsTheBrokerAgain(t *testing.T) {
 	clitest.Contains(t, clitest.Must(t, c.d.Env(), "audit", "--consumer", "billing"), `rebuild of "billing" from the beginning`)
 }
 
+func TestRebuild_CanBeRepeatedBeforeItsFirstEventIsApplied(t *testing.T) {
+	t.Parallel()
+	c := behindHistory(t)
+	lock := c.d.Begin(t, "LOCK model") // it holds every call of the handler
+	ctx, interrupt := context.WithCancel(t.Context())
+	var first sync.WaitGroup
+	first.Go(func() {
+		clitest.ProgramUntil(ctx, t, "", append(c.d.Env(), "PATH=/usr/bin:/bin"), "rebuild", "--consumer", "billing", "--from", c.in.url, "--reset", "true", "--yes")
+	})
+	clitest.Eventually(t, func() bool {
+		return len(c.d.Texts(t, "SELECT id FROM consume_billing")) == beforeRebuild && len(c.d.Texts(t, "SELECT key FROM inbox_version WHERE key LIKE '%stopped' AND version > 0")) == 0
+	}, func() string { return "the first rebuild has not resumed" })
+	interrupt()
+	first.Wait()
+	clitest.Contains(t, c.rebuild(t, "true", "--dry-run").Shown(), "dry run")
+	testutil.Must(t, lock.Rollback())
+}
+
 func TestRebuild_TakesTheHistoryIfTheBrokerLacksThePeriod(t *testing.T) {
 	t.Parallel()
 	behindHistory(t).check(t, "from the consumer's history")
