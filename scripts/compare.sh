@@ -7,7 +7,7 @@
 #   -rounds 3 -events 200000 -warm 8s -steady 15s -sustain 90s -saturate 6s
 #   -rate N             transactions a second; by default 500, and 200 on MongoDB
 #   -databases postgres,mysql,mongodb
-#   -phases drain,steady,sustained,saturation,life
+#   -phases drain,steady,sustained,saturation,life,distance
 #   -only NAMES         contestants, such as postrider,debezium; a wrong name lists all
 #   -out FOLDER         an absolute path for the results; by default a new one in bin/compare
 #   -postrider BINARY   an absolute path; by default this checkout is built

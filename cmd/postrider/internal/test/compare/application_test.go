@@ -3,6 +3,7 @@
 package compare
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -85,7 +86,7 @@ func (r *run) writeBacklog(backlog int) {
 		var keys []string
 		var payloads [][]byte
 		for _, i := range chunk {
-			account := i % accounts
+			account := i % cmp.Or(r.c.keys, accounts)
 			counts[account]++
 			keys = append(keys, strconv.Itoa(account))
 			payloads = append(payloads, event{Account: account, Nth: counts[account], Backlog: backlog}.payload())

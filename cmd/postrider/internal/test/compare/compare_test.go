@@ -27,7 +27,7 @@ var (
 	besideFlag    = flag.String("beside", "", "comma-separated further `binaries`, each of which also plays the contestants of Postrider")
 	onlyFlag      = flag.String("only", "", "comma-separated `names` of contestants (default: all)")
 	databasesFlag = flag.String("databases", "", "comma-separated `names` out of postgres, mysql and mongodb (default: all)")
-	phasesFlag    = flag.String("phases", "", "comma-separated `names` out of drain, steady, sustained, saturation and life (default: all)")
+	phasesFlag    = flag.String("phases", "", "comma-separated `names` out of drain, steady, sustained, saturation, life and distance (default: all)")
 	outFlag       = flag.String("out", "", "`folder` for results.json, tables.md and chart.svg (default: none)")
 	roundsFlag    = flag.Int("rounds", 3, "number of rounds")
 	eventsFlag    = flag.Int("events", 200_000, "number of events in a backlog")
@@ -173,7 +173,7 @@ func build(t *testing.T, pkg string, flags ...string) string {
 func TestMeasure_GivesEveryFigure(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	chosen, err := choose("loop,postrider,postrider-0s,postrider-8k,postrider-standby", "", "")
+	chosen, err := choose("loop,postrider,postrider-0s,postrider-8k,postrider-standby,postrider-far-10", "", "")
 	testutil.Must(t, err)
 	s := newStage(t, sizes{events: 300, steady: 200 * time.Millisecond, sustain: 300 * time.Millisecond, saturate: 100 * time.Millisecond}, chosen...)
 	s.postrider = testenv.Command(t)
@@ -184,7 +184,7 @@ func TestMeasure_GivesEveryFigure(t *testing.T) {
 				// So short a load may have no fetch, and a share of the CPU or of the log may be zero.
 				value, ok := got[f]
 				optional := strings.HasSuffix(string(f), string(report.FetchTime)) || strings.HasSuffix(string(f), string(report.Estimate))
-				positive := slices.Contains([]report.Figure{report.P50, report.P99, report.DrainRate, report.CleanRate, report.PeakMemory, report.BusinessRatio, report.WALOverLife}, f)
+				positive := slices.Contains([]report.Figure{report.P50, report.P99, report.DrainRate, report.CleanRate, report.DistantRate, report.PeakMemory, report.BusinessRatio, report.WALOverLife}, f)
 				if !ok && !optional || positive && value <= 0 {
 					t.Errorf("%s is missing or zero in %v", f, got)
 				}

@@ -7,7 +7,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/compare/report"
@@ -23,6 +25,8 @@ type contestant struct {
 	kafka bool
 	// document makes an event for the outbox in MongoDB.
 	document func(topic, key string, payload []byte) bson.D
+	// keys is how many accounts have events in a backlog, or 0 for all.
+	keys int
 	// jvm makes the second of two backlogs count.
 	jvm bool
 	// ours is set for Postrider, which runs several relays and has metrics.
@@ -47,7 +51,7 @@ func contestants() []contestant {
 		standard, loop(), engine, noTriggers, withoutHistory("postrider-0s", ""), withCleanup(engine),
 		withLargeEvents(standard), withLargeEvents(engine), besideStandby(standard), besideStandby(engine),
 		toKafka, connect, postriderExpanded(), debeziumExpanded(),
-	}, onMySQL(), onMongoDB())
+	}, atADistance(standard, engine, toKafka, connect), onMySQL(), onMongoDB())
 }
 
 // withoutHistory deletes what it has delivered. Each further setting ends with a comma.
@@ -70,7 +74,7 @@ func withCleanup(c contestant) contestant {
 // postrider has its defaults, except for one optional setting of the database and the flags of its migration.
 func postrider(name, setting string, migrate ...string) contestant {
 	command := func(r *run, args ...string) *exec.Cmd {
-		config := fmt.Sprintf("databases: [{url: %q, %s}]\nbrokers: [{url: %q}]\n", r.url, setting, r.sink.url())
+		config := fmt.Sprintf("databases: [{url: %q, %s}]\nbrokers: [{url: %q}]\n", r.relayDatabase, setting, r.relayBroker)
 		return exec.Command(r.postrider, append(args, "--config", r.file("postrider.yaml", config))...)
 	}
 	return contestant{
@@ -117,7 +121,8 @@ func debezium(name string, relay func(*run) *exec.Cmd) contestant {
 }
 
 func connector(r *run) string {
-	c := r.db.Config().ConnConfig
+	c, err := pgconn.ParseConfig(r.relayDatabase)
+	r.check(err)
 	return fmt.Sprintf(`connector.class=io.debezium.connector.postgresql.PostgresConnector
 database.hostname=%s
 database.port=%d
@@ -158,7 +163,7 @@ func embeddedEngine(r *run, settings string) *exec.Cmd {
 	if r.c.database == report.MongoDB {
 		jars = "mongodb"
 	}
-	return java(r, jars, "Engine", r.file("engine.properties", settings), r.sink.url())
+	return java(r, jars, "Engine", r.file("engine.properties", settings), r.relayBroker)
 }
 
 func debeziumConnect(r *run) *exec.Cmd { return kafkaConnect(r, connector(r)) }
@@ -174,7 +179,7 @@ producer.enable.idempotence=true
 producer.max.in.flight.requests.per.connection=5
 producer.batch.size=262144
 producer.linger.ms=0
-`, r.stage.kafka.Addr(), testenv.UnusedAddr(r.t), filepath.Join(r.dir, "offsets"))
+`, strings.TrimPrefix(r.relayBroker, "kafka://"), testenv.UnusedAddr(r.t), filepath.Join(r.dir, "offsets"))
 	return java(r, "connect", "org.apache.kafka.connect.cli.ConnectStandalone",
 		r.file("worker.properties", worker), r.file("connector.properties", settings))
 }

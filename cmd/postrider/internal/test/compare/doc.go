@@ -68,6 +68,11 @@
 // The figure is all WAL of that time. It includes a few megabytes for the accounts and the catalogs, so
 // it needs a large backlog.
 //
+// The "far" contestants have only the phase "distance". It is a drain of 10 or of 10,000 keys, in which
+// proxies on the same machine add a round trip of 2 ms to the database and of 20 ms to the broker. They
+// do not limit the bandwidth. The stream allows atomic batches. Debezium's engine sends a key's events to
+// JetStream without waiting, so unlike Postrider it would reorder them if one were refused.
+//
 // Postrider's relays are restarted before each phase after the drain, because they would share the
 // lanes for a minute after its backlog. They also share them for a few seconds after their start, while
 // the second one is on trial, so the warm-up lasts until that is over. The tables say how many owned

@@ -22,11 +22,12 @@ const (
 	sustained  phase = "sustained"
 	saturation phase = "saturation"
 	life       phase = "life"
+	distance   phase = "distance"
 )
 
-func allPhases() []phase { return []phase{drain, steady, sustained, saturation, life} }
+func allPhases() []phase { return []phase{drain, steady, sustained, saturation, life, distance} }
 
-// timedPhases leave out the one that needs a standby.
+// timedPhases leave out those that need a standby or a slow network.
 func timedPhases() []phase { return []phase{drain, steady, sustained, saturation} }
 
 func (c contestant) plays(p phase) bool { return slices.Contains(c.phases, p) }
@@ -145,6 +146,7 @@ func TestContestants_AreAllShown(t *testing.T) {
 		shown := report.Shown(c.name)
 		if len(shown) == 0 || slices.Contains(shown, report.CleanRate) != (c.deleter != unmeasured) ||
 			slices.Contains(shown, report.DrainRate) && !c.plays(drain) ||
+			slices.Contains(shown, report.DistantRate) != c.plays(distance) ||
 			slices.Contains(shown, report.P99.In(report.Sustained)) != c.plays(sustained) {
 			t.Errorf("%s has the phases %v, and the tables show %v", c.name, c.phases, shown)
 		}

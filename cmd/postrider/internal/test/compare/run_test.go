@@ -36,9 +36,13 @@ type run struct {
 	serverPID int
 	topic     string
 	sink      sink
-	written   atomic.Int64 // committed events
-	figures   report.Figures
-	relays    []*process // nil while none runs
+	// relayDatabase and relayBroker are the URLs that the relays get.
+	relayDatabase, relayBroker string
+	brokerLink                 *link // nil except at a distance
+
+	written atomic.Int64 // committed events
+	figures report.Figures
+	relays  []*process // nil while none runs
 }
 
 // measure plays the phases of a contestant, and checks what it has delivered.
@@ -49,6 +53,8 @@ func (s *stage) measure(t *testing.T, c contestant) report.Figures {
 	switch {
 	case c.plays(drain):
 		counted, emptied = r.drain()
+	case c.plays(distance):
+		counted = r.drainAtADistance()
 	case c.plays(life):
 		r.wholeLife()
 	case c.jvm:
@@ -68,7 +74,11 @@ func (s *stage) measure(t *testing.T, c contestant) report.Figures {
 		r.saturation()
 	}
 	r.stopRelays()
-	if delivered := r.verify(); c.plays(drain) {
+	delivered := r.verify()
+	if c.plays(distance) {
+		r.figures[report.DistantRate] = delivered.rate(counted, s.events, time.Time{})
+	}
+	if c.plays(drain) {
 		r.figures[report.DrainRate] = delivered.rate(counted, s.events, time.Time{})
 		if c.deleter != unmeasured {
 			r.figures[report.CleanRate] = delivered.rate(counted, s.events, emptied)
@@ -93,7 +103,11 @@ func (s *stage) newRun(t *testing.T, c contestant) *run {
 	if c.kafka {
 		r.sink = newTopic(t, s.kafka, r.topic)
 	} else {
-		r.sink = newStream(t, s.nats, r.topic)
+		r.sink = newStream(t, s.nats, r.topic, c.plays(distance))
+	}
+	r.relayDatabase, r.relayBroker = r.url, r.sink.url()
+	if c.plays(distance) {
+		r.moveAway()
 	}
 	c.create(r)
 	if r.db != nil {

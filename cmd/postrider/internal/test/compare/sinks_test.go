@@ -40,13 +40,13 @@ type stream struct {
 	stream jetstream.Stream
 }
 
-func newStream(t *testing.T, server *testenv.NATSServer, name string) sink {
+func newStream(t *testing.T, server *testenv.NATSServer, name string, atomic bool) sink {
 	conn, err := nats.Connect(server.URL())
 	testutil.Must(t, err)
 	t.Cleanup(conn.Close)
 	js, err := jetstream.New(conn, jetstream.WithDefaultTimeout(time.Minute))
 	testutil.Must(t, err)
-	s, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{name}, Duplicates: 2 * time.Minute})
+	s, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, Subjects: []string{name}, Duplicates: 2 * time.Minute, AllowAtomicPublish: atomic})
 	testutil.Must(t, err)
 	t.Cleanup(func() { testutil.Must(t, js.DeleteStream(context.WithoutCancel(t.Context()), name)) })
 	return stream{t: t, server: server, stream: s}

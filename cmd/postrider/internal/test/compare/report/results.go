@@ -34,10 +34,11 @@ func (d Database) title() string {
 // A Figure names one result of a contestant's round.
 type Figure string
 
-// These are the figures of the drain, the steady load, the saturation and an event's whole life.
+// These are the figures of the drains, the steady load, the saturation and an event's whole life.
 const (
 	DrainRate     Figure = "drain_per_second"
 	CleanRate     Figure = "drain_and_delete_per_second"
+	DistantRate   Figure = "distant_drain_per_second"
 	PeakMemory    Figure = "peak_mib"
 	DatabaseCPU   Figure = "database_cpu_percent"
 	RelayCPU      Figure = "relay_cpu_percent"

@@ -91,6 +91,12 @@ func comparisonTables() []table {
 			{"Drain, events/s", DrainRate, kafka},
 			{"Drain of a captured table with expanded JSON, events/s", DrainRate, peers{"postrider-expanded", "debezium-expanded"}},
 		}},
+		{"PostgreSQL 2 ms away, the broker 20 ms away", Postgres, []row{
+			{"Drain of 10 keys to JetStream, events/s", DistantRate, peers{"postrider-far-10", "debezium-far-10"}},
+			{"Drain of 10,000 keys to JetStream, events/s", DistantRate, peers{"postrider-far-10000", "debezium-far-10000"}},
+			{"Drain of 10 keys to Kafka, events/s", DistantRate, peers{"postrider-kafka-far-10", "debezium-kafka-far-10"}},
+			{"Drain of 10,000 keys to Kafka, events/s", DistantRate, peers{"postrider-kafka-far-10000", "debezium-kafka-far-10000"}},
+		}},
 		{"MySQL to JetStream, default mode", MySQL, append(steadyRows(polling), row{"Drain, events/s", DrainRate, polling})},
 		{"MySQL to JetStream, `read: tail`", MySQL, common(MySQL)},
 		{"MongoDB to JetStream", MongoDB, common(MongoDB)},
