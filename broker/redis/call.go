@@ -65,11 +65,12 @@ func (b *Broker) takeTurn(ctx context.Context, c *call) {
 					continue
 				}
 			}
-			if errors.Is(err, errRunRefused) {
+			switch {
+			case errors.Is(err, errRunRefused):
 				c.turn, c.singly = append(c.turn, i), true
-			} else if err != nil {
+			case err != nil:
 				c.chains.Fail(c.errs, i, err)
-			} else {
+			default:
 				c.follow(c.reached[i], late)
 			}
 		}
