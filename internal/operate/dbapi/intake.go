@@ -80,8 +80,12 @@ type Copies struct {
 
 // Due returns the indexes of the messages to store, given those that were new to the inbox.
 func (b Batch) Due(fresh []int) (due []int) {
+	isFresh := make([]bool, len(b.Messages))
+	for _, i := range fresh {
+		isFresh[i] = true
+	}
 	for i, m := range b.Messages {
-		if m.Again || slices.Contains(fresh, i) {
+		if m.Again || isFresh[i] {
 			due = append(due, i)
 		}
 	}
@@ -89,7 +93,7 @@ func (b Batch) Due(fresh []int) (due []int) {
 }
 
 // ErrClaimed is returned by [Intake.Store] if the inbox has the ID of a message that is marked as
-// new. Nothing was stored: look at the inbox again.
+// new, or if another transaction has claimed one of its IDs meanwhile. Nothing was stored: look at the inbox again.
 var ErrClaimed = errors.New("another process has stored a message with the same id")
 
 // CheckNew returns [ErrClaimed] unless each ID that is marked as new is among those at the fresh indexes.

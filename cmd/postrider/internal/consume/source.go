@@ -13,7 +13,7 @@ import (
 
 const (
 	// One request asks for at most this many messages, and about this many bytes.
-	requestMessages = 500
+	requestMessages = 1000
 	requestBytes    = 8 << 20
 	// settleTimeout bounds the acknowledgements of one request's messages.
 	settleTimeout = 5 * time.Second

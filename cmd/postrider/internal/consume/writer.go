@@ -16,9 +16,10 @@ import (
 	"github.com/postrider/postrider/relay/driver"
 )
 
-// A batch of several messages stays within these limits, so that it fits into one statement.
+// A batch of several messages stays within these limits, so that it fits into one statement. It takes a
+// whole request, because a distant database costs the same round trips for a batch of any size.
 const (
-	batchMessages = 128
+	batchMessages = requestMessages
 	batchBytes    = 1 << 20
 )
 
@@ -60,7 +61,7 @@ func batchLength(messages []*message) int {
 	return len(messages)
 }
 
-// commit stores a batch. If a value is rejected, each message gets a transaction of its own.
+// commit stores a batch. If a value is rejected, each half gets a transaction of its own.
 func (w *writer) commit(ctx context.Context, batch []*message) bool {
 	var err error
 	rejections, races := 0, 0
@@ -84,8 +85,8 @@ func (w *writer) commit(ctx context.Context, batch []*message) bool {
 	if !answered || !relay.IsRejected(err) {
 		return answered && err == nil
 	}
-	for one := range slices.Chunk(batch, 1) {
-		if !w.commit(ctx, one) {
+	for half := range slices.Chunk(batch, (len(batch)+1)/2) {
+		if !w.commit(ctx, half) {
 			return false
 		}
 	}

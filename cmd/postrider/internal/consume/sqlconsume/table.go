@@ -5,9 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
-	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/postrider/postrider/internal/inboxdb"
@@ -15,7 +13,6 @@ import (
 	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -38,13 +35,11 @@ type Table struct {
 	db      *sql.DB
 	dialect *sqldialect.Dialect
 	names   outbox.Names
-	inbox   func() (*inbox.Inbox, error)
 }
 
 // New returns the outbox with the given names.
 func New(db *sql.DB, dialect outbox.Dialect, names outbox.Names) *Table {
-	box := sync.OnceValues(func() (*inbox.Inbox, error) { return inbox.New(dialect, inbox.Config{Names: names}) })
-	return &Table{db: db, dialect: sqldialect.For(dialect), names: names, inbox: box}
+	return &Table{db: db, dialect: sqldialect.For(dialect), names: names}
 }
 
 func (t *Table) render(statement string) string { return t.dialect.Static(t.names, statement) }
@@ -88,6 +83,10 @@ func (t *Table) Store(ctx context.Context, b dbapi.Batch) ([]int, error) {
 	if t.dialect.SingleWriter {
 		defer yieldLock(ctx, time.Now())
 	}
+	fresh, err := t.unclaimed(ctx, b)
+	if err != nil {
+		return nil, rejectedIfData(err)
+	}
 	var options sql.TxOptions
 	if b.Withdraw != nil { // it must see the copies that a relay commits meanwhile
 		options.Isolation = t.dialect.WriteIsolation
@@ -97,10 +96,8 @@ func (t *Table) Store(ctx context.Context, b dbapi.Batch) ([]int, error) {
 		return nil, err
 	}
 	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
-	for _, m := range b.Moves {
-		if err := t.move(ctx, tx, b.Consumer, m); err != nil {
-			return nil, err
-		}
+	if err := t.moveAll(ctx, tx, b.Consumer, b.Moves); err != nil {
+		return nil, err
 	}
 	if err := t.withdraw(ctx, tx, b.Withdraw); err != nil {
 		return nil, err
@@ -108,15 +105,12 @@ func (t *Table) Store(ctx context.Context, b dbapi.Batch) ([]int, error) {
 	if err := t.removeCopies(ctx, tx, b.Replaces); err != nil {
 		return nil, err
 	}
-	stored, err := t.claim(ctx, tx, b)
-	if err == nil {
+	stored := b.Due(fresh)
+	if err = t.claim(ctx, tx, b, fresh); err == nil {
 		err = t.insert(ctx, tx, b.Rows(stored))
 	}
-	switch {
-	case isDataException(err):
-		return nil, relay.Rejected(err)
-	case err != nil || b.DryRun:
-		return nil, err
+	if err != nil || b.DryRun {
+		return nil, rejectedIfData(err)
 	}
 	return stored, tx.Commit()
 }
@@ -130,39 +124,12 @@ func yieldLock(ctx context.Context, began time.Time) {
 	}
 }
 
-// isDataException recognizes SQLSTATE class 22, such as a character that the database's encoding lacks.
-func isDataException(err error) bool {
-	return strings.HasPrefix(sqlcode.State(err), "22")
-}
-
-// claim returns the indexes of the messages to store.
-func (t *Table) claim(ctx context.Context, tx *sql.Tx, b dbapi.Batch) (fresh []int, err error) {
-	box, err := t.inbox()
-	if err != nil {
-		return nil, err
+// rejectedIfData recognizes SQLSTATE class 22, such as a character that the database's encoding lacks.
+func rejectedIfData(err error) error {
+	if strings.HasPrefix(sqlcode.State(err), "22") {
+		return relay.Rejected(err)
 	}
-	messages := make([]inbox.Message, len(b.Messages))
-	for i, m := range b.Messages {
-		messages[i].ID = m.ID
-	}
-	_, err = box.ProcessBatch(ctx, tx, b.Consumer, messages, func(_ context.Context, indexes []int) error {
-		fresh = indexes
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	return b.Due(fresh), b.CheckNew(fresh)
-}
-
-// Claimed implements [dbapi.Intake]. It goes by the primary key.
-func (t *Table) Claimed(ctx context.Context, consumer string, ids []string) ([]string, error) {
-	args, list := []any{consumer}, make([]string, len(ids))
-	for i, id := range ids {
-		args, list[i] = append(args, id), fmt.Sprintf("$%d::text", i+2)
-	}
-	query := "SELECT identity FROM {{inbox}} WHERE consumer = $1::text AND identity IN (" + strings.Join(list, ", ") + ")"
-	return sqldialect.Collect(ctx, t.db, t.render(query), args, sqldialect.Value[string])
+	return err
 }
 
 // insert gives consecutive small rows one statement, which numbers them in their order.
@@ -173,24 +140,34 @@ func (t *Table) insert(ctx context.Context, tx *sql.Tx, rows []dbapi.Row) (err e
 			continue
 		}
 		n, args := 1, arguments(rows[0])
-		for ; n < len(rows) && rows[n].Cause == "" && len(rows[n-1].Payload) < dbapi.SmallPayload; n++ {
+		for ; n < len(rows) && t.mayJoin(rows[n-1], rows[n], n); n++ {
 			args = append(args, arguments(rows[n])...)
 		}
-		_, err = tx.ExecContext(ctx, t.render(insertRows(n)), args...)
+		_, err = tx.ExecContext(ctx, t.insertRows(n), args...)
 		rows = rows[n:]
 	}
 	return err
 }
 
+// mayJoin reports whether a row fits into a statement of n rows that ends with last.
+func (t *Table) mayJoin(last, row dbapi.Row, n int) bool {
+	return row.Cause == "" && len(last.Payload) < dbapi.SmallPayload && n < t.statementRows()
+}
+
+// statementRows bounds the rows that one statement names. SQLite has no round trips to save, and its
+// drivers bind many parameters slowly.
+func (t *Table) statementRows() int {
+	if t.dialect.SingleWriter {
+		return 100
+	}
+	return 5000
+}
+
 // insertRows returns the statement for n rows. The writer of package outbox cannot insert them,
 // because it reserves the headers of CloudEvents.
-func insertRows(n int) string {
-	rows := make([]string, n)
-	for i := range rows {
-		p := 7 * i
-		rows[i] = fmt.Sprintf("($%d::uuid, $%d::text, $%d::text, $%d::text, $%d::text, $%d::jsonb, $%d::bytea)", p+1, p+2, p+3, p+4, p+5, p+6, p+7)
-	}
-	return "INSERT INTO {{outbox}} (event_id, topic, key, type, content_type, headers, payload) VALUES " + strings.Join(rows, ", ")
+func (t *Table) insertRows(n int) string {
+	return t.render("INSERT INTO {{outbox}} (event_id, topic, key, type, content_type, headers, payload) VALUES ") +
+		t.dialect.ParamLists(0, n, "uuid", "text", "text", "text", "text", "jsonb", "bytea")
 }
 
 func arguments(row dbapi.Row) []any {
@@ -217,10 +194,10 @@ func (t *Table) storeDead(ctx context.Context, tx *sql.Tx, row dbapi.Row) error 
 
 func (t *Table) insertNumbered(ctx context.Context, tx *sql.Tx, row dbapi.Row) (number int64, err error) {
 	if t.dialect.Returning != "" {
-		err = tx.QueryRowContext(ctx, t.render(insertRows(1))+t.dialect.Returning.Of("id"), arguments(row)...).Scan(&number)
+		err = tx.QueryRowContext(ctx, t.insertRows(1)+t.dialect.Returning.Of("id"), arguments(row)...).Scan(&number)
 		return number, err
 	}
-	result, err := tx.ExecContext(ctx, t.render(insertRows(1)), arguments(row)...)
+	result, err := tx.ExecContext(ctx, t.insertRows(1), arguments(row)...)
 	if err != nil {
 		return 0, err
 	}

@@ -2,7 +2,10 @@ package sqlconsume
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,19 +40,27 @@ func TestStore_HasTheSameStatementsForABatchOfAnySize(t *testing.T) {
 	db := stdlib.OpenDB(*cfg)
 	defer db.Close()
 	table, positions := New(db, outbox.Postgres, outbox.Names{}), sourcelog.Positions{}
-	for _, size := range []int{0, 2, 1280} { // the first creates the position
-		b := dbapi.Batch{Consumer: "billing", Moves: []sourcelog.Move{positions.MoveTo("log", int64(size))}}
+	var earlier []dbapi.Message
+	for _, size := range []int{0, 2, 1280} { // the first creates the positions
+		b := dbapi.Batch{Consumer: "billing", Messages: slices.Clone(earlier)}
+		for _, partition := range []string{"a", "b", "c"} {
+			b.Moves = append(b.Moves, positions.MoveTo(partition, int64(size)))
+		}
 		for range size {
 			id := outbox.NewID()
 			row := dbapi.Row{Event: outbox.Event{ID: id, Topic: "received", ContentType: "text/plain", Headers: map[string]string{}, Payload: []byte("body")}}
 			b.Messages = append(b.Messages, dbapi.Message{ID: id.String(), Rows: []dbapi.Row{row}})
 		}
-		sent = nil
+		sent, earlier = nil, b.Messages
 		stored, err := table.Store(t.Context(), b)
 		testutil.Must(t, err)
 		positions.Apply(b.Moves)
-		if got := strings.Join(sent, " "); len(stored) != size || size > 0 && got != "BEGIN UPDATE SAVEPOINT INSERT RELEASE INSERT COMMIT" {
+		if got := strings.Join(sent, " "); len(stored) != size || size > 0 && got != "SELECT BEGIN UPDATE INSERT INSERT COMMIT" {
 			t.Errorf("%d of %d messages were stored by %s", len(stored), size, got)
 		}
+	}
+	_, err = table.Store(t.Context(), dbapi.Batch{Consumer: "billing", Moves: []sourcelog.Move{positions.MoveTo("a", 2000), {Name: "b", From: 2, To: 2000}}})
+	if now, _ := table.Positions(t.Context(), "billing"); !errors.Is(err, sourcelog.ErrMoved) || !maps.Equal(now, positions) {
+		t.Errorf("after a move from an outdated position: %v, %v", now, err)
 	}
 }
