@@ -1,6 +1,7 @@
 package operate_test
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"errors"
@@ -219,14 +220,15 @@ func TestS19_AnEventComesBackAsItWasWritten(t *testing.T) {
 				Topic: "orders", Key: "ä'🎉 ", Type: "placed", Payload: []byte{0, 0xff, '\\'}, ContentType: "application/avro",
 				Headers: map[string]string{"tenant": `"ü"`}, SchemaVersion: 2, SubjectVersion: 7,
 			},
-			outbox.Event{Topic: "orders", Key: "empty", Payload: []byte{}},
+			outbox.Event{Topic: "orders", Key: "long", Payload: bytes.Repeat([]byte{0xff, 0}, 1000)},
+			outbox.Event{Topic: "orders", Key: "empty", Payload: []byte{}, Headers: map[string]string{"long": strings.Repeat("🎉", 300)}},
 			outbox.Event{Topic: "orders", Key: "tombstone"})
 		written := w.bury()
 		same := func(rows []storeapi.Row, generation int) {
-			w.equal("events", len(rows), "3")
+			w.equal("events", len(rows), "4")
 			for i, want := range written {
 				want.ID, want.Queued, want.Generation = rows[i].ID, rows[i].Queued, generation
-				if !reflect.DeepEqual(rows[i], want) || rows[i].ID.Int() <= written[2].ID.Int() {
+				if !reflect.DeepEqual(rows[i], want) || rows[i].ID.Int() <= written[3].ID.Int() {
 					w.t.Errorf("got  %+v\nwant %+v", rows[i], want)
 				}
 			}
@@ -237,10 +239,10 @@ func TestS19_AnEventComesBackAsItWasWritten(t *testing.T) {
 				w.t.Errorf("payload %#v, want %#v", c.Payload, want.Payload)
 			}
 		}
-		w.do(operate.RetryDead, all, 3)
+		w.do(operate.RetryDead, all, 4)
 		w.equal("dead", w.list(operate.Dead, all), "[]")
 		same(w.deliver(), 1)
-		w.do(operate.Replay, all, 3)
+		w.do(operate.Replay, all, 4)
 		w.equal("delivered", w.list(operate.Delivered, all), "[]")
 		rows := w.fetch()
 		same(rows, 2)
@@ -249,7 +251,7 @@ func TestS19_AnEventComesBackAsItWasWritten(t *testing.T) {
 			w.do(operate.Skip, operate.Filter{Key: r.Key.Key}, 1)
 		}
 		w.later()
-		w.do(operate.RetryDead, all, 3)
+		w.do(operate.RetryDead, all, 4)
 		same(w.fetch(), 3)
 	})
 }

@@ -152,6 +152,9 @@ type Dialect struct {
 	// InsertSelectBlocks says that INSERT … SELECT can make every other insert into the table
 	// wait until the statement ends, whereas INSERT … VALUES does not.
 	InsertSelectBlocks bool
+	// Arrays says that a list of rows is best given as an array for each column, and RowLists that an
+	// index serves (a, b) IN ((1, 2), …).
+	Arrays, RowLists bool
 	// ImplicitKeyOrder says that an index orders equal entries by the primary key, but may not serve
 	// an ORDER BY that says so.
 	ImplicitKeyOrder bool
@@ -186,6 +189,21 @@ func quote(mark, text string) string { return mark + strings.ReplaceAll(text, ma
 
 // Param is the placeholder of a statement's n-th parameter, counted from 1.
 func (d *Dialect) Param(n int) string { return d.placeholder.Of(strconv.Itoa(n)) }
+
+// ParamLists returns n lists of parameters of the given types, rendered as by [Dialect.Static]. They follow
+// a number of other parameters.
+func (d *Dialect) ParamLists(before, n int, types ...string) string {
+	rows, row := make([]string, n), make([]string, len(types))
+	for i := range rows {
+		for j, typ := range types {
+			if row[j] = "?"; d.casts {
+				row[j] = d.Cast(d.Param(before+i*len(types)+j+1), typ)
+			}
+		}
+		rows[i] = "(" + strings.Join(row, ", ") + ")"
+	}
+	return strings.Join(rows, ", ")
+}
 
 // Cast converts a value to a type if the database does not do so by itself.
 func (d *Dialect) Cast(value, typ string) string {

@@ -75,6 +75,7 @@ WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) GROUP BY TABLE_NAME`,
 
 	// InnoDB holds the AUTO-INC lock for it unless innodb_autoinc_lock_mode is 2. MariaDB's default is 1.
 	InsertSelectBlocks: true,
+	RowLists:           true,
 	ImplicitKeyOrder:   true,
 
 	IsLockTimeout: isKind(sqlcode.LockTimeout),

@@ -63,6 +63,7 @@ WHERE n.nspname = $1 AND c.relkind IN ('r', 'p', 'v', 'm', 'f')`,
 	AppliedAt:    "timestamptz NOT NULL DEFAULT clock_timestamp()",
 	Lanes:        256,
 	HistorySlots: 8,
+	Arrays:       true,
 
 	CaseSensitiveNames: true, TransactionalDDL: true, SearchPath: true,
 
