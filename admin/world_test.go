@@ -144,7 +144,7 @@ func (w *world) newRelay() {
 	case outbox.SQLite:
 		own = ok(sqlite.New(sqlite.Config{URL: w.url, GoneAfter: time.Hour, Retention: w.keep}))(w)
 	}
-	var store relay.Store = own
+	store := own
 	if w.memory != nil {
 		store = w.memory.Connect()
 	}

@@ -27,7 +27,9 @@ type memoryTable struct {
 	beforeStore func() // runs once
 }
 
-func (*memoryTable) Positions(context.Context, string) (map[string]int64, error) { return nil, nil }
+func (*memoryTable) Positions(context.Context, string) (map[string]int64, error) {
+	return map[string]int64{}, nil
+}
 
 func (m *memoryTable) Claimed(_ context.Context, owner string, ids []string) ([]string, error) {
 	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !m.inbox[[2]string{owner, id}] }), nil

@@ -3,7 +3,6 @@ package plugins
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -78,10 +77,6 @@ func (k SQLDriver) newStore(d config.Database, s StoreOptions) (relay.Store, err
 	if err != nil || d.Columns == nil {
 		return own, err
 	}
-	keeper, ok := own.(adopted.Own)
-	if !ok {
-		return nil, errors.New("columns: no existing table can be relayed from this kind of database")
-	}
 	mapping, err := adopted.ParseMapping(d.Columns)
 	if err != nil {
 		return nil, fmt.Errorf("columns: %w", err)
@@ -91,7 +86,7 @@ func (k SQLDriver) newStore(d config.Database, s StoreOptions) (relay.Store, err
 		return nil, err
 	}
 	return adopted.New(adopted.Config{
-		Own: keeper, DB: db, Dialect: k.dialect, Names: NamesOf(d), Database: d.Name,
+		Own: own, DB: db, Dialect: k.dialect, Names: NamesOf(d), Database: d.Name,
 		Schema: d.Schema, Table: d.Table, Mapping: mapping, Where: d.Where, Floors: d.Floors, PublishTimeout: s.PublishTimeout,
 		Retention: time.Duration(d.Retention),
 	})

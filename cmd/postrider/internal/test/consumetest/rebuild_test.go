@@ -223,7 +223,7 @@ func TestRebuild_ServesAGoConsumer(t *testing.T) {
 		d := clitest.Database{URL: testenv.MongoDB(t).Database(t)}
 		client, err := mongo.Connect(options.Client().ApplyURI(d.URL))
 		testutil.Must(t, err)
-		defer client.Disconnect(context.Background())
+		defer func() { _ = client.Disconnect(context.Background()) }()
 		address, err := url.Parse(d.URL)
 		testutil.Must(t, err)
 		var none outbox.Dialect

@@ -69,7 +69,8 @@ func (e *pageExample) onMoto(service string) (call func(target, body string)) {
 		}
 		resp, err := http.DefaultClient.Do(req)
 		testutil.Must(e.t, err)
-		if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+		testutil.Must(e.t, resp.Body.Close())
+		if resp.StatusCode != http.StatusOK {
 			e.t.Fatalf("%s %s: %s", target, body, resp.Status)
 		}
 	}
