@@ -35,10 +35,11 @@ func (c *call) post(ctx context.Context, t *target, e *relay.Event) (progress, e
 		return unmade, err
 	}
 	defer payload.end()
+	number := c.evidence.Begin()
 	answer, sent, err := x.roundTrip(c.client, r)
 	switch {
 	case err == nil:
-		return replied, c.weigh(t, e, r, answer)
+		return replied, c.checkGuess(number, t, e, answer, c.weigh(t, e, r, answer))
 	case !sent:
 		return unconnected, c.failure(ctx, t, err)
 	}

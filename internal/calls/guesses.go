@@ -42,6 +42,10 @@ type guesses struct {
 	events map[string]eventRecord // by name, if that call has ended with a guess
 }
 
+func newGuesses() guesses {
+	return guesses{kinds: map[kind]kindRecord{}, events: map[string]eventRecord{}}
+}
+
 type kindRecord struct {
 	passed uint64  // the highest call that has succeeded
 	share  float64 // the moving share of first calls that end with a guess

@@ -114,7 +114,7 @@ func New(cfg Config) *Pool {
 	}
 	return &Pool{
 		cfg: cfg, byName: map[string]*call{}, places: newPlaces(cfg.Places, cap(cfg.Slots)), timeouts: timeouts{last: map[string]uint64{}},
-		guesses: guesses{kinds: map[kind]kindRecord{}, events: map[string]eventRecord{}},
+		guesses: newGuesses(),
 	}
 }
 

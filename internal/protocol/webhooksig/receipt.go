@@ -16,6 +16,8 @@ const (
 	RetryHung = "hung"
 	// RetryUnforwarded explains a 503: the event is a task, and the handler gave it to no forwarder.
 	RetryUnforwarded = "unforwarded"
+	// RetryGuess explains a 503: the handler's error looks like an outage, but its event may have caused it.
+	RetryGuess = "guess"
 )
 
 // Receipt signs "receipt.<id>.<timestamp>.<status>" in the way of a request.

@@ -1,6 +1,7 @@
 """What a view answers when its database is down, or when its handler asks for a retry or for none."""
 
 import socket
+import ssl
 from datetime import timedelta
 
 import fastapi
@@ -166,3 +167,20 @@ def test_a_handler_decides(sqlite, caplog, error, status, retry_after):
         assert response.headers.get("Postrider-Retry") == ("never" if status == 413 else None)
     assert type(error).__name__ in caplog.text
     assert sqlite.sql("SELECT * FROM inbox") == []
+
+
+@pytest.mark.parametrize(
+    ("error", "retry"),
+    [
+        (ConnectionRefusedError(), None),
+        (BrokenPipeError(), "guess"),
+        (ssl.SSLEOFError(), "guess"),
+        (pymongo.errors.ExecutionTimeout("planned", 50), "guess"),
+    ],
+)
+def test_a_view_marks_an_outage_that_the_event_may_have_caused(sqlite, error, retry):
+    def handle(*_):
+        raise error
+
+    response = post_to_django(webhooks.django_view(Inbox("c"), handle, secret=SECRET))
+    assert (response.status_code, response.headers.get("Postrider-Retry")) == (503, retry)

@@ -119,7 +119,7 @@ export function verdictOf(error: unknown): RetryLaterError | NeverRetryError | u
   return undefined;
 }
 
-/** Returns a guess for a client's own deadline or SMTP's 421. Behind an HTTP endpoint, no relay could check it. */
+/** Returns a guess for a client's own deadline or SMTP's 421. */
 export function lookalikeOf(error: unknown): GuessedOutageError | undefined {
   const looksLikeOutage = ({ name, code, responseCode }: Fields) =>
     name === "TimeoutError" || /^UND_ERR_(HEADERS|BODY)_TIMEOUT$/.test(String(code)) || responseCode === 421;

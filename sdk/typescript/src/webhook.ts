@@ -6,7 +6,7 @@ import type { Delivery } from "./calls.js";
 import type { ReceivedEvent } from "./cloudevent.js";
 import { decodeWebhook, type WebhookRequest, type WebhookVerifier } from "./decode.js";
 import { ForeignMessageError, SignatureError } from "./errors.js";
-import { verdictOf } from "./failure.js";
+import { lookalikeOf, verdictOf } from "./failure.js";
 import { type Progress, requestProgress } from "./progress.js";
 import { hasMethod } from "./session.js";
 import { requireForwarding } from "./tasks.js";
@@ -46,7 +46,7 @@ function receiver(verifiers: Verifiers, apply: Apply, maxBody: number, log: Opti
     } catch (cause) {
       // Both frameworks would answer with the error's own status, which the relay could take as a rejection.
       const error = new Error(`webhook: event ${JSON.stringify(event.id)} failed: ${String(cause)}`, { cause });
-      const verdict = verdictOf(cause);
+      const verdict = verdictOf(cause) ?? lookalikeOf(cause);
       if (!verdict) throw error;
       (log ?? console.error)(error); // An application's error handler would typically answer 500.
       return answerTo(verdict);

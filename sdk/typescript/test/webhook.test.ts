@@ -90,6 +90,11 @@ describe.each([
     expect(options.log.mock.lastCall?.[0].cause).toBe(cause);
   });
 
+  test.each([{ code: "EPIPE" }, { code: "57014" }, { name: "TimeoutError" }])("%o is answered as a guess", async (fields) => {
+    const post = await serve(() => Promise.reject(Object.assign(new Error("planned"), fields)));
+    expect(await post(signed("1", "{}"))).toMatchObject({ status: 503, retry: "guess" });
+  });
+
   test("a bad request does not reach the application", async () => {
     const apply = vi.fn(() => true);
     const post = await serve(apply);

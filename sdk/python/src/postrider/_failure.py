@@ -56,7 +56,7 @@ _CERTAIN_MESSAGES = re.compile(
     "^(connection (failed|is bad|to server at|to server on)|could not (connect|translate)|failed to resolve)"
     "|Connect call failed|^database (table )?is locked"
 )
-# These are an outage only as a guess. Behind an HTTP endpoint, no relay could check that.
+# These are an outage only as a guess.
 _LOOKALIKES = {
     "aiohttp.ClientConnectionError",
     "http.IncompleteRead",

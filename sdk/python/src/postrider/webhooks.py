@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 
 from ._commit import aapply_and_commit, apply_and_commit
 from ._errors import DecodeError, NeverRetryError, SignatureError
-from ._failure import verdict
+from ._failure import GuessedOutageError, StatementTimeoutError, lookalike, verdict
 from ._handlers import is_asynchronous, require_transaction_argument
 from ._inbox import CommittingInbox, Inbox, require_finished
 from ._receive import Headers, from_webhook
@@ -210,7 +210,7 @@ class _Receiver:
 
 def _failure_response(error: Exception) -> tuple[int, dict[str, str]]:
     """Return the status and the headers for an exception, or raise it again if it is an ordinary failure."""
-    found, log = verdict(error), logging.getLogger("postrider")
+    found, log = verdict(error) or lookalike(error), logging.getLogger("postrider")
     if found is None:
         raise error
     if isinstance(found, NeverRetryError):
@@ -222,6 +222,8 @@ def _failure_response(error: Exception) -> tuple[int, dict[str, str]]:
     if cause := forwarders_cause(found):  # the forwarder logs its outages
         return 503, {"Postrider-Cause": cause}
     log.warning("an event cannot be applied now and will be retried", exc_info=error)
+    if isinstance(found, GuessedOutageError | StatementTimeoutError):
+        return 503, {"Postrider-Retry": "guess"}  # the relay checks it against the other events of the type
     delay = min(found.delay or 0, _LONGEST_DELAY)
     return 503, {"Retry-After": str(math.ceil(delay))} if delay > 0 else {}
 

@@ -6,8 +6,9 @@ import java.util.Map;
 /** The HTTP response that tells the sender what to do with an event whose handler or commit has failed. */
 public record FailureResponse(int status, Map<String, String> headers) {
   /**
-   * Returns 503 for a {@link RetryLaterException}, a failed connection or a write conflict, 413 for a {@link
-   * NeverRetryException}, and otherwise 500. The outermost exception that says anything decides.
+   * Returns 503 for a {@link RetryLaterException}, a failed connection, a timeout or a write conflict, 413 for a
+   * {@link NeverRetryException}, and otherwise 500. The outermost exception that says anything decides. If the event
+   * may have caused what looks like an outage, a header tells the relay to check that.
    *
    * <p>If the rollback fails too, add its exception as a suppressed one, because it can reveal an outage.
    */
@@ -24,9 +25,17 @@ public record FailureResponse(int status, Map<String, String> headers) {
         return new FailureResponse(503, Map.of("Retry-After", Long.toString(seconds)));
       }
       if (cause instanceof RetryLaterException || Outages.isOutage(cause)) {
-        return new FailureResponse(503, Map.of());
+        return outage(causes);
       }
     }
-    return new FailureResponse(disconnected ? 503 : 500, Map.of());
+    if (disconnected || Outages.timedOut(failure) || causes.stream().anyMatch(Outages::isLookalike)) {
+      return outage(causes);
+    }
+    return new FailureResponse(500, Map.of());
+  }
+
+  private static FailureResponse outage(List<Throwable> causes) {
+    boolean certain = causes.stream().anyMatch(Outages::isCertain);
+    return new FailureResponse(503, certain ? Map.of() : Map.of("Postrider-Retry", "guess"));
   }
 }

@@ -49,7 +49,7 @@ final class Outages {
       "com.mongodb.MongoServerUnavailableException",
       "com.mongodb.MongoSocketException",
       "com.mongodb.MongoWriteConcernException");
-  // These are an outage only as a guess. Behind an HTTP endpoint, no relay could check that.
+  // These are an outage only as a guess.
   private static final Set<String> LOOKALIKES = Set.of(
       "java.net.SocketException",
       "java.net.SocketTimeoutException",

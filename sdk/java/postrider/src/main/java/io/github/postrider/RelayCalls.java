@@ -8,7 +8,6 @@ import java.io.InputStream;
 import java.lang.System.Logger.Level;
 import java.util.HashMap;
 import java.util.HashSet;
-import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -137,17 +136,15 @@ final class RelayCalls implements AutoCloseable {
     }
   }
 
-  // An exception means the same here as in a webhook, except that the relay decides whether a timeout or a guess counts.
+  // An exception means the same here as in a webhook, except that the relay has a rule of its own for a timeout.
   static Outcome failed(String id, Throwable failure) {
     FailureResponse response = FailureResponse.of(failure);
     String exception = failure.getClass().getName();
     boolean timeout = Outages.timedOut(failure);
-    List<Throwable> causes = Outages.causes(failure);
-    boolean lookalike = response.status() == 500 && causes.stream().anyMatch(Outages::isLookalike);
-    if (response.status() == 503 || timeout || lookalike) {
+    if (response.status() == 503 || timeout) {
       Relay.LOG.log(Level.WARNING, "event " + id + " will be retried: " + failure);
       long delay = Long.parseLong(response.headers().getOrDefault("Retry-After", "0"));
-      boolean guess = !timeout && causes.stream().noneMatch(Outages::isCertain);
+      boolean guess = !timeout && response.headers().containsValue("guess");
       return new Outcome("retry_later", exception, delay, timeout, guess);
     }
     Relay.LOG.log(Level.ERROR, "event " + id + " failed", failure);

@@ -25,7 +25,7 @@ class FailureResponseTest {
   @ParameterizedTest
   @CsvSource({
     "08006, 0, 503", "57P01, 0, 503", "25006, 0, 503", "HY000, 1290, 503", ", 0, 503",
-    "23505, 0, 500", "57014, 0, 500", "45000, 1644, 500", "08S01, 1153, 500"
+    "23505, 0, 500", "57014, 0, 503", "45000, 1644, 500", "08S01, 1153, 500"
   })
   void onlyAnOutageSparesTheAttempt(String state, int code, int status) {
     var failure = new IllegalStateException(new SQLTransientConnectionException("planned", state, code));

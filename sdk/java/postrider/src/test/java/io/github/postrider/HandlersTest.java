@@ -16,7 +16,7 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpTimeoutException;
 import java.sql.SQLException;
 import java.time.Duration;
-import java.util.Set;
+import java.util.Map;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Test;
@@ -29,7 +29,10 @@ class HandlersTest {
       var cause = new SQLException("planned", vector.path("state").asText(), vector.path("number").asInt());
       var failure = new IllegalStateException(cause);
       String means = vector.path("means").asText();
-      assertEquals(Set.of("conflict", "outage").contains(means) ? 503 : 500, FailureResponse.of(failure).status());
+      boolean guess = !means.equals("failure") && !vector.path("free").asBoolean();
+      assertEquals(
+          new FailureResponse(means.equals("failure") ? 500 : 503, guess ? Map.of("Postrider-Retry", "guess") : Map.of()),
+          FailureResponse.of(failure));
       assertEquals(means.equals("timeout"), Outages.timedOut(failure));
       assertEquals(expected(vector), meaning(failure));
     });
