@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/textproto"
 	"net/url"
 	"os"
 	"regexp"
@@ -31,7 +32,14 @@ func showsOutage(err error) bool {
 	if slices.ContainsFunc(outages, func(outage error) bool { return errors.Is(err, outage) }) {
 		return true
 	}
-	return timedOut(err) || networkFailed(err) || pgxDisconnected(err)
+	return timedOut(err) || networkFailed(err) || pgxDisconnected(err) || smtpClosed(err)
+}
+
+// smtpClosed reports the answer with which a mail server that is unavailable ends a connection.
+func smtpClosed(err error) bool {
+	const notAvailable = 421
+	answer, ok := errors.AsType[*textproto.Error](err)
+	return ok && answer.Code == notAvailable
 }
 
 func isEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/textproto"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -60,6 +61,8 @@ func TestClassify_AnOutageNeedsAConnectionOrATimeout(t *testing.T) {
 		"a proxy's failure":    {&url.Error{Op: "Get", Err: errors.New("Bad Gateway")}, Unavailable, Unavailable},
 		"HTTP hangs up":        {errorOf(http.Get("http://" + server)), Unavailable, Unavailable},
 		"PostgreSQL hangs up":  {errorOf(pgconn.Connect(t.Context(), "postgres://app@"+server+"?sslmode=disable")), Unavailable, Unavailable},
+		"SMTP's shutdown":      {&textproto.Error{Code: 421, Msg: "closing"}, Unavailable, Unavailable},
+		"an unknown mailbox":   {&textproto.Error{Code: 550, Msg: "no such user"}, Refused, Refused},
 		"an exceeded deadline": {context.DeadlineExceeded, Unavailable, Unavailable},
 	} {
 		if c.err == nil {

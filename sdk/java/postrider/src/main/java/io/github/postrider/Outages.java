@@ -58,6 +58,8 @@ final class Outages {
       "org.apache.hc.core5.http.NoHttpResponseException");
   // How the JDK's HttpClient and OkHttp report a server that hangs up.
   private static final Pattern HANG_UP = Pattern.compile("received no bytes|unexpected end of stream on");
+  // How Jakarta Mail reports a server that greets with "not available", or hangs up instead.
+  private static final Pattern SMTP_CLOSED = Pattern.compile("SMTP host: .*, response: (421|\\[EOF])");
 
   private Outages() {}
 
@@ -115,8 +117,10 @@ final class Outages {
 
   /** Reports whether a server's outage causes this ordinary failure too. */
   static boolean isLookalike(Throwable failure) {
+    String message = String.valueOf(failure.getMessage());
     return isOneOf(failure, LOOKALIKES)
-        || (failure instanceof IOException && HANG_UP.matcher(String.valueOf(failure.getMessage())).find());
+        || (failure instanceof IOException && HANG_UP.matcher(message).find())
+        || SMTP_CLOSED.matcher(message).find();
   }
 
   private static boolean isOneOf(Throwable failure, Set<String> classes) {

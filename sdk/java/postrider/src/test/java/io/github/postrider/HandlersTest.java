@@ -79,6 +79,14 @@ class HandlersTest {
     assertEquals("failure", meaning(new EOFException()));
   }
 
+  @Test
+  void aMailServerThatIsNotAvailableIsAGuess() {
+    String greeting = "Got bad greeting from SMTP host: mail, port: 25, response: ";
+    assertEquals("guess", meaning(new Exception(greeting + "421 closing")));
+    assertEquals("guess", meaning(new Exception(greeting + "[EOF]")));
+    assertEquals("failure", meaning(new Exception(greeting + "554 no service")));
+  }
+
   private static String meaningOfPost(String scheme, int port) {
     var request = HttpRequest.newBuilder(URI.create(scheme + "://127.0.0.1:" + port))
         .timeout(Duration.ofMinutes(1)).POST(HttpRequest.BodyPublishers.noBody()).build();
