@@ -3,8 +3,7 @@
 from ._names import Dialect
 
 _EVENTS_WAIT = (
-    "postrider: events or dead letters would be lost. Deliver them first. "
-    "A test can set drop_events."
+    "postrider: events or dead letters would be lost. Deliver them first. A test can set drop_events."
 )
 _ANY = "EXISTS (SELECT 1 FROM {{outbox}}) OR EXISTS (SELECT 1 FROM {{dead}})"
 
