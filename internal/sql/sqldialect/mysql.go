@@ -3,7 +3,6 @@ package sqldialect
 import (
 	"database/sql"
 	"encoding/hex"
-	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/internal/sql/silence"
@@ -88,8 +87,11 @@ WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) GROUP BY TABLE_NAME`,
 // that already has quoted names was written for MySQL, so its words are left alone.
 func bindMySQL(text string, args []any) (string, []any) {
 	var placed []any
-	hasQuotedNames := strings.Contains(text, "`") && slices.ContainsFunc(token.FindAllString(text, -1), func(t string) bool { return t[0] == '`' })
-	text = token.ReplaceAllStringFunc(text, func(t string) string {
+	hasQuotedNames := false
+	for rest := text; rest != "" && !hasQuotedNames; rest = rest[tokenLength(rest):] {
+		hasQuotedNames = rest[0] == '`'
+	}
+	text = rewrite(text, func(t string) string {
 		if (t == "key" || t == "by") && !hasQuotedNames {
 			return "`" + t + "`"
 		}

@@ -3,7 +3,6 @@ package sqldialect
 import (
 	"context"
 	"database/sql"
-	"regexp"
 
 	"github.com/postrider/postrider/outbox"
 )
@@ -103,14 +102,11 @@ func (r Runner) Row(ctx context.Context, text string, args ...any) Scan {
 	return r.DB.QueryRowContext(ctx, text, args...).Scan
 }
 
-// typedToken is a token, where a placeholder includes its casts.
-var typedToken = regexp.MustCompile(`\$[0-9]+(?:::\w+)*|` + token.String())
-
 // Static renders a statement once, for use with any driver. Its parameters have the form
 // $1::type, and each must occur once and in order.
 func (d *Dialect) Static(names outbox.Names, text string) string {
 	if !d.casts {
-		text = typedToken.ReplaceAllStringFunc(text, func(t string) string {
+		text = rewrite(text, func(t string) string {
 			if t[0] == '$' {
 				return "?"
 			}

@@ -98,10 +98,7 @@ const SQLiteHistoryTime = `WITH RECURSIVE free(at) AS (
 
 // bindSQLite writes each placeholder $n as ?n.
 func bindSQLite(text string, args []any) (string, []any) {
-	if !strings.Contains(text, "$") { // the pattern is slow on a long list of literals
-		return text, args
-	}
-	return token.ReplaceAllStringFunc(text, func(t string) string {
+	return rewrite(text, func(t string) string {
 		if _, isPlaceholder := placeholderNumber(t); isPlaceholder {
 			return "?" + t[1:]
 		}
