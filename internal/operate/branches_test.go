@@ -288,11 +288,11 @@ func TestBranches_EachHasItsOwnFailedEvent(t *testing.T) {
 
 func TestBranches_APruneKeepsToItsBranchOverManyBatches(t *testing.T) {
 	on(t, "memory sqlite", func(w *world) {
-		w.write("orders", strings.Repeat("a1 ", 210))
+		w.write("orders", strings.Repeat("a1 ", 510))
 		w.split("orders", twoBranches...)
 		w.deliver()
 		id := w.start(operate.Prune, operate.Filter{Branch: "search", Until: w.later()})
-		w.equal("account", w.run(id), "total=210 done=210 missed=0 left=0")
+		w.equal("account", w.run(id), "total=510 done=510 missed=0 left=0")
 		w.equal("kept", slices.Compact(w.places(operate.Delivered, all)), "[orders/stream:a1]")
 	})
 }

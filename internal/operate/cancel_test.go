@@ -94,7 +94,7 @@ func TestCancel_FollowsAnEventThatFailsAndMissesADeliveredOne(t *testing.T) {
 
 func TestCancel_KeepsAKeyBlockedUntilItsLastBatch(t *testing.T) {
 	on(t, "memory mongodb sqlite", func(w *world) {
-		w.write("orders", strings.Repeat("a1 ", 250))
+		w.write("orders", strings.Repeat("a1 ", 550))
 		w.settle(storeapi.Settlement{Marks: []storeapi.Mark{{Ref: w.fetch()[0].Ref, Held: storeapi.HeldBlocked}}})
 		var sendable []int
 		ok(w.Run(w.t.Context(), w.start(operate.Cancel, all), ann, operate.Pace{Progress: func(operate.Operation) {

@@ -287,7 +287,7 @@ func (w *world) write(topic, payloads string) {
 
 func (w *world) fetch() []storeapi.Row {
 	w.t.Helper()
-	return ok(w.open().Fetch(w.t.Context(), storeapi.FetchQuery{Rows: 1000, Bytes: 1 << 30}))(w).Rows
+	return ok(w.open().Fetch(w.t.Context(), storeapi.FetchQuery{Rows: 2000, Bytes: 1 << 30}))(w).Rows
 }
 
 func (w *world) settle(s storeapi.Settlement) storeapi.Settled {

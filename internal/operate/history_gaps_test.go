@@ -216,7 +216,7 @@ func TestHistoryGap_ASlotForgetsOnlyWhatHasExpired(t *testing.T) {
 func TestPrune_GoesOnWithoutTheJournalOnAFullDisk(t *testing.T) {
 	on(t, "postgres mysql mariadb-adopted", func(w *world) {
 		ctx := w.t.Context()
-		w.write("many", strings.Repeat("a1 ", 450))
+		w.write("many", strings.Repeat("a1 ", 1050))
 		w.write("few", "b1")
 		w.write("kept", "c1")
 		w.deliver()
@@ -232,8 +232,8 @@ func TestPrune_GoesOnWithoutTheJournalOnAFullDisk(t *testing.T) {
 		if _, err := prune(operate.Filter{Key: "c"}); !strings.Contains(errclass.HintOf(err), "--until alone") {
 			w.t.Errorf("an erasure without a record: %v", err)
 		}
-		w.equal("account", ok(prune(operate.Filter{Topic: "many"}))(w), "{450 true}")
-		w.equal("audit", strings.HasSuffix(ok(w.Audit(ctx, 0, 1))(w)[0].Detail, "done=450"), "true")
+		w.equal("account", ok(prune(operate.Filter{Topic: "many"}))(w), "{1050 true}")
+		w.equal("audit", strings.HasSuffix(ok(w.Audit(ctx, 0, 1))(w)[0].Detail, "done=1050"), "true")
 		w.refuseInserts("outbox_audit")
 		w.equal("account", ok(prune(operate.Filter{Topic: "few"}))(w), "{1 false}")
 		w.equal("history", w.list(operate.Delivered, all), "[c1]")

@@ -50,7 +50,7 @@ func TestMongoDB_ACancelRacingWithSettlesLosesNothing(t *testing.T) {
 func TestMongoDB_ReplayKeepsTheOrderOverManyBatches(t *testing.T) {
 	onMongoDB(t, func(w *world) {
 		var names []string
-		for i := range 450 {
+		for i := range 1050 {
 			names = append(names, fmt.Sprint("a", i))
 		}
 		w.write("orders", strings.Join(names, " "))

@@ -296,7 +296,7 @@ func TestErase_AnEventWithoutItsPayloadIsNeverSentAsATombstone(t *testing.T) {
 func TestReplay_KeepsItsRateAndItsOrderOverManyBatchesAndOldSetsGo(t *testing.T) {
 	on(t, ownTables, func(w *world) {
 		var names []string
-		for i := range 210 {
+		for i := range 510 {
 			names = append(names, fmt.Sprint("a", i))
 		}
 		w.write("orders", strings.Join(names, " "))
@@ -307,9 +307,9 @@ func TestReplay_KeepsItsRateAndItsOrderOverManyBatchesAndOldSetsGo(t *testing.T)
 
 		w.exec("UPDATE outbox_operation SET updated_at = " + w.spell("'2001-01-01'", "'2001-01-01'", "0"))
 		prune, began := w.start(operate.Prune, operate.Filter{Until: w.later()}), time.Now()
-		w.equal("pruned", ok(w.Run(w.t.Context(), prune, ann, operate.Pace{Rate: 500}))(w).Done, "210")
+		w.equal("pruned", ok(w.Run(w.t.Context(), prune, ann, operate.Pace{Rate: 1250}))(w).Done, "510")
 		if took := time.Since(began); took < 400*time.Millisecond {
-			w.t.Errorf("210 events at 500 a second in %s", took)
+			w.t.Errorf("510 events at 1250 a second in %s", took)
 		}
 		if _, err := w.Items(w.t.Context(), ok(w.Operation(w.t.Context(), id))(w), 0, 1); errclass.HintOf(err) == "" {
 			w.t.Errorf("an old set: %v", err)

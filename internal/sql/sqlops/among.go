@@ -37,14 +37,15 @@ func (o ownTables) keyOf(refs []operate.Ref) (key []keyColumn) {
 }
 
 // among is a condition for rows of one table. It is a list where the database can search by one,
-// because planning 200 alternatives takes longer than running them.
+// because planning hundreds of alternatives takes longer than running them.
 func (o ownTables) among(refs ...operate.Ref) string {
 	key := o.keyOf(refs)
 	var names, arrays []string
 	for _, c := range key {
 		names = append(names, c.name)
 		if o.sql().Arrays {
-			arrays = append(arrays, "ARRAY["+strings.Join(c.values, ", ")+"]::"+c.postgresType+"[]")
+			elements := strings.ReplaceAll(strings.Join(c.values, ","), "'", `"`)
+			arrays = append(arrays, "'{"+elements+"}'::"+c.postgresType+"[]")
 		}
 	}
 	columns := "(" + strings.Join(names, ", ") + ")"
