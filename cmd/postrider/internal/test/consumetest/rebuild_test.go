@@ -245,7 +245,7 @@ func TestRebuild_ChangesNothingUnlessThePeriodIsKept(t *testing.T) {
 	storeLog(t, d, openIntake(t, d), s, 2, 4)
 	s.trim(1)
 	said := clitest.Fails(t, d.Env(), "rebuild", "--consumer", "billing", "--from", s.url, "--reset", "false", "--yes")
-	clitest.Contains(t, said, "no longer has all events", "the log begins at", "the history has no event")
+	clitest.Contains(t, said, "no longer has all events", "the log begins at", "the history may lack those before")
 	if paused := d.Texts(t, "SELECT name FROM consume_billing_control"); len(paused) > 0 {
 		t.Errorf("%v is paused", paused)
 	}
