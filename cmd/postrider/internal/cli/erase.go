@@ -39,7 +39,7 @@ type erasedKey struct{ topic, key string }
 // remains counts what a place has of the keys.
 type remains struct {
 	delivered, dead, waiting, inbox int64
-	// unsure have one of the keys, and their topic was not kept.
+	// unsure have one of the keys, and their topic was not kept, or they came through a queue.
 	unsure int64
 }
 
@@ -163,6 +163,10 @@ func (c *eraseCommand) verdict(left remains, err error) error {
 		return relay.Hint(fmt.Errorf("%d events of a consumer are left, whose topic is unknown", left.unsure), "if no other topic has the same keys, add --any-topic")
 	case left.total() > 0:
 		return relay.Hint(fmt.Errorf("%d rows have arrived meanwhile", left.total()), "stop writing events of these keys, and repeat the command")
+	}
+	if len(c.otherTopics) > 0 {
+		fmt.Fprintln(c.term.stdout, "nothing is left in the named topics, but other topics keep some of the keys")
+		return nil
 	}
 	fmt.Fprintln(c.term.stdout, "nothing is left")
 	return nil

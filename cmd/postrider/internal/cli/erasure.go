@@ -91,7 +91,7 @@ func (e erasure) find(ctx context.Context, s operatorSession, state operate.Stat
 			n += int64(len(events))
 			continue
 		}
-		rows, unknown, err := e.ofTopic(ctx, s, events, key.topic)
+		rows, unknown, err := e.ofTopic(ctx, s, events, key)
 		if err != nil {
 			return nil, 0, 0, err
 		}
@@ -106,8 +106,8 @@ func (e erasure) find(ctx context.Context, s operatorSession, state operate.Stat
 	return filters, n, unsure, nil
 }
 
-// ofTopic returns the rows of those events that a consumer has read from a topic.
-func (e erasure) ofTopic(ctx context.Context, s operatorSession, events []operate.Event, topic string) (rows []int64, unknown int64, _ error) {
+// ofTopic returns the rows of those events that a consumer has read from the key's topic.
+func (e erasure) ofTopic(ctx context.Context, s operatorSession, events []operate.Event, key erasedKey) (rows []int64, unknown int64, _ error) {
 	for len(events) > 0 {
 		refs := firstRefs(events)
 		contents, err := s.Contents(ctx, refs)
@@ -115,14 +115,18 @@ func (e erasure) ofTopic(ctx context.Context, s operatorSession, events []operat
 			return nil, 0, err
 		}
 		for _, event := range events[:len(refs)] {
-			switch original := consume.OriginalTopic(contents[event.Ref].Headers); {
-			case isTopic(original, topic), original == "" && e.anyTopic:
+			original, queue := consume.OriginalTopic(contents[event.Ref].Headers)
+			named := slices.ContainsFunc(e.keys, func(k erasedKey) bool { return k.key == event.Key && (k.topic == "" || isTopic(original, k.topic)) })
+			unsure := !named && (original == "" || queue) // a queue can have the events of any topic
+			switch first := slices.IndexFunc(e.keys, func(k erasedKey) bool { return k.key == key.key }); {
+			case unsure && e.keys[first] != key: // it counts once, however many topics were named
+			case isTopic(original, key.topic), unsure && e.anyTopic:
 				row, _ := strconv.ParseInt(event.Row, 10, 64) // a consumer's rows have numbers
 				rows = append(rows, row)
-				e.renamed[erasedKey{cmp.Or(original, topic), event.Key}] = true
-			case original == "":
+				e.renamed[erasedKey{cmp.Or(original, key.topic), event.Key}] = true
+			case unsure:
 				unknown++
-			case !slices.ContainsFunc(e.keys, func(k erasedKey) bool { return k.key == event.Key && isTopic(original, cmp.Or(k.topic, original)) }):
+			case !named:
 				e.otherTopics[e.label+": "+strconv.Quote(original)] = true
 			}
 		}

@@ -27,11 +27,11 @@ import (
 const Topic = "received"
 
 // OriginalTopic returns the topic from which a stored event was read, given its headers as JSON. It is
-// empty if the headers were not kept.
-func OriginalTopic(headers []byte) string {
+// empty if the headers were not kept. For an event with a key, queue says that it is a queue's name.
+func OriginalTopic(headers []byte) (topic string, queue bool) {
 	var all map[string]string
 	_ = json.Unmarshal(headers, &all) // anything else has no topic
-	return all[headerTopic]
+	return all[headerTopic], all[headerKeyRule] == keyRule
 }
 
 const (

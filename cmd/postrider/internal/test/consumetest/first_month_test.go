@@ -3,6 +3,7 @@
 package consumetest
 
 import (
+	"crypto/rand"
 	"fmt"
 	"net/http"
 	"slices"
@@ -49,6 +50,25 @@ func TestErase_TakesTheKeysOfTheirTopicsEverywhere(t *testing.T) {
 		t.Parallel()
 		test(t, clitest.Database{URL: testenv.MongoDB(t).Database(t)})
 	})
+}
+
+func TestErase_FailsWhileAQueueHidesTheTopic(t *testing.T) {
+	t.Parallel()
+	d, queue, url := clitest.NewFileDB(t).Migrated(t), rand.Text(), testenv.RabbitMQ(t).URL()
+	routes := clitest.PutFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf("routes: [{destination: %q}]", queue))
+	for _, key := range []string{"17", "18", "19"} {
+		clitest.Must(t, d.Env(), "write", "--topic", "orders", "--key", key, "--payload", "{}")
+	}
+	clitest.Must(t, d.Env(), "relay", "--once", "--config", routes, "--broker", url+"?create_queue=true")
+	clitest.AwaitRows(t, d, startConsumer(t, d.Env(), "billing", url+"?shared=true&queue="+queue, "stdout:"), "consume_billing_delivered", 3)
+
+	erase := []string{"erase", "--consumer", "billing", "--yes", "orders", "17", "invoices", "17"}
+	clitest.Contains(t, clitest.Fails(t, d.Env(), erase...), "1 events of a consumer are left", "--any-topic")
+	clitest.Contains(t, clitest.Must(t, d.Env(), append(erase, "--any-topic")...), "removed delivered=1", "nothing is left\n")
+	clitest.Contains(t, clitest.Must(t, d.Env(), "erase", "--consumer", "billing", "--yes", "orders", "18", queue, "18"), "removed delivered=1")
+	if left := d.Texts(t, "SELECT key FROM consume_billing_delivered"); !slices.Equal(left, []string{"19"}) {
+		t.Errorf("the keys %q are left", left)
+	}
 }
 
 func TestErase_KeepsTheInboxAndThePositions(t *testing.T) {
