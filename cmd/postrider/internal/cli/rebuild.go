@@ -71,6 +71,8 @@ type rebuild struct {
 	handler string
 	from    time.Time // zero for the beginning
 	actor   operate.Actor
+	// first is when the handler applied its first event, as far as that is known.
+	first time.Time
 }
 
 // course is what a rebuild will do.
@@ -145,6 +147,9 @@ func (c *rebuildCommand) run(cmd *cobra.Command, _ []string) (err error) {
 	}
 	return c.loader.withSessionOn(ctx, d, r.cfg, func(ctx context.Context, session operatorSession) error {
 		r.outbox, r.handler, r.actor = session.Outbox, handler, c.by()
+		if err := r.findFirst(ctx); err != nil {
+			return err
+		}
 		course, err := plan(ctx)
 		if err != nil {
 			return err
@@ -156,12 +161,10 @@ func (c *rebuildCommand) run(cmd *cobra.Command, _ []string) (err error) {
 
 func (r *rebuild) previewAndRun(ctx context.Context, course course) error {
 	var entries int64
-	known, err := r.eachEntry(ctx, func(ids []string) error { entries += int64(len(ids)); return nil })
-	earlier, _, noteErr := r.lastNote(ctx, notedPeriod, r.reasonPrefix()) // it may have emptied the inbox
-	if err = cmp.Or(err, noteErr); err != nil {
+	if err := r.eachEntry(ctx, func(ids []string) error { entries += int64(len(ids)); return nil }); err != nil {
 		return err
 	}
-	if !known && earlier == "" { // the handler's real inbox would skip every event
+	if r.first.IsZero() { // the handler's real inbox would skip every event
 		return operate.Refuse("name the handler's inbox with --handler and --consumer-database", "the inbox has no entry of %q", r.handler)
 	}
 	fmt.Fprintf(r.term.stdout, "rebuild: %q has applied %d events %s\nthe events come again from %s\nnote: %s\nnote: %s\n",
@@ -175,7 +178,7 @@ func (r *rebuild) previewAndRun(ctx context.Context, course course) error {
 	case !r.yes && !r.term.confirm(&operate.Plan{Action: "rebuild", Total: entries}):
 		return errors.New("not confirmed: nothing was changed")
 	}
-	if err := r.note(ctx, notedPeriod+strconv.Quote(r.since), r.start()); err != nil {
+	if err := cmp.Or(r.note(ctx, notedFirst, r.first), r.note(ctx, notedPeriod+strconv.Quote(r.since), r.start())); err != nil {
 		return err
 	}
 	for _, step := range course.steps {
@@ -199,6 +202,22 @@ func (r *rebuild) requireLog(ctx context.Context) error {
 	if i := slices.IndexFunc(partitions, func(p consume.Rewound) bool { return p.Short }); err == nil && i >= 0 {
 		warnOfRewind(r.term, partitions[i])
 		return relay.Hint(fmt.Errorf("%w %s", errLogIsShort, r.period()), laterSince)
+	} else if err != nil {
+		return err
+	}
+	// A topic that was recreated or moved has removed nothing, but is younger than the handler's first event.
+	begins, err := consume.Begins(ctx, r.source)
+	if begins = begins.Truncate(time.Second); err == nil && r.from.Before(begins) && !r.first.IsZero() && r.first.Add(clockMargin).Before(begins) {
+		fmt.Fprintf(r.term.stderr, "warning: the log begins at %s, but the handler has applied events since %s\n", begins.UTC().Format(time.RFC3339), r.first.UTC().Format(time.RFC3339))
+		return relay.Hint(fmt.Errorf("%w %s", errLogIsShort, r.period()), laterSince)
+	}
+	return err
+}
+
+// findFirst also asks the notes, because a rebuild empties the inbox and so renews its entries.
+func (r *rebuild) findFirst(ctx context.Context) (err error) {
+	if _, r.first, err = r.lastNote(ctx, notedFirst, r.reasonPrefix()); err == nil && r.first.IsZero() {
+		r.first, err = r.firstEntry(ctx, r.handler)
 	}
 	return err
 }
@@ -235,12 +254,12 @@ func (r *rebuild) period() string {
 // start is the time from which the broker is read.
 func (r *rebuild) start() time.Time { return cmp.Or(r.from, time.Unix(0, 0)) }
 
-// eachEntry calls do for the inbox's entries of the period, some at a time. It reports whether the handler has any entry.
-func (r *rebuild) eachEntry(ctx context.Context, do func(ids []string) error) (known bool, _ error) {
+// eachEntry calls do for the inbox's entries of the period, some at a time.
+func (r *rebuild) eachEntry(ctx context.Context, do func(ids []string) error) error {
 	for p := (dbapi.InboxPage{Consumer: r.handler, Limit: forgetEntries}); ; {
 		page, err := r.entries.InboxEntries(ctx, p)
 		if err != nil || len(page) == 0 {
-			return p.After != "", err
+			return err
 		}
 		var ids []string
 		for _, entry := range page {
@@ -249,7 +268,7 @@ func (r *rebuild) eachEntry(ctx context.Context, do func(ids []string) error) (k
 			}
 		}
 		if err := do(ids); err != nil {
-			return true, err
+			return err
 		}
 	}
 }
@@ -266,7 +285,7 @@ func (r *rebuild) runReset(ctx context.Context) error {
 
 // forget also removes the handler's versions, or it would skip the events as stale.
 func (r *rebuild) forget(ctx context.Context) (entries int64, err error) {
-	_, err = r.eachEntry(ctx, func(ids []string) (err error) {
+	err = r.eachEntry(ctx, func(ids []string) (err error) {
 		if entries += int64(len(ids)); len(ids) > 0 {
 			_, err = r.entries.ForgetInInbox(ctx, r.handler, ids)
 		}

@@ -35,6 +35,9 @@ func (r *rebuild) planForCommand(ctx context.Context) (course, error) {
 		return r.fromHistory(paused), nil
 	}
 	switch err := r.requireLog(ctx); {
+	case err == nil && r.from.IsZero() && r.hasSkipped():
+		return course{}, operate.Refuse("give the time of its start with --since, or an earlier one to apply the older events too",
+			"the consumer did not start at the beginning, so the broker may have events that its handler has never had")
 	case err == nil:
 		steps := append(r.emptying(), rebuildStep{"rewinding", r.rewind}, rebuildStep{"resuming", r.resume})
 		return course{origin: "the broker", steps: steps, follow: r.follow}, nil
@@ -46,6 +49,12 @@ func (r *rebuild) planForCommand(ctx context.Context) (course, error) {
 	default:
 		return course{}, err
 	}
+}
+
+// hasSkipped reports whether the consumer is set to start after the log's beginning.
+func (r *rebuild) hasSkipped() bool {
+	start, _ := r.cfg.Consumers[0].StartTime(time.Now()) // the configuration was checked
+	return !start.IsZero()
 }
 
 // emptying returns the steps after which neither the read model nor the inbox has the events.

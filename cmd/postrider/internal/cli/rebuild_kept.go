@@ -64,11 +64,16 @@ func (r *rebuild) keeping(ctx context.Context) (k keeping, _ error) {
 }
 
 // firstReceived returns when the consumer stored its first message, if its inbox never forgets one.
-func (r *rebuild) firstReceived(ctx context.Context) (first time.Time, _ error) {
+func (r *rebuild) firstReceived(ctx context.Context) (time.Time, error) {
 	if !consume.IsQueue(r.source) || r.cfg.Consumers[0].InboxRetention != 0 {
-		return first, nil
+		return time.Time{}, nil
 	}
-	for p := (dbapi.InboxPage{Consumer: consumerLabel(r.cfg), Limit: forgetEntries}); ; {
+	return r.firstEntry(ctx, consumerLabel(r.cfg))
+}
+
+// firstEntry returns the time of the oldest entry that the inbox has under a name, or zero.
+func (r *rebuild) firstEntry(ctx context.Context, name string) (first time.Time, _ error) {
+	for p := (dbapi.InboxPage{Consumer: name, Limit: forgetEntries}); ; {
 		page, err := r.entries.InboxEntries(ctx, p)
 		if err != nil || len(page) == 0 {
 			return first, err

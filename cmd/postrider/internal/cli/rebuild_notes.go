@@ -12,6 +12,8 @@ import (
 const (
 	// notedPeriod begins the note of a run, whose time is what its --since has meant.
 	notedPeriod = "started with --since "
+	// notedFirst keeps the time of the handler's oldest entry before its first rebuild.
+	notedFirst = "first event applied"
 	// notedWhole says that every event of the consumer is delivered at the note's time or later.
 	notedWhole = "the history begins"
 	// These enclose a replay.

@@ -51,26 +51,26 @@ func (c *Config) retention(ctx context.Context) (time.Duration, error) {
 	}
 	var oldest time.Duration
 	for _, p := range all {
-		switch t, found, err := oldestTime(ctx, log, p); {
-		case err != nil || found && t.Unix() <= 0:
+		switch first, found, err := oldestRecord(ctx, log, p); {
+		case err != nil || found && first.Delivery.Time.Unix() <= 0:
 			return 0, err
 		case found:
-			oldest = max(oldest, time.Since(t))
+			oldest = max(oldest, time.Since(first.Delivery.Time))
 		}
 	}
 	return oldest + pruneMargin, nil
 }
 
-// oldestTime returns the time of a partition's first message, if it has one.
-func oldestTime(ctx context.Context, log sourcelog.Log[consumer.Delivery], p sourcelog.Partition) (_ time.Time, found bool, _ error) {
+// oldestRecord returns a partition's first message, if it has one.
+func oldestRecord(ctx context.Context, log sourcelog.Log[consumer.Delivery], p sourcelog.Partition) (none sourcelog.Record[consumer.Delivery], found bool, _ error) {
 	for from := p.First; from < p.End; {
 		first, next, err := log.Read(ctx, p, from, p.End, 1)
 		if err != nil {
-			return time.Time{}, false, err
+			return none, false, err
 		} else if len(first) > 0 {
-			return first[0].Delivery.Time, true, nil
+			return first[0], true, nil
 		}
 		from = next
 	}
-	return time.Time{}, false, nil
+	return none, false, nil
 }

@@ -66,6 +66,33 @@ func Ends(ctx context.Context, cfg Config) (sourcelog.Positions, error) {
 	return ends, err
 }
 
+// Begins returns the time of the Source's oldest message, or the present if it has none. It returns
+// zero if a partition lacks its first message although it was not trimmed, as after a compaction.
+func Begins(ctx context.Context, cfg Config) (time.Time, error) {
+	source, ok := cfg.Source.(sourcelog.Source[consumer.Delivery])
+	if !ok {
+		return time.Time{}, ErrQueue
+	}
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	log, begins := source.Log(), time.Now()
+	defer log.Close()
+	all, err := log.Partitions(ctx)
+	if err != nil {
+		return time.Time{}, err
+	}
+	for _, p := range all {
+		first, found, err := oldestRecord(ctx, log, p)
+		if err != nil || found && first.Offset > p.First && !p.Trimmed {
+			return time.Time{}, err
+		}
+		if found && first.Delivery.Time.Before(begins) {
+			begins = first.Delivery.Time
+		}
+	}
+	return begins, nil
+}
+
 // Distance returns by how many offsets the stored positions are before the ends.
 func Distance(ctx context.Context, cfg Config, ends sourcelog.Positions) (offsets int64, _ error) {
 	positions, err := cfg.Table.Positions(ctx, cfg.owner())

@@ -137,7 +137,9 @@ func (r *rewinder) rewind(ctx context.Context, p sourcelog.Partition, since time
 	result := Rewound{Partition: p.Name}
 	to, err := r.log.Locate(locating, p, since)
 	if result.Short = p.Trimmed && to <= p.First; err == nil && result.Short {
-		result.Begins, _, err = oldestTime(locating, r.log, p)
+		var first sourcelog.Record[consumer.Delivery]
+		first, _, err = oldestRecord(locating, r.log, p)
+		result.Begins = first.Delivery.Time
 	}
 	if err != nil || r.dryRun {
 		return result, err

@@ -4,6 +4,7 @@ package consumetest
 
 import (
 	"crypto/rand"
+	"fmt"
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
@@ -90,4 +91,36 @@ func TestRebuild_KeepsTheOrderIfAHalfReplayedHistoryWasResumed(t *testing.T) {
 	c.await(t, 10)
 	clitest.Contains(t, c.rebuild(t, c.empty, "--yes").Shown(), "rebuild finished")
 	c.checkOrder(t, beforeRebuild)
+}
+
+// A new stream has removed nothing, and yet lacks what the handler got from the old one.
+func TestRebuild_NoticesThatTheLogIsYoungerThanItsConsumer(t *testing.T) {
+	t.Parallel()
+	d, old, moved := clitest.NewPG(t), newInflow(t), newInflow(t)
+	handler := readModel(t, d)
+	c := rebuilt{d: d, in: old, empty: fmt.Sprintf("psql '%s' -qc 'TRUNCATE model'", d.URL)}
+	c.ids = func() []string { return d.Texts(t, "SELECT id FROM model ORDER BY place") }
+	first := startConsumer(t, d.Env(), "billing", old.url, handler)
+	c.send(t, 0, beforeRebuild)
+	c.await(t, beforeRebuild)
+	first.Stop()
+	d.Exec(t, "UPDATE inbox SET applied_at = applied_at - interval '1 hour'")
+
+	c.in = moved
+	startConsumer(t, d.Env(), "billing", moved.url, handler)
+	c.send(t, beforeRebuild, afterRebuild)
+	c.await(t, afterRebuild)
+	for range 2 { // the first rebuild renews the inbox's entries
+		clitest.Contains(t, c.rebuild(t, c.empty, "--yes").Shown(), "the log begins at", "from the consumer's history", "rebuild finished")
+		c.checkOrder(t, afterRebuild)
+	}
+}
+
+func TestRebuild_AppliesNoSkippedEventUnasked(t *testing.T) {
+	t.Parallel()
+	c := behindConsume(t)
+	c.flags = []string{"--config", clitest.PutFile(t, t.TempDir(), "postrider.yaml", "consumers: [{name: billing, start: end}]")}
+	clitest.Contains(t, c.rebuild(t, c.empty, "--yes").Errors, "did not start at the beginning", "--since")
+	c.await(t, beforeRebuild)
+	clitest.Contains(t, c.rebuild(t, c.empty, "--dry-run", "--since", "1h").Out, "from the broker")
 }
