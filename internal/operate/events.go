@@ -135,8 +135,6 @@ type Reader struct {
 // Now is the database's clock, from which "an hour ago" counts.
 func (r Reader) Now(ctx context.Context) (time.Time, error) { return r.backend.Events().Now(ctx) }
 
-func (r Reader) allows(a Action) error { return r.backend.Events().Allows(a) }
-
 // HasHistoryTable reports whether delivered events are in Postrider's history, which is
 // indexed by time. Otherwise they are the marked rows of an adopted table.
 func (r Reader) HasHistoryTable() bool {

@@ -166,7 +166,7 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 		Action: a, Selection: f.String(), Topics: map[string]int64{}, Branches: map[string]int64{}, Unrouted: map[string]int64{},
 		Classes: map[string]int64{}, causes: causeCounts{}, Sample: []Event{}, filter: f, wanted: wanted, at: now,
 	}
-	if err := cmp.Or(f.validate(), p.validate(), pl.reader.allows(a)); err != nil {
+	if err := cmp.Or(f.validate(), p.validate(), pl.reader.backend.Events().Allows(a)); err != nil {
 		return nil, err
 	}
 	switch {
