@@ -178,7 +178,7 @@ func (r *rebuild) previewAndRun(ctx context.Context, course course) error {
 	case !r.yes && !r.term.confirm(&operate.Plan{Action: "rebuild", Total: entries}):
 		return errors.New("not confirmed: nothing was changed")
 	}
-	if err := cmp.Or(r.note(ctx, notedFirst, r.first), r.note(ctx, notedPeriod+strconv.Quote(r.since), r.start())); err != nil {
+	if err := cmp.Or(r.notes().add(ctx, notedFirst, r.first), r.notes().add(ctx, notedPeriod+strconv.Quote(r.since), r.start())); err != nil {
 		return err
 	}
 	for _, step := range course.steps {
@@ -216,7 +216,7 @@ func (r *rebuild) requireLog(ctx context.Context) error {
 
 // findFirst also asks the notes, because a rebuild empties the inbox and so renews its entries.
 func (r *rebuild) findFirst(ctx context.Context) (err error) {
-	if _, r.first, err = r.lastNote(ctx, notedFirst, r.reasonPrefix()); err == nil && r.first.IsZero() {
+	if _, r.first, err = r.notes().last(ctx, notedFirst, r.reasonPrefix()); err == nil && r.first.IsZero() {
 		r.first, err = r.firstEntry(ctx, r.handler)
 	}
 	return err

@@ -35,7 +35,7 @@ func (r *rebuild) fromHistory(paused bool) course {
 			if err != nil || !k.whole {
 				return err
 			}
-			return r.noteNow(ctx, notedWhole) // all events are delivered anew
+			return r.notes().addNow(ctx, notedWhole) // all events are delivered anew
 		}},
 		{"resuming", r.resume},
 		{"reading again", func(ctx context.Context) error { return consume.SetStopped(ctx, r.source, false) }},
@@ -55,7 +55,7 @@ func (r *rebuild) recheck(ctx context.Context) error {
 		return cmp.Or(consume.SetStopped(ctx, r.source, false), error(givenUp{relay.Hint(err, laterSince)}))
 	}
 	if k.whole { // the replay will take the proof out of the history
-		return r.note(ctx, notedWhole, k.oldest)
+		return r.notes().add(ctx, notedWhole, k.oldest)
 	}
 	return nil
 }
@@ -99,7 +99,7 @@ func (r *rebuild) replay(ctx context.Context) error {
 	}
 	parts, noteErr := r.parts(ctx)
 	if err = cmp.Or(err, noteErr); err == nil {
-		err = r.noteNow(ctx, notedReplaying)
+		err = r.notes().addNow(ctx, notedReplaying)
 	}
 	for replayed := int64(0); err == nil && len(parts) > 0; {
 		var done int64
@@ -113,13 +113,13 @@ func (r *rebuild) replay(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(r.noteNow(ctx, notedReplayed), r.checkOrder(ctx))
+	return cmp.Or(r.notes().addNow(ctx, notedReplayed), r.checkOrder(ctx))
 }
 
 // parts returns the times since which the history is replayed, in their turn. If somebody has resumed
 // the consumer after an interrupted replay, the oldest events were delivered after the others.
 func (r *rebuild) parts(ctx context.Context) (since []time.Time, err error) {
-	err = r.eachNote(ctx, func(text, _ string, t time.Time) bool {
+	err = r.notes().each(ctx, func(text, _ string, t time.Time) bool {
 		if text == notedReplaying && t.After(r.from) {
 			since = append(since, t)
 		}

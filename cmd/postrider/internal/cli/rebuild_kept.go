@@ -47,7 +47,7 @@ func (r *rebuild) requireHistory(ctx context.Context) (keeping, error) {
 
 func (r *rebuild) keeping(ctx context.Context) (k keeping, _ error) {
 	oldest, beginning, err := r.outbox.Span(ctx)
-	_, noted, noteErr := r.lastNote(ctx, notedWhole, "")
+	_, noted, noteErr := r.notes().last(ctx, notedWhole, "")
 	first, inboxErr := r.firstReceived(ctx)
 	beginning = instant.Later(beginning, instant.Later(noted, first))
 	since := instant.Later(r.from, beginning)

@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
-)
 
-// A rebuild leaves times for later runs in the audit log. Each note is a text and a time.
+	"github.com/postrider/postrider/internal/operate"
+)
 
 const (
 	// notedPeriod begins the note of a run, whose time is what its --since has meant.
@@ -20,14 +20,22 @@ const (
 	notedReplaying, notedReplayed = "replay started", "replay finished"
 )
 
-func (r *rebuild) note(ctx context.Context, text string, t time.Time) error {
-	return r.outbox.Note(ctx, r.actor, "rebuild", text+": "+t.UTC().Format(time.RFC3339Nano))
+// rebuildNotes are the times that a rebuild leaves for later runs in the audit log. Each note is a text and a time.
+type rebuildNotes struct {
+	outbox operate.Outbox
+	actor  operate.Actor
 }
 
-// eachNote visits the notes, the newest first, until visit returns false.
-func (r *rebuild) eachNote(ctx context.Context, visit func(text, reason string, t time.Time) bool) error {
+func (r *rebuild) notes() rebuildNotes { return rebuildNotes{r.outbox, r.actor} }
+
+func (n rebuildNotes) add(ctx context.Context, text string, t time.Time) error {
+	return n.outbox.Note(ctx, n.actor, "rebuild", text+": "+t.UTC().Format(time.RFC3339Nano))
+}
+
+// each visits the notes, the newest first, until visit returns false.
+func (n rebuildNotes) each(ctx context.Context, visit func(text, reason string, t time.Time) bool) error {
 	for before := int64(0); ; {
-		entries, err := r.outbox.Audit(ctx, before, 1000)
+		entries, err := n.outbox.Audit(ctx, before, 1000)
 		if err != nil || len(entries) == 0 {
 			return err
 		}
@@ -43,24 +51,24 @@ func (r *rebuild) eachNote(ctx context.Context, visit func(text, reason string, 
 	}
 }
 
-// lastNote returns the newest note whose text and reason have the prefixes, or zeros.
-func (r *rebuild) lastNote(ctx context.Context, textPrefix, reasonPrefix string) (last string, at time.Time, err error) {
-	err = r.eachNote(ctx, func(text, reason string, t time.Time) bool {
+// last returns the newest note whose text and reason have the prefixes, or zeros.
+func (n rebuildNotes) last(ctx context.Context, textPrefix, reasonPrefix string) (found string, at time.Time, err error) {
+	err = n.each(ctx, func(text, reason string, t time.Time) bool {
 		if strings.HasPrefix(text, textPrefix) && strings.HasPrefix(reason, reasonPrefix) {
-			last, at = text, t
+			found, at = text, t
 		}
-		return last == ""
+		return found == ""
 	})
-	return last, at, err
+	return found, at, err
 }
 
-// noteNow is note with the database's time.
-func (r *rebuild) noteNow(ctx context.Context, text string) error {
-	now, err := r.outbox.Now(ctx)
+// addNow is add with the database's time.
+func (n rebuildNotes) addNow(ctx context.Context, text string) error {
+	now, err := n.outbox.Now(ctx)
 	if err != nil {
 		return err
 	}
-	return r.note(ctx, text, now)
+	return n.add(ctx, text, now)
 }
 
 // keepPeriod gives a repeated command the period of the interrupted one, because --since 2h moves with the clock.
@@ -68,7 +76,7 @@ func (r *rebuild) keepPeriod(ctx context.Context, interrupted bool) error {
 	if !interrupted || r.from.IsZero() {
 		return nil
 	}
-	text, from, err := r.lastNote(ctx, notedPeriod, r.reasonPrefix())
+	text, from, err := r.notes().last(ctx, notedPeriod, r.reasonPrefix())
 	if text == notedPeriod+strconv.Quote(r.since) {
 		r.from = from
 	}
