@@ -1,6 +1,8 @@
 package sqlops
 
 import (
+	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,7 +17,7 @@ type keyColumn struct {
 }
 
 // keyOf returns the primary key of some rows of one table, with event id and generation, because an
-// id can come back. The first column is the first of an index.
+// id can come back.
 func (o ownTables) keyOf(refs []operate.Ref) (key []keyColumn) {
 	add := func(name, postgresType string, value func(operate.Ref) string) {
 		values := make([]string, len(refs))
@@ -40,17 +42,13 @@ func (o ownTables) keyOf(refs []operate.Ref) (key []keyColumn) {
 // because planning hundreds of alternatives takes longer than running them.
 func (o ownTables) among(refs ...operate.Ref) string {
 	key := o.keyOf(refs)
-	var names, arrays []string
-	for _, c := range key {
-		names = append(names, c.name)
-		if o.sql().Arrays {
-			elements := strings.ReplaceAll(strings.Join(c.values, ","), "'", `"`)
-			arrays = append(arrays, "'{"+elements+"}'::"+c.postgresType+"[]")
-		}
+	names := make([]string, len(key))
+	for i, c := range key {
+		names[i] = c.name
 	}
 	columns := "(" + strings.Join(names, ", ") + ")"
-	if len(refs) > 1 && arrays != nil {
-		return "(" + names[0] + " = ANY(" + arrays[0] + ") AND " + columns + " IN (SELECT * FROM unnest(" + strings.Join(arrays, ", ") + ")))"
+	if len(refs) > 1 && o.sql().Arrays {
+		return inArrays(columns, key, refs)
 	}
 	listed := len(refs) > 1 && o.sql().RowLists
 	rows, row := make([]string, len(refs)), make([]string, len(key))
@@ -68,4 +66,20 @@ func (o ownTables) among(refs ...operate.Ref) string {
 		return "(" + columns + " IN (" + strings.Join(rows, ", ") + "))"
 	}
 	return "(" + strings.Join(rows, " OR ") + ")"
+}
+
+// inArrays finds the rows by the primary key alone, and then tests their other columns. IS TRUE keeps
+// that test from becoming a join, whose plan would depend on the statistics.
+func inArrays(columns string, key []keyColumn, refs []operate.Ref) string {
+	arrays := make([]string, len(key))
+	for i, c := range key {
+		arrays[i] = "ARRAY[" + strings.Join(c.values, ", ") + "]::" + c.postgresType + "[]"
+	}
+	found := key[0].name + " = ANY(" + arrays[0] + ")"
+	if refs[0].State == operate.Delivered {
+		// With an array of ids, PostgreSQL 16 and older would search for each id at each time.
+		found += fmt.Sprintf(" AND delivered_at = ANY(%s) AND id BETWEEN %d AND %d",
+			arrays[1], slices.MinFunc(refs, byID).ID.Int(), slices.MaxFunc(refs, byID).ID.Int())
+	}
+	return "(" + found + " AND (" + columns + " IN (SELECT * FROM unnest(" + strings.Join(arrays, ", ") + "))) IS TRUE)"
 }

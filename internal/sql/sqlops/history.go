@@ -63,7 +63,7 @@ func (h history) Tallies(ctx context.Context, since time.Time) ([]operate.Tally,
 	return tallies, nil
 }
 
-// alongIndex returns a querier for reading the history in the order of its primary key.
+// alongIndex returns a querier for reading a table by its primary key, and in that order.
 // The caller calls done after its query.
 func (db Database) alongIndex(ctx context.Context) (q sqldialect.Conn, done func(), err error) {
 	return db.reading(ctx, db.sql().IndexScanSetup)
