@@ -287,7 +287,12 @@ func (w *world) write(topic, payloads string) {
 
 func (w *world) fetch() []storeapi.Row {
 	w.t.Helper()
-	return ok(w.open().Fetch(w.t.Context(), storeapi.FetchQuery{Rows: 2000, Bytes: 1 << 30}))(w).Rows
+	return w.fetched().Rows
+}
+
+func (w *world) fetched() storeapi.Fetched {
+	w.t.Helper()
+	return ok(w.open().Fetch(w.t.Context(), storeapi.FetchQuery{Rows: 2000, Bytes: 1 << 30}))(w)
 }
 
 func (w *world) settle(s storeapi.Settlement) storeapi.Settled {
@@ -296,14 +301,17 @@ func (w *world) settle(s storeapi.Settlement) storeapi.Settled {
 }
 
 // deliver settles what is pending as delivered, and returns it.
-func (w *world) deliver() []storeapi.Row {
+func (w *world) deliver() (rows []storeapi.Row) {
 	w.t.Helper()
-	var s storeapi.Settlement
-	rows := w.fetch()
-	for _, r := range rows {
-		s.Delivered = append(s.Delivered, r.Ref)
+	for more := true; more; {
+		var s storeapi.Settlement
+		got := w.fetched()
+		for _, r := range got.Rows {
+			s.Delivered = append(s.Delivered, r.Ref)
+		}
+		w.check(w.settle(s).History)
+		rows, more = append(rows, got.Rows...), got.More && len(got.Rows) > 0
 	}
-	w.check(w.settle(s).History)
 	return rows
 }
 
