@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted"
+	"github.com/postrider/postrider/store/mysql"
 )
 
 // later waits until the database's clock has moved on, and returns it. SQLite's counts
@@ -406,6 +408,28 @@ func TestRequeue_BlocksNoWriter(t *testing.T) {
 			w.check(<-done)
 		}
 		w.equal("pending", payloads(w.fetch()), "[a1 a2 new b1 b2 new]")
+	})
+}
+
+func TestRequeue_FitsIntoALoweredPacket(t *testing.T) {
+	on(t, "mariadb mysql", func(w *world) {
+		cfg := ok(mysql.ParseURL(w.url))(w)
+		cfg.MaxAllowedPacket = 1 << 20 // the driver then refuses what such a server would
+		db := ok(sql.Open("mysql", cfg.FormatDSN()))(w)
+		defer db.Close()
+		w.Outbox = operate.New(sqlops.New(db, w.Dialect, w.Names), false)
+		events := make([]outbox.Event, 500)
+		for i := range events {
+			events[i] = outbox.Event{Topic: "orders", Key: "a", Payload: fmt.Appendf(nil, "%1000d", i)}
+		}
+		w.insert(events...)
+		written := payloads(w.bury())
+		for _, action := range []operate.Action{operate.RetryDead, operate.Replay} {
+			w.do(action, all, len(events))
+			if !slices.Equal(payloads(w.deliver()), written) {
+				w.t.Errorf("%s has changed the events or their order", action)
+			}
+		}
 	})
 }
 

@@ -82,6 +82,23 @@ WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) GROUP BY TABLE_NAME`,
 	classify:      classifyMySQL,
 }
 
+// MySQLChunks cuts the rows of a statement into runs that fit into a max_allowed_packet of 1 MiB, or
+// have one row. A server answers a larger statement by closing the connection, each time it is tried.
+func MySQLChunks[T any](rows []T, length func(T) int) (chunks [][]T) {
+	const room = 1_000_000
+	start, size := 0, 0
+	for i, row := range rows {
+		n := length(row) + len(", ")
+		if size += n; size > room && i > start {
+			chunks, start, size = append(chunks, rows[start:i]), i, n
+		}
+	}
+	if start < len(rows) {
+		chunks = append(chunks, rows[start:])
+	}
+	return chunks
+}
+
 // bindMySQL quotes the columns of Postrider's tables that are reserved words, and replaces each
 // placeholder with a question mark, which MySQL matches with the arguments by position. A statement
 // that already has quoted names was written for MySQL, so its words are left alone.

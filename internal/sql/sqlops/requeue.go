@@ -25,22 +25,29 @@ func (o ownTables) requeue(ctx context.Context, tx *sql.Tx, op operate.Operation
 		return o.exec(ctx, tx, insert+"SELECT "+strings.Join(values, ", ")+from)
 	}
 	rows, err := o.literalRows(ctx, tx, table, refs[0].State, values, from)
-	if err != nil || len(rows) == 0 {
+	if err != nil {
 		return 0, err
 	}
 	head, _, err := o.on(tx).Render(insert+"VALUES ", nil)
 	if err != nil {
 		return 0, err
 	}
-	result, err := tx.ExecContext(ctx, head+strings.Join(rows, ", "))
-	if err != nil {
-		return 0, err
+	for _, some := range sqldialect.MySQLChunks(rows, func(row string) int { return len(row) }) {
+		result, err := tx.ExecContext(ctx, head+strings.Join(some, ", "))
+		if err != nil {
+			return 0, err
+		}
+		n, err := result.RowsAffected()
+		if err != nil {
+			return 0, err
+		}
+		copied += n
 	}
-	return result.RowsAffected()
+	return copied, nil
 }
 
-// literalBytes is the most of a value that passes through the client, so that a batch fits into one
-// statement. The server copies a longer one by a subquery, which costs more.
+// literalBytes is the most of a value that passes through the client, so that a batch takes few
+// statements. The server copies a longer one by a subquery, which costs more.
 const literalBytes = 1000
 
 // literalRows reads values from MySQL, and returns each row as a rendered list for VALUES. Texts go in
