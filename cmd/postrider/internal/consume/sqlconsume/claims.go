@@ -17,11 +17,12 @@ import (
 // Claimed implements [dbapi.Intake]. It goes by the primary key.
 func (t *Table) Claimed(ctx context.Context, consumer string, ids []string) (claimed []string, _ error) {
 	query := t.render("SELECT identity FROM {{inbox}} WHERE consumer = $1::text AND identity IN (")
-	for some := range slices.Chunk(ids, t.statementRows()) {
-		args := []any{consumer}
-		for _, id := range some {
-			args = append(args, id)
-		}
+	rows := make([][]any, len(ids))
+	for i, id := range ids {
+		rows[i] = []any{id}
+	}
+	for _, some := range t.statements(rows) {
+		args := append([]any{consumer}, slices.Concat(some...)...)
 		found, err := sqldialect.Collect(ctx, t.db, query+t.dialect.ParamLists(1, len(some), "text")+")", args, sqldialect.Value[string])
 		if err != nil {
 			return nil, err
@@ -68,11 +69,12 @@ func (t *Table) claim(ctx context.Context, tx *sql.Tx, b dbapi.Batch, indexes []
 	if isDuplicate != nil {
 		insert = "INSERT {}"
 	}
-	for some := range slices.Chunk(ids, t.statementRows()) {
-		var args []any
-		for _, id := range some {
-			args = append(args, b.Consumer, id)
-		}
+	claims := make([][]any, len(ids))
+	for i, id := range ids {
+		claims[i] = []any{b.Consumer, id}
+	}
+	for _, some := range t.statements(claims) {
+		args := slices.Concat(some...)
 		result, err := tx.ExecContext(ctx, insert.Of(t.render("INTO {{inbox}} (consumer, identity) VALUES ")+t.dialect.ParamLists(0, len(some), "text", "text")), args...)
 		if err != nil && isDuplicate != nil && isDuplicate(err) {
 			return dbapi.ErrClaimed

@@ -2,8 +2,11 @@ package sqlconsume
 
 import (
 	"context"
+	"database/sql"
+	"slices"
 
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -25,4 +28,43 @@ func (t *Table) MaxPayload(ctx context.Context) (int, error) {
 	var packet int
 	err := t.db.QueryRowContext(ctx, "SELECT @@max_allowed_packet").Scan(&packet)
 	return max((min(packet, driverPacket)-otherColumns)/2, dbapi.SmallPayload), err // escaping can double a payload
+}
+
+// statements cuts the arguments of some rows into those of each statement.
+func (t *Table) statements(rows [][]any) (all [][][]any) {
+	for some := range slices.Chunk(rows, t.statementRows()) {
+		if t.dialect.Name == outbox.MySQL {
+			all = append(all, sqldialect.MySQLChunks(some, escapedLength)...)
+		} else {
+			all = append(all, some)
+		}
+	}
+	return all
+}
+
+// escapedLength is at least the length of a row in a statement, after the driver has put its arguments in.
+func escapedLength(row []any) (n int) {
+	for _, arg := range row {
+		switch value := arg.(type) {
+		case string:
+			n += withEscapes(value)
+		case []byte:
+			n += withEscapes(value)
+		case sql.NullString:
+			n += withEscapes(value.String)
+		}
+		n += len("(_binary''), ")
+	}
+	return n
+}
+
+func withEscapes[T string | []byte](value T) int {
+	n := len(value)
+	for i := range len(value) {
+		switch value[i] {
+		case 0, '\n', '\r', 0x1a, '\'', '"', '\\':
+			n++
+		}
+	}
+	return n
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 
@@ -132,26 +133,28 @@ func rejectedIfData(err error) error {
 	return err
 }
 
-// insert gives consecutive small rows one statement, which numbers them in their order.
-func (t *Table) insert(ctx context.Context, tx *sql.Tx, rows []dbapi.Row) (err error) {
-	for len(rows) > 0 && err == nil {
+// insert joins consecutive small rows in statements, which number them in their order.
+func (t *Table) insert(ctx context.Context, tx *sql.Tx, rows []dbapi.Row) error {
+	for len(rows) > 0 {
 		if rows[0].Cause != "" {
-			rows, err = rows[1:], t.storeDead(ctx, tx, rows[0])
+			if err := t.storeDead(ctx, tx, rows[0]); err != nil {
+				return err
+			}
+			rows = rows[1:]
 			continue
 		}
-		n, args := 1, arguments(rows[0])
-		for ; n < len(rows) && t.mayJoin(rows[n-1], rows[n], n); n++ {
-			args = append(args, arguments(rows[n])...)
+		n, joined := 1, [][]any{arguments(rows[0])}
+		for ; n < len(rows) && rows[n].Cause == "" && len(rows[n-1].Payload) < dbapi.SmallPayload; n++ {
+			joined = append(joined, arguments(rows[n]))
 		}
-		_, err = tx.ExecContext(ctx, t.insertRows(n), args...)
+		for _, some := range t.statements(joined) {
+			if _, err := tx.ExecContext(ctx, t.insertRows(len(some)), slices.Concat(some...)...); err != nil {
+				return err
+			}
+		}
 		rows = rows[n:]
 	}
-	return err
-}
-
-// mayJoin reports whether a row fits into a statement of n rows that ends with last.
-func (t *Table) mayJoin(last, row dbapi.Row, n int) bool {
-	return row.Cause == "" && len(last.Payload) < dbapi.SmallPayload && n < t.statementRows()
+	return nil
 }
 
 // statementRows bounds the rows that one statement names. SQLite has no round trips to save, and its
