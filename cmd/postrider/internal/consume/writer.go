@@ -16,11 +16,13 @@ import (
 	"github.com/postrider/postrider/relay/driver"
 )
 
-// A batch of several messages stays within these limits, so that it fits into one statement. It takes a
+// A batch of several messages stays within these limits, so that its transaction is short. It takes a
 // whole request, because a distant database costs the same round trips for a batch of any size.
 const (
 	batchMessages = requestMessages
 	batchBytes    = 1 << 20
+	// batchRefused bounds the dead letters, each of which costs round trips of its own.
+	batchRefused = 128
 )
 
 // maxRaces is how often a batch is judged again without a pause, after another process has changed its evidence.
@@ -52,9 +54,13 @@ func (w *writer) write(ctx context.Context, messages []*message) bool {
 }
 
 func batchLength(messages []*message) int {
-	size := 0
+	size, refused := 0, 0
 	for i, m := range messages {
-		if size += len(m.Payload) + headerBytes(m.Headers); i == batchMessages || i > 0 && size > batchBytes {
+		size += max(len(m.Payload), len(m.event.Payload)) + headerBytes(m.Headers) // Avro is stored as JSON
+		if m.event.Headers[headerRefused] != "" {
+			refused++
+		}
+		if i == batchMessages || i > 0 && size > batchBytes || refused > batchRefused {
 			return i
 		}
 	}

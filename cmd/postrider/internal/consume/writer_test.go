@@ -2,8 +2,10 @@ package consume
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/operate/dbapi"
@@ -50,5 +52,26 @@ func TestWriter_AsksTheDatabaseForEachBatchAndNotForEachMessage(t *testing.T) {
 		if table.stores != batches || table.lookups != batches*c.lookups || len(table.rows) != len(deliveries) {
 			t.Errorf("%s: %d transactions and %d look-ups for %d rows", name, table.stores, table.lookups, len(table.rows))
 		}
+	}
+}
+
+func TestBatchLength_CountsAnAvroValueAsItIsStored(t *testing.T) {
+	m := &message{Delivery: plain("avro", "")}
+	m.event.Payload = make([]byte, 32<<10)
+	if n := batchLength(slices.Repeat([]*message{m}, batchMessages)); n*len(m.event.Payload) > batchBytes {
+		t.Errorf("a batch has %d values of %d bytes", n, len(m.event.Payload))
+	}
+}
+
+// A batch that outlasts its attempt is never stored. A dead letter takes up to four round trips.
+func TestBatchLength_LeavesTimeForDeadLettersAtADistance(t *testing.T) {
+	const roundTrip = 50 * time.Millisecond
+	d := plain("body", "", "ce-specversion", "0.3", "ce-id", "1")
+	m := &message{Delivery: d, event: Decoder{}.decode(d)}
+	if newChain().rows(m, 0, dbapi.SmallPayload)[0].Cause == "" {
+		t.Fatal("the message is no dead letter")
+	}
+	if n := batchLength(slices.Repeat([]*message{m}, batchMessages)); time.Duration(4*n)*roundTrip > attemptTimeout/2 {
+		t.Errorf("a batch has %d dead letters", n)
 	}
 }
