@@ -111,13 +111,11 @@ func (a actions) work(ctx context.Context, r request, by operate.Actor, usualRat
 	job := func(ctx context.Context) {
 		if started, ok := <-begun; ok {
 			id := started.ID
-			pace := operate.Pace{Rate: cmp.Or(int(r.body.Rate), usualRate), Persist: true, Waiting: func(err error) {
+			pace := operate.Pace{Rate: cmp.Or(int(r.body.Rate), usualRate), Turn: started.Turn, Persist: true, Waiting: func(err error) {
 				a.cfg.Logger.Warn("operation waits", "database", r.Get("database"), "operation", id,
 					"error", a.cfg.Scrub(err.Error()), "hint", "it resumes by itself; abort it if the error lasts")
 			}}
-			own := pace
-			own.Turn = started.Turn
-			op, err := r.outbox.Run(ctx, id, by, own)
+			op, err := r.outbox.Run(ctx, id, by, pace)
 			if err == nil {
 				_, err = r.outbox.CancelCopies(ctx, op, by, pace)
 			}

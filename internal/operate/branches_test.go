@@ -220,6 +220,23 @@ func TestBranches_ACancellationFollowsAnEventThatIsSplit(t *testing.T) {
 	})
 }
 
+func TestBranches_TheCancellationOfCopiesHasOneRunner(t *testing.T) {
+	on(t, "sqlite", func(w *world) {
+		ctx := w.t.Context()
+		w.setBranches("orders", twoBranches...)
+		w.write("orders", "a1")
+		id := w.start(operate.Cancel, keyA)
+		w.split("orders", twoBranches...)
+		op := ok(w.Run(ctx, id, ann, operate.Pace{}))(w)
+		copies, err := w.CancelCopies(ctx, op, ann, operate.Pace{Rate: 19, Progress: func(copies operate.Operation) {
+			if copies.Stage == operate.Running {
+				ok(w.Continue(ctx, copies.ID, bob))(w)
+			}
+		}})
+		w.equal("given way, with what is left", fmt.Sprint(errors.Is(err, operate.ErrTakenOver), copies.Left), "true 1")
+	})
+}
+
 func TestBranches_ACopyReturnsToItsBranch(t *testing.T) {
 	on(t, backends, func(w *world) {
 		w.write("orders", "a1")

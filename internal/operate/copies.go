@@ -139,6 +139,7 @@ func (o Outbox) CancelCopies(ctx context.Context, op Operation, by Actor, pace P
 	if err != nil {
 		return next, err
 	}
+	pace.Turn = next.Turn
 	return o.Run(ctx, next.ID, by, pace)
 }
 

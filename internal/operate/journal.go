@@ -80,6 +80,9 @@ func (op Operation) MayHavePruned(since time.Time) bool {
 
 func (op Operation) passed() int64 { return op.Done + op.Missed }
 
+// takenFrom reports whether the operation was continued after a turn. 0 stands for any turn.
+func (op Operation) takenFrom(turn int64) bool { return turn != 0 && op.Turn != turn }
+
 // Journal shows operations and the audit, and makes the audited changes that touch no event.
 type Journal struct {
 	stored JournalReader
@@ -193,12 +196,20 @@ func enter(ctx context.Context, tx Tx, op Operation, stage Stage, by Actor) erro
 // Abort stops an operation, whichever process runs it, and returns its account, which
 // then stands. What was done stays done. One that has ended is returned as it is.
 func (j Journal) Abort(ctx context.Context, id int64, by Actor) (Operation, error) {
+	return j.abortTurn(ctx, id, 0, by)
+}
+
+// abortTurn is Abort for a runner, which must not stop whoever has taken over from it.
+func (j Journal) abortTurn(ctx context.Context, id, turn int64, by Actor) (Operation, error) {
 	if err := j.admit(ctx, by); err != nil {
 		return Operation{}, err
 	}
 	err := j.writer.Transact(ctx, func(ctx context.Context, tx Tx) error {
 		switch op, err := operationIn(ctx, tx, id, true); op.Stage {
 		case Running:
+			if op.takenFrom(turn) {
+				return fmt.Errorf("operation %d: %w", id, ErrTakenOver)
+			}
 			return enter(ctx, tx, op, Aborted, by)
 		case Freezing: // its set may not be whole, so it must never go on
 			return enter(ctx, tx, op, Refused, by)

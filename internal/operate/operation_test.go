@@ -99,6 +99,22 @@ func TestRun_GivesWayToWhoeverContinues(t *testing.T) {
 	})
 }
 
+func TestRun_AbortsNoLaterTurnWhenItIsStopped(t *testing.T) {
+	on(t, backends, func(w *world) {
+		w.write("orders", "a1 a2")
+		w.deliver()
+		id := w.start(operate.Replay, all)
+		ctx, shutDown := context.WithCancelCause(w.t.Context())
+		defer shutDown(nil)
+		_, err := w.Run(ctx, id, ann, operate.Pace{Rate: 19, Turn: 1, Progress: func(operate.Operation) {
+			ok(w.Continue(w.t.Context(), id, bob))(w)
+			shutDown(operate.ErrShutdown)
+		}})
+		w.equal("stage", ok(w.Operation(w.t.Context(), id))(w).Stage, "running")
+		w.equal("the first has given way", errors.Is(err, operate.ErrTakenOver), "true")
+	})
+}
+
 func TestJournal_ListsOperationsAndDropsTheirSets(t *testing.T) {
 	on(t, backends, func(w *world) {
 		ctx, journal, began := w.t.Context(), w.Backend.Journal(), w.later()

@@ -414,7 +414,8 @@ func (r *operationRunner) run(ctx context.Context, session operatorSession, repo
 	}
 	goOn := fmt.Sprintf(`"postrider operations continue %d --rate %d" goes on from there`, op.ID, r.rate)
 	var told time.Time
-	op, err = session.Run(ctx, op.ID, r.by(), operate.Pace{Rate: int(r.rate), Turn: op.Turn, Progress: func(op operate.Operation) {
+	id := op.ID
+	op, err = session.Run(ctx, id, r.by(), operate.Pace{Rate: int(r.rate), Turn: op.Turn, Progress: func(op operate.Operation) {
 		if op.Stage == operate.Running && time.Since(told) >= 2*time.Second {
 			told = time.Now()
 			fmt.Fprintln(r.term.stderr, accountOf(op))
@@ -423,7 +424,7 @@ func (r *operationRunner) run(ctx context.Context, session operatorSession, repo
 		fmt.Fprintln(r.term.stderr, "warning: waiting for the database: "+r.term.secrets.Scrub(oneLine(err.Error())))
 	}})
 	if errors.Is(err, operate.ErrTakenOver) {
-		return relay.Hint(err, fmt.Sprintf(`"postrider operations show %d" has its progress`, op.ID))
+		return relay.Hint(err, fmt.Sprintf(`"postrider operations show %d" has its progress`, id))
 	}
 	if err != nil {
 		if hint := relay.HintOf(explain(session.database, err)); hint != "" {
