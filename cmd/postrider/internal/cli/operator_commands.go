@@ -462,7 +462,7 @@ func (r *operationRunner) run(ctx context.Context, session operatorSession, repo
 }
 
 func accountOf(op operate.Operation) string {
-	return fmt.Sprintf("operation %d (%s) %s: %s", op.ID, op.Action, op.Stage, op.Account())
+	return fmt.Sprintf("operation %d (%s) %s: %s", op.ID, op.Action, op.Standing(), op.Account())
 }
 
 func printOperation(term *terminal, op operate.Operation, asJSON bool, report map[string]any) error {
@@ -566,7 +566,11 @@ func (c *operationsCommand) showCommand() *cobra.Command {
 				}
 			}
 		}
-		return printOperation(c.term, op, asJSON, report)
+		one := []operate.Operation{op}
+		if err := session.MarkStalled(ctx, one); err != nil {
+			return err
+		}
+		return printOperation(c.term, one[0], asJSON, report)
 	})
 }
 

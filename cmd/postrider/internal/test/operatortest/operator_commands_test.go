@@ -103,6 +103,8 @@ func TestReplay_KilledLeavesAnExactAccount(t *testing.T) {
 	d.Exec(t, "UPDATE outbox_operation SET updated_at = now() - interval '2 minutes'")
 	clitest.Contains(t, clitest.Must(t, d.Env(), "status"), "stalled: replay", "operations continue 1")
 	clitest.Contains(t, clitest.Must(t, d.Env(), "status", "--json"), `"stalled_operations"`)
+	clitest.Contains(t, clitest.Must(t, d.Env(), "operations", "show", "1"), "(replay) stalled")
+	clitest.Contains(t, clitest.Must(t, d.Env(), "operations", "show", "1", "--json"), `"stalled": true`)
 	clitest.Must(t, d.Env(), "operations", "abort", "1") // waits for a commit that the kill left on its way
 	var done []string
 	account := clitest.Act(t, d.Env(), "operations", "show", "1", "--events")
