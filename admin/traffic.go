@@ -234,8 +234,9 @@ func (s *Server) counts(ctx context.Context, r request) (any, error) {
 		}
 		counts[operate.Delivered] = operate.Count{Events: min(n, countedHistory), AtLeast: n > countedHistory}
 	}
+	uncounted := func(t relay.SchemaTrouble) bool { return !t.Served && t.Schema == r.outbox.Backend.Traits().Schema }
 	for _, d := range s.monitor.overview(ctx).Databases {
-		if d.Name != o.Database.Name || !d.Counted {
+		if d.Name != o.Database.Name || !d.Counted || slices.ContainsFunc(d.SchemaTroubles, uncounted) {
 			continue
 		}
 		report := d.Report

@@ -166,3 +166,17 @@ func BenchmarkTraffic(b *testing.B) {
 		})
 	}
 }
+
+func TestCounts_AreUnknownForASchemaThatIsNotServed(t *testing.T) {
+	t.Parallel()
+	w, f := newWorld(t, "postgres"), &fake{}
+	var script strings.Builder
+	ok(0, outbox.Print(&script, outbox.FormatSQL, outbox.Postgres, outbox.Names{Schema: "tenant_a"}, outbox.MigrationOptions{}))(w)
+	w.exec("CREATE SCHEMA tenant_a; " + script.String())
+	w.outbox.Hub, w.outbox.Names.Schema = "postrider", "tenant_*"
+	w.page = admin.Handler(f, admin.Config{Outboxes: []admin.Outbox{w.outbox}})
+	for served, want := range map[bool]string{true: "0 0", false: "0"} {
+		f.set(relay.DatabaseStatus{Name: "shop", Report: &relay.Report{}, SchemaTroubles: []relay.SchemaTrouble{{Schema: "tenant_a", Served: served}}})
+		w.get("counts?schema=tenant_a").has("counts.delivered.events counts.pending.events", want)
+	}
+}
