@@ -14,6 +14,7 @@ import { capital, clock } from "./format.js";
 import { overview } from "./overview.js";
 import { address, button, field, form, heading, problem, quiet } from "./parts.js";
 import { routes } from "./routes.js";
+import { frozenPage } from "./selection.js";
 import { traffic } from "./traffic.js";
 import { forgetDetails } from "./trouble.js";
 
@@ -45,7 +46,7 @@ async function load({ focus = false, unasked = false } = {}) {
     for await (const nodes of views.get(name)(params, read, again)) {
       if (unwanted()) return;
       clearTimeout(slow);
-      [onScreen, readAt] = [location.hash, Date.now()];
+      [onScreen, readAt] = [location.hash, frozenPage() ? readAt : Date.now()];
       draw(nodes);
       if (name === "overview") schedule(name); // details that are slow must not hold up the next look
     }

@@ -167,7 +167,11 @@ const steps = {
     await still("Events are stuck and there are dead letters");
     await role("link", "Show dead events").click();
     await role("link", "Dead 2").waitFor();
+    const age = await page.locator("#age").innerText();
+    await page.waitForFunction((text) => !text.includes(new Date().toISOString().slice(11, 19)), age);
     await role("checkbox", "Select event").check();
+    await see("1 selected");
+    assert.equal(await page.locator("#age").innerText(), age, "the list was not read again");
     await role("button", "Retry the selected events").click();
     await confirm("Retry 1 dead letter", 1);
     await role("link", "Dead 1").waitFor();
