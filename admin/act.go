@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/storeapi"
 )
 
@@ -274,6 +275,15 @@ func operations(ctx context.Context, r request) (any, error) {
 
 func audit(ctx context.Context, r request) (any, error) {
 	return newest(ctx, r, "entries", r.outbox.Audit)
+}
+
+// pauses answers with the pauses of one tenant. The overview has only those of tenants with events.
+func pauses(ctx context.Context, r request) (_ any, err error) {
+	var s inspect.Status
+	if schema := r.Get("schema"); schema != "" && schema != r.outbox.source.Hub {
+		err = r.outbox.inspect.Tenant(schema).AddControls(ctx, &s, schema)
+	}
+	return object{"pauses": list(s.Pauses)}, err
 }
 
 // newest answers with a page of a list that is read from its end.

@@ -1,7 +1,7 @@
 // What operators did, here or with the commands: operations and the audit.
 
 import { account, confirm, isPageAction, pause, pauseButton, standing, targetName } from "./act.js";
-import { scopeOf, session } from "./api.js";
+import { outboxOf, scopeOf, session } from "./api.js";
 import { h } from "./dom.js";
 import { capital, number } from "./format.js";
 import { badge, button, card, code, field, form, heading, link, problem, quiet, row, scopeFields, searchForm, table, time } from "./parts.js";
@@ -14,14 +14,14 @@ export async function* activity(params, read, again) {
   };
   if (!again) yield [title(), quiet("Loading…")]; // if this database is down, another can be chosen
   const lists = ["operations", "audit"].map((list) => read(list, { ...scope, before: params[list] }));
-  const answers = await Promise.all([read("status"), ...lists]).catch((error) => (again && !error.status ? Promise.reject(error) : error));
+  const answers = await Promise.all([read("status"), scope.schema && read("pauses", scope), ...lists]).catch((error) => (again && !error.status ? Promise.reject(error) : error));
   if (answers instanceof Error) return yield [title(), problem(answers)];
-  const [status, started, audit] = answers;
+  const [status, tenant, started, audit] = answers;
   const older = (list, items, text) => row(link("activity", { ...scope, [list]: items.at(-1).id }, text));
   yield [
     title(),
     session.actions && card("Pause a topic, a branch or a destination", pauseForm(scope)),
-    card("Pauses", pauses(status.databases.find((d) => d.name === scope.database))),
+    card("Pauses", pauses(status.databases.find((d) => d.name === scope.database), scope, tenant)),
     card("Operations", operations(scope, started.operations), started.more && older("operations", started.operations, "Older operations")),
     card("Audit log", entries(audit.entries), audit.more && older("audit", audit.entries, "Older entries")),
   ];
@@ -35,15 +35,18 @@ function pauseForm(scope) {
     h("button", {}, "Pause…"));
 }
 
-function pauses(d) {
+// The status has the pauses of a tenant only while it has events.
+function pauses(d, { schema }, tenant) {
   if (!d?.counted || d.error) return quiet("The pauses are unknown at the moment.");
-  if (d.pauses.length === 0) return quiet("Nothing is paused.");
-  return table("Pauses", d.pauses, [
+  const all = !tenant || d.pauses.some((p) => p.schema === schema) ? d.pauses : [...d.pauses, ...tenant.pauses];
+  const partial = !tenant && outboxOf(d.name).many_schemas && quiet("Choose a schema to see all its pauses.");
+  if (all.length === 0) return partial || quiet(`Nothing is paused${tenant ? ` in schema ${schema}` : ""}.`);
+  return [table("Pauses", all, [
     ["What", (p) => [targetName(p), p.host && ` (${p.host})`, p.schema && ` in schema ${p.schema}`]],
     ["By", (p) => p.by],
     ["Reason", (p) => p.reason, "wide"],
     session.actions && ["Action", (p) => pauseButton("resume", { database: d.name, ...p }), "actions"],
-  ]);
+  ]), partial];
 }
 
 function operations(scope, all) {

@@ -109,6 +109,16 @@ async function story() {
   await see("Nothing is paused");
 }
 
+async function tenant() {
+  await open("activity");
+  await see("Choose a schema");
+  assert.equal(await page.getByText("Nothing is paused").count(), 0);
+  await open("activity?schema=tenant_a");
+  await role("button", "Resume", rowOf("Pauses", "ticket 17")).click();
+  await confirm("Resume");
+  await see("Nothing is paused");
+}
+
 async function operation() {
   const row = () => rowOf("Operations", "replay");
   /** @type {(text: string) => number} */
@@ -224,7 +234,7 @@ async function outages() {
   const faults = [];
   page.on("pageerror", (error) => faults.push(error.stack));
   try {
-    await { buttons, story, operation, standby, outages }[SCENE]();
+    await { buttons, story, tenant, operation, standby, outages }[SCENE]();
     assert.deepEqual(faults, []);
   } catch (error) {
     console.log(error, faults, await page.innerText("body"));

@@ -188,6 +188,18 @@ func TestPage_OneSearchShowsAKeysStory(t *testing.T) {
 	s.play("story", nil, origin)
 }
 
+func TestPage_ListsThePauseOfATenantWithoutEvents(t *testing.T) {
+	tier.Full(t)
+	s := newPageStage(t, clitest.NewPG)
+	s.exec("CREATE SCHEMA tenant_a")
+	s.env = append(clitest.SchemasEnv(t, s.db.URL, `databases: [{name: shop, schema: "tenant_*"}]`), "POSTRIDER_ADMIN__ACTIONS=true")
+	clitest.Must(t, s.env, "migrate", "up")
+	clitest.Must(t, s.env, "pause", "--schema", "tenant_a", "--topic", "orders", "--reason", "ticket 17")
+	page := testenv.UnusedAddr(t)
+	s.relay(page)
+	s.play("tenant", nil, "ORIGIN=http://"+page)
+}
+
 func TestPage_AnOperationOutlivesItsDatabaseAndItsRelays(t *testing.T) {
 	tier.Full(t)
 	const events = 600
