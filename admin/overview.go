@@ -215,7 +215,7 @@ func (d *database) liveReport() selfreport.Report {
 	r := selfreport.Report{NoRoute: d.live.NoRoute}
 	for _, dest := range d.live.Destinations {
 		r.Outages = append(r.Outages, selfreport.Outage{
-			Broker: dest.Broker, Destination: dest.Name, Seconds: int64(time.Since(dest.Since).Seconds()), Cause: dest.Cause,
+			Broker: dest.Broker, Destination: dest.Name, Configured: dest.Configured, Seconds: int64(time.Since(dest.Since).Seconds()), Cause: dest.Cause,
 			RetrySeconds: int64(dest.Retry.Seconds()), Asked: dest.Asked, Customer: dest.Customer && !dest.Unserved,
 		})
 	}

@@ -42,6 +42,8 @@ type downDestination struct {
 	Branch   string    `json:"branch,omitempty"`
 	Since    time.Time `json:"since"`
 	Cause    string    `json:"cause"`
+	// Configured is the route's destination, if Name is only a hash of it.
+	Configured string `json:"configured,omitempty"`
 }
 
 // routeView is one route, or one of its branches, on the page. It leaves out the headers, which may hold a token.
@@ -227,7 +229,7 @@ func (s *Server) brokerViews(routes []relay.Route, databases []*database) map[st
 			if b.State != stateDown {
 				b.State = stateDegraded
 			}
-			b.Down = append(b.Down, downDestination{d.Name, publicDestination(dest.Name), d.HostOf(dest.Name), dest.Branch, dest.Since, dest.Cause})
+			b.Down = append(b.Down, downDestination{d.Name, publicDestination(dest.Name), d.HostOf(dest.Name), dest.Branch, dest.Since, dest.Cause, dest.Configured})
 		}
 	}
 	for _, b := range brokers {

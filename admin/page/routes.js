@@ -4,7 +4,7 @@ import { h } from "./dom.js";
 import { count, number, plural } from "./format.js";
 import { badge, card, code, heading, problem, quiet, row, table, time } from "./parts.js";
 
-/** @typedef {{ database: string, name: string, host?: string, branch?: string, since: string, cause: string }} Destination */
+/** @typedef {{ database: string, name: string, configured?: string, host?: string, branch?: string, since: string, cause: string }} Destination */
 /** @typedef {{ name: string, address: string, state: string, cause?: string, hint?: string, down: Destination[] }} Broker */
 /**
  * @typedef {{ topic: string, database?: string, schema?: string, branch?: string, type?: string, retired?: boolean,
@@ -53,7 +53,7 @@ export async function* routes(_params, read) {
  */
 function brokerTable(brokers) {
   /** @type {(d: Destination) => Node} */
-  const down = (d) => h("div", {}, "Destination ", code(d.name), d.host && ` (${d.host})`, d.branch && ` of branch ${d.branch}`, " has been down since ", time(d.since), ".", quiet(code(d.cause)));
+  const down = (d) => h("div", {}, "Destination ", d.configured && `${d.configured} `, code(d.name), d.host && ` (${d.host})`, d.branch && ` of branch ${d.branch}`, " has been down since ", time(d.since), ".", quiet(code(d.cause)));
   /** @type {[string, (b: Broker) => unknown, string?][]} */
   const columns = [
     ["Broker", (b) => b.name],

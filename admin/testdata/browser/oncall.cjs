@@ -197,7 +197,7 @@ async function outages() {
   const relay = (await cell(rowOf("Relays of shop", "this relay"), "Relay").innerText()).replace(/\s*this relay/, "");
   for (const part of ['Database "shop"', '"orders"', '"mail"', relay]) await see(part, alarm);
   await open("routes");
-  await see("of branch mail has been down");
+  await see(/Destination smtp .* of branch mail has been down/);
   await look("receiver-down");
 
   await cue("cut the database");
@@ -205,6 +205,9 @@ async function outages() {
   await see("The state of database shop is unknown");
   assert.equal(await page.locator("main .badge.good").count(), 0);
   assert.deepEqual([...new Set(await cell(role("table", "Routes"), "Pending").allInnerTexts())], ["unknown"]);
+  await open("overview");
+  await see("The database is unavailable");
+  assert.match(await alarm.innerText(), /Destination "smtp"/);
   await look("database-down");
   await cue("restore the database");
 

@@ -62,3 +62,11 @@ func TestCustomers_AHoldupCountsAsAge(t *testing.T) {
 		t.Errorf("the oldest is %+v", got)
 	}
 }
+
+func TestDownReason_NamesTheDestinationAsConfigured(t *testing.T) {
+	t.Parallel()
+	got := downReason(Event{}, selfreport.Outage{Broker: "mailer", Destination: "#4ae5", Configured: "smtp"}, "one").Text
+	if !strings.HasPrefix(got, `destination "smtp" (#4ae5) of broker "mailer"`) {
+		t.Error(got)
+	}
+}

@@ -39,6 +39,9 @@ type Destination struct {
 	Window       admit.Window
 	Backpressure admit.Backpressure
 
+	// Configured is the route's destination, if Name is only a hash of it.
+	Configured string
+
 	lastTopic *Topic // the last topic that was routed to it
 	host      string // of a URL that a route or an event has chosen
 	dynamic   bool

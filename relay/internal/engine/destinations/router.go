@@ -192,6 +192,9 @@ func (r *Router) Destination(t *Topic, row *storeapi.Row) *Destination {
 		r.pruneDestinations()
 		d = &Destination{ID: id, Name: name, Branch: t.Branch, BrokerName: rt.Broker, Outlet: r.outlet(id, name, rt)}
 		d.names, d.host = PauseNamesOf(t.Topic, row), t.DestinationHost(row)
+		if rt.Address.Static() && strings.HasPrefix(name, "#") && !strings.Contains(rt.Destination, ":") { // a URL may hold a secret
+			d.Configured = rt.Destination
+		}
 		r.destinations[id] = d
 	}
 	d.lastTopic = t
