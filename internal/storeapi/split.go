@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/internal/stored/branchrecord"
 )
 
 // Splitter is implemented by a [Store] that can replace an event by one copy for each branch of
@@ -36,6 +38,7 @@ type Splitter interface {
 	Split(ctx context.Context, splits []Split) []SplitResult
 
 	// SetBranches writes the records of some topics, each whole or not at all. The zero Record removes one.
+	// It applies [Record.Over] to each.
 	//
 	// A new branch or a plain route may send to the place of a branch that is gone. So if a record is
 	// removed or gains a branch, and the outbox has copies of the topic for names outside the new
@@ -69,6 +72,18 @@ type Record struct {
 // Entries returns the entries of the list.
 func (r Record) Entries() []string {
 	return strings.FieldsFunc(r.List, func(c rune) bool { return c == ',' })
+}
+
+// Over returns what a relay's record becomes when it replaces a stored one. A relay only repeats an
+// operator's retirements and permissions, so one that the stored record lacks was undone after its read.
+func (r Record) Over(stored Record) Record {
+	permitted := branchrecord.Permissions(r.List)
+	for _, name := range branchrecord.Active(stored.List) {
+		if branchrecord.Has(r.Overruled, name) || !permitted[name].IsZero() {
+			r.List, r.Overruled = branchrecord.Activate(r.List, name), branchrecord.With(r.Overruled, name, false)
+		}
+	}
+	return r
 }
 
 // Control returns the record as a read lists it.

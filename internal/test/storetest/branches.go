@@ -55,6 +55,22 @@ var branchCases = []testcase{
 		set(map[string]storeapi.Record{"it's removed": {List: "a"}})
 		reads(map[string]storeapi.Record{"replaced": second, "Replaced": first, "waits": first, "it's removed": {List: "a"}})
 	}},
+	{"SetBranches brings back no retirement that an operator has undone", func(t *testing.T, d *desk) {
+		const permitted = "a,a:retired,a:until:4000000000:retired,b"
+		s, undone := d.splitter(t), storeapi.Record{List: "a,b"}
+		for _, step := range []map[string]storeapi.Record{
+			{"overruled": undone, "permitted": undone, "by the route": undone},
+			{"overruled": {List: "a,a:retired,b,c", Overruled: "a"}, "permitted": {List: permitted}, "by the route": {List: "a,a:retired,b"}},
+		} {
+			if _, err := s.SetBranches(t.Context(), step); err != nil {
+				t.Fatal(err)
+			}
+		}
+		want := map[string]storeapi.Record{"overruled": {List: "a,b,c"}, "permitted": undone, "by the route": {List: "a,a:retired,b"}}
+		if got := storeapi.RecordsOf(d.fetch(t, storeapi.FetchQuery{}).Paused); !maps.Equal(got, want) {
+			t.Errorf("a fetch lists %q, want %q", got, want)
+		}
+	}},
 	{"SetBranches writes, changes and removes the record", func(t *testing.T, d *desk) {
 		s := d.branched(t)
 		d.hasControls(t)
