@@ -199,6 +199,9 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 		}
 		seen[a.Identity] = true
 	}
+	for _, body := range b.blockedByCoincidence() {
+		delete(written, body)
+	}
 	if t.Logf("%+v: the longest wait is %v", s, longest); longest > s.bound() || len(written) > 0 {
 		t.Errorf("the bound is %v, and %d healthy events were not delivered", s.bound(), len(written))
 	}
@@ -211,6 +214,20 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 			t.Errorf("%s is blocked: %s", h.Payload, h.LastError)
 		}
 	}
+}
+
+// blockedByCoincidence returns the events of the keys whose first event is blocked because it looks like the cause of the crashes.
+func (b *besieged) blockedByCoincidence() (bodies []string) {
+	blocked := map[relay.Key]bool{}
+	for _, h := range b.db.Held() {
+		blocked[h.Key] = blocked[h.Key] || h.State == storeapi.HeldBlocked && b.coincidences.incriminate(h.Key.Key)
+	}
+	for _, row := range b.db.Pending() {
+		if blocked[row.Key] {
+			bodies = append(bodies, string(row.Payload))
+		}
+	}
+	return bodies
 }
 
 // write commits an event for a destination, which is its type.
