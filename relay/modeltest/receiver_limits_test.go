@@ -107,7 +107,10 @@ func TestReceiver_DrawnRateLimits(t *testing.T) {
 	eachSeed(t, tier.Scale(4, 200), func(t *testing.T, seed uint64) {
 		r := rand.New(rand.NewPCG(seed, 31))
 		rate := float64(2 + r.IntN(oneOf(r, 5, 50)))
-		tokenBucket{Rate: rate, Burst: rate * oneOf(r, 1.0, 2, 5), Keys: oneOf(r, 10, 200, 2000, 2000+r.IntN(6000)), RetryAfter: oneOf(r, 0, time.Second, 2*time.Second)}.run(t)
+		b := tokenBucket{Rate: rate, Burst: rate * oneOf(r, 1.0, 2, 5), Keys: oneOf(r, 10, 200, 2000, 2000+r.IntN(6000)), RetryAfter: oneOf(r, 0, time.Second, 2*time.Second)}
+		// A receiver that asks for a longer wait than its bucket takes to fill is idle with any sender that obeys.
+		b.Burst = max(b.Burst, rate*b.RetryAfter.Seconds())
+		b.run(t)
 	})
 }
 
