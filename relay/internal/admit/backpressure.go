@@ -34,7 +34,7 @@ const (
 	// longestGap lets the rate rise from nothing.
 	longestGap = 500 * time.Millisecond
 	// mostWasted is below the 5 s for which failing keys may delay a healthy one.
-	mostWasted = 3 * time.Second
+	mostWasted = 2500 * time.Millisecond
 	suspension = 10 * time.Second
 )
 
