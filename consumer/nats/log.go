@@ -1,7 +1,6 @@
 package nats
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +22,9 @@ type streamLog struct {
 	client   *Client
 	stream   jetstream.Stream
 	subjects []string
+	// The sequence numbers and the bytes for each message of the last read. Both are 0 before the first.
+	spacing int64
+	size    int
 }
 
 func (c Config) partitionName() string { return "nats/" + c.Stream + "/" + c.Consumer }
@@ -106,30 +108,6 @@ func (l *streamLog) next(ctx context.Context, subject string, from int64) (*jets
 		return &jetstream.RawStreamMsg{Sequence: math.MaxInt64}, nil
 	}
 	return m, err
-}
-
-// readMessages bounds a read, in which each message costs a round trip.
-const readMessages = 128
-
-// Read merges the messages of the consumer's subjects.
-func (l *streamLog) Read(ctx context.Context, _ sourcelog.Partition, from, to int64, limit int) (records []sourcelog.Record[consumer.Delivery], next int64, err error) {
-	heads := make([]*jetstream.RawStreamMsg, len(l.subjects))
-	for size := 0; from < to && len(records) < min(limit, readMessages) && size < sourcelog.ReadBytes; {
-		for i, subject := range l.subjects {
-			if heads[i] == nil || int64(heads[i].Sequence) < from {
-				if heads[i], err = l.next(ctx, subject, from); err != nil {
-					return nil, 0, err
-				}
-			}
-		}
-		m := slices.MinFunc(heads, func(a, b *jetstream.RawStreamMsg) int { return cmp.Compare(a.Sequence, b.Sequence) })
-		if int64(m.Sequence) >= to {
-			return records, to, nil
-		}
-		records = append(records, sourcelog.Record[consumer.Delivery]{Delivery: decode(m), Offset: int64(m.Sequence)})
-		from, size = int64(m.Sequence)+1, size+len(m.Data)
-	}
-	return records, from, nil
 }
 
 // Locate bisects the stream, because servers before 2.11 cannot get a message by its time.
