@@ -207,7 +207,9 @@ func (r *rebuild) requireLog(ctx context.Context) error {
 	}
 	// A topic that was recreated or moved has removed nothing, but is younger than the handler's first event.
 	begins, err := consume.Begins(ctx, r.source)
-	if begins = begins.Truncate(time.Second); err == nil && r.from.Before(begins) && !r.first.IsZero() && r.first.Add(clockMargin).Before(begins) {
+	begins = begins.Truncate(time.Second)
+	appliedEarlier := !r.first.IsZero() && r.first.Add(clockMargin).Before(begins)
+	if err == nil && appliedEarlier && r.from.Before(begins) {
 		fmt.Fprintf(r.term.stderr, "warning: the log begins at %s, but the handler has applied events since %s\n", begins.UTC().Format(time.RFC3339), r.first.UTC().Format(time.RFC3339))
 		return relay.Hint(fmt.Errorf("%w %s", errLogIsShort, r.period()), laterSince)
 	}
