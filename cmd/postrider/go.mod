@@ -24,7 +24,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20270104193840-b6e126716019
 	github.com/postrider/postrider/broker/aws v0.0.0-20270104193900-a9b215f95c8e
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270104193900-a9b215f95c8e
-	github.com/postrider/postrider/outbox v0.0.0-20270103085920-c350931c7b88
+	github.com/postrider/postrider/outbox v0.0.0-20270105094048-4c1b861cd5f0
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.72.0
