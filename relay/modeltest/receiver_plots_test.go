@@ -134,6 +134,21 @@ func TestReceiver_Typical(t *testing.T) {
 	}
 }
 
+// Retries pass after an outage, as they do behind a rate limit. But a slower pace would only delay the healthy keys.
+func TestReceiver_RefusedKeysAreNotTakenForARateLimit(t *testing.T) {
+	t.Parallel()
+	for name, p := range map[string]plot{
+		"after an outage": {Seed: 1, KeyShare: 0.42, Outage: 3 * time.Second, DownAnswer: status503},
+		"between crashes": {Seed: 201041802570275, Keys: 500, KeyShare: 0.4, Crashers: 2, Restart: time.Second},
+	} {
+		p.Concurrency, p.KeyAnswer = 32, status503
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, p.run)
+		})
+	}
+}
+
 // The events of a batch fail together in a crash. If they are also retried together, the
 // evidence against the healthy ones is as strong as that against the cause.
 func TestReceiver_ACrashBlamesNoOtherEventOfTheBatch(t *testing.T) {

@@ -8,9 +8,10 @@ import (
 // Backpressure spaces the requests to a receiver that refuses them with 429 or 503. A refusal takes
 // a millisecond, so even one request at a time would be a flood.
 //
-// While the receiver refuses most requests, and most first tries, it gets twice as many requests a
-// second as it has lately accepted. Behind a rate limit, every other request then passes. The gap between
-// requests falls quickly with the odds of a refusal, so that a few refusals slow nothing down.
+// While the receiver refuses most requests, and most first tries, it gets about twice as many requests a
+// second as it has lately accepted. Behind a rate limit, every other request then passes, and hardly ever
+// two in a row. So two in a row cancel a refusal. The gap between requests falls quickly with the odds of
+// a refusal, so that a few refusals slow nothing down.
 //
 // A receiver that refuses certain events accepts less when it gets less, and the healthy events would
 // wait behind the others. So the waits count as wasted, and soon suspend the pace, unless a refused event
@@ -18,6 +19,7 @@ import (
 type Backpressure struct {
 	all, first answers
 	counted    time.Time
+	passed     bool // the last request
 
 	started   time.Time     // the last request
 	wasted    time.Duration // the waits, less a credit for those that have helped
@@ -29,6 +31,8 @@ type Backpressure struct {
 type answers struct{ accepted, refused float64 }
 
 const (
+	// headroom is the requests for each that passes. It is below 2, because gap prefers the better of two estimates.
+	headroom = 1.8
 	// lately is the time in which a count fades to 1/e.
 	lately = 2 * time.Second
 	// longestGap lets the rate rise from nothing.
@@ -48,9 +52,12 @@ func (b *Backpressure) gap() time.Duration {
 	if b.all.refused == 0 || b.counted.Before(b.suspended) {
 		return 0
 	}
-	// If only retries are sent, the added refusal leaves the decision to them.
-	odds := min(b.all.refused/b.all.accepted, (b.first.refused+1)/b.first.accepted, 1)
-	return time.Duration(odds * odds * min(float64(lately)/(2*b.all.accepted), float64(longestGap)))
+	// Retries of events that always fail say nothing about the rate, so the better share counts. If only
+	// retries are sent, the added refusal leaves the decision to them.
+	sent := b.all.accepted + b.all.refused
+	passing := max(b.all.accepted/sent, b.first.accepted/(b.first.accepted+b.first.refused+1))
+	odds := min((1-passing)/passing, 1)
+	return time.Duration(odds * odds * min(float64(lately)/(headroom*passing*sent), float64(longestGap)))
 }
 
 // Accepted is told of a request that the receiver has handled, even if it has rejected the event.
@@ -68,6 +75,10 @@ func (b *Backpressure) Accepted(retry, crowded bool, now time.Time) {
 		b.waste(now)
 	}
 	b.fade(now)
+	if b.passed {
+		b.all.refused, b.first.refused = max(b.all.refused-1, 0), max(b.first.refused-1, 0)
+	}
+	b.passed = true
 	b.all.accepted++
 	if !retry {
 		b.first.accepted++
@@ -78,11 +89,16 @@ func (b *Backpressure) Accepted(retry, crowded bool, now time.Time) {
 func (b *Backpressure) Refused(retry bool, now time.Time) {
 	b.waste(now)
 	b.fade(now)
+	b.passed = false
 	b.all.refused++
 	if !retry {
 		b.first.refused++
 	}
 }
+
+// Down is told of a result in an outage. The counts do not fade meanwhile, or the rate would have to rise
+// from nothing afterwards.
+func (b *Backpressure) Down(now time.Time) { b.counted = now }
 
 func (b *Backpressure) waste(now time.Time) {
 	b.wasted += min(b.gap(), now.Sub(b.counted)) // concurrent requests have shared their wait
