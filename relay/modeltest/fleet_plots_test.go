@@ -170,6 +170,12 @@ func TestFleet_Rare(t *testing.T) {
 		"a relay that is cut off returns the lanes that it has adopted": {
 			Relays: []setup{{}, {Active: 1}}, Changes: []change{{After: 15 * time.Second, Op: cutOff, Slot: 1}},
 		},
+		"a late handoff finds no events of a shared topic held": {
+			Relays:      []setup{{}, {Active: 1}},
+			Changes:     []change{{After: 5778 * time.Millisecond, Op: cutOff}, {4348 * time.Millisecond, kill, 1, setup{Active: 1}}},
+			Concurrency: 4, WholeBroker: true, Checks: true, RetryAfter: 2 * time.Second,
+			Import: burst{Events: 1200, Keys: 20, Takes: 100 * time.Millisecond},
+		},
 		"a rollout does not put off the adoption of free lanes": {
 			Relays: []setup{{}, {}},
 			Changes: []change{

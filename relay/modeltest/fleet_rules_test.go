@@ -74,28 +74,11 @@ type healthyWait struct {
 	handoff  map[*pod]time.Duration // with each owner that cannot reach its destination
 }
 
-// rule tells whether the guarantees bound a wait, which they do for the default lease. With a longer one,
-// a relay that is cut off keeps its lanes longer, and so holds the events of a shared topic longer too.
-func (e *healthyWait) rule() string {
-	for owner := range e.handoff {
-		if owner.lease() > lease && e.key.Topic == "tenants" {
-			return "slow wait"
-		}
-	}
-	return "wait"
-}
-
 // breach reports the first breach of each rule.
 func (w *watch) breach(rule, format string, args ...any) {
-	if w.broken[rule] {
-		return
-	}
-	w.broken[rule] = true
-	text := fmt.Sprintf("%s: at %s, %s", rule, time.Now().UTC().Format("15:04:05.000"), fmt.Sprintf(format, args...))
-	if rule == "slow wait" {
-		slow(w.t, "%s", text)
-	} else {
-		w.t.Error(text)
+	if !w.broken[rule] {
+		w.broken[rule] = true
+		w.t.Errorf("%s: at %s, %s", rule, time.Now().UTC().Format("15:04:05.000"), fmt.Sprintf(format, args...))
 	}
 }
 
@@ -144,7 +127,7 @@ func (w *watch) checkWaits() {
 		case time.Now().Before(w.heldUntil[e.key]):
 		default:
 			if e.waited += fleetTick; e.waited > healthyBound {
-				w.breach(e.rule(), "%v is healthy and has waited %v, and the owner of its lane is %v", e, time.Since(e.written), owner)
+				w.breach("wait", "%v is healthy and has waited %v, and the owner of its lane is %v", e, time.Since(e.written), owner)
 			}
 		}
 		// The bound is for the default lease. With a longer one, a lone relay reports less often.

@@ -106,16 +106,24 @@ func (p *Pauses) Blocks(d *Destination) bool { return d.IsOpen() || p.Destinatio
 // over a backlog before its first event is due again.
 const pausedDeferral = backoff.LongestRetry / 2
 
-// Deferral is how long to hold an event of a blocked destination that a fetch cannot exclude.
-func (p *Pauses) Deferral(d *Destination, now time.Time) time.Duration {
+// handoffDeferral is below the 5 s for which a healthy event may wait, as it does after a handoff.
+const handoffDeferral = 3 * time.Second
+
+// Deferral is how long to hold an event of a blocked destination that a fetch cannot exclude. handoff is how
+// long after the start of an outage another relay may take the event's lane.
+func (p *Pauses) Deferral(d *Destination, handoff time.Duration, now time.Time) time.Duration {
 	if errclass.WantsPause(d.Judge.Cause()) || p.Destination(d) {
 		return pausedDeferral
 	}
 	if d.CustomerFails() {
 		return d.customerDeferral(now)
 	}
-	// Another relay may soon take the event over, so a short outage must not hold it for long.
-	return max(d.Judge.Until().Sub(now), min(routing.RetryDelay(d.Judge.Pauses()+1), max(now.Sub(d.Judge.Since()), backoff.FirstRetry)))
+	lasted := now.Sub(d.Judge.Since())
+	wait := max(d.Judge.Until().Sub(now), min(routing.RetryDelay(d.Judge.Pauses()+1), max(lasted, backoff.FirstRetry)))
+	if lasted < handoff && !d.Judge.Asked() {
+		return min(wait, handoffDeferral)
+	}
+	return wait
 }
 
 // request queues a pause of d, if err asks for one.

@@ -3,6 +3,7 @@ package fairness
 import (
 	"time"
 
+	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -22,6 +23,7 @@ type Evictor struct {
 	poller   *poll.Poller
 	heldKeys *heldkeys.HeldKeys
 	skipped  *skippedRows
+	handoff  time.Duration // the longest that a relay which is cut off keeps its lanes
 
 	exclusions map[*destinations.Destination]exclusion
 	nextTrim   time.Time
@@ -42,10 +44,10 @@ type progress struct {
 func progressOf(d *destinations.Destination) progress { return progress{d.Queued(), d.Load} }
 
 // NewEvictor returns the evictor of a buffer.
-func NewEvictor(router *destinations.Router, b *buffer.Buffer, poller *poll.Poller, heldKeys *heldkeys.HeldKeys) *Evictor {
+func NewEvictor(lease time.Duration, router *destinations.Router, b *buffer.Buffer, poller *poll.Poller, heldKeys *heldkeys.HeldKeys) *Evictor {
 	return &Evictor{
 		Env: router.Env, router: router, pauses: router.Pauses(), buffer: b, poller: poller, heldKeys: heldKeys,
-		skipped: newSkippedRows(router, b), exclusions: map[*destinations.Destination]exclusion{},
+		skipped: newSkippedRows(router, b), handoff: 2 * max(lease, silence.DefaultLease), exclusions: map[*destinations.Destination]exclusion{},
 	}
 }
 
