@@ -187,7 +187,7 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 		if seen[a.Identity] && s.life == 0 && !s.poison {
 			t.Errorf("%+v: duplicate without a fault: %s", s, a.Payload)
 		}
-		if string(a.Payload) == "slow" && !seen[a.Identity] {
+		if string(a.Payload) == "slow" && (!seen[a.Identity] || s.life > 0) { // a crash returns a claim to the backlog
 			slowSent = a.At
 		}
 		if e, healthy := written[string(a.Payload)]; healthy {

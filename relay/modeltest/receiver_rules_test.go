@@ -191,6 +191,11 @@ func (s *stage) checkWaits() {
 		longest = max(longest, s.waited(e, e.tried))
 		return s.exceeds(e, e.tried, 0)
 	})
+	if s.Slow == 0 && s.Crashers == 0 { // the estimate of the queue should then be enough
+		s.none("slow wait", fmt.Sprintf("were healthy and queued for more than %v", s.waitBound()), func(e *ticket) bool {
+			return s.waited(e, e.tried) > s.waitBound()
+		})
+	}
 	s.t.Logf("the longest wait is %v", longest)
 	if s.Poison > 0 || s.KeyShare > 0 || s.RandomShare > 0.1 || s.crashesFailMostRetries() { // among many retries, some run late
 		return
@@ -234,11 +239,11 @@ func (s *stage) exceeds(e *ticket, until time.Time, allowance time.Duration) boo
 
 // queued returns how long each relay spent on what the guarantee leaves out while an event waited:
 // the first tries of earlier events, and slow requests, with which a competing claim ends. With
-// on_error: stop, a relay makes one request at a time. A run of slow requests, or the backlog of one
-// crash after another, can then exceed the estimate in waitBound. With on_error: continue, only slow
+// on_error: stop, a relay makes one request at a time. A run of slow or failing requests, or the backlog
+// of one crash after another, can then exceed the estimate in waitBound. With on_error: continue, only slow
 // requests count, and those that overlap count once. It omits the time that waited omits.
 func (s *stage) queued(e *ticket, until time.Time) (spent time.Duration) {
-	if s.Competing == "" || s.Slow == 0 && s.Crashers == 0 {
+	if s.Competing == "" {
 		return 0
 	}
 	serial, counted := s.Competing == relay.OnErrorStop, e.written
