@@ -118,6 +118,16 @@ func TestLiveness_PoisonAtARelayOnTrial(t *testing.T) {
 	}
 }
 
+// A lane that moves waits for its requests, and one to a destination that hangs takes the whole timeout.
+func TestLiveness_LanesWithRequestsThatMayHangStay(t *testing.T) {
+	t.Parallel()
+	for range tier.Scale(2, 60) { // the relays' jitter decides which lanes have such requests
+		synctest.Test(t, siege{
+			claim: relay.ClaimLanes, relays: 3, life: 6576 * time.Millisecond, sessions: true, hanging: 12, slow: 3, lockedKeys: 5,
+		}.run)
+	}
+}
+
 // Every second relay takes over just before its own crash, and has time to send only one event.
 func TestLiveness_CrashesInStepWithTakeovers(t *testing.T) {
 	t.Parallel()
