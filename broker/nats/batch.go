@@ -26,6 +26,10 @@ const (
 	maxBatchEvents = 1000
 	// maxBatchBytes limits the payloads of a batch, because acks wait while it is written.
 	maxBatchBytes = 1 << 20
+	// takerLifetime is how long batches to a distant server begin without a single event before them,
+	// which would double their round trips. maxTakers limits the subjects for which they do.
+	takerLifetime = time.Second
+	maxTakers     = 256
 	// batchSuffix ends the reply subject of a batch, so that an answer to the batch is
 	// never taken for the answer to its first event.
 	batchSuffix = "-batch"
@@ -64,6 +68,14 @@ type batcher struct {
 	borrowed int           // slots that batches hold beyond those of their first events
 	open     int           // batches in flight
 	message  message
+	// lately has the subjects for which a batch has just followed a single event.
+	lately map[string]taker
+}
+
+// taker is the stream that has accepted an event of a subject.
+type taker struct {
+	stream streamID
+	at     time.Time
 }
 
 // batchLimits returns for how many keys in flight batches pay, and from how many events on.
@@ -74,27 +86,51 @@ func batchLimits(roundTrip time.Duration, keys int) (mostKeys, leastEvents int) 
 	return max(farBatchKeys, int(roundTrip/farKeyWait)), farBatchEvents
 }
 
-// start sends the events that follow an accepted event as a batch, and reports whether it
+// follow sends the events that follow an accepted event as a batch, and reports whether it
 // did. The answer to that event names the stream and shows that it takes the subject.
-func (t *batcher) start(c *call, accepted int32, answer []byte, roundTrip time.Duration) bool {
-	keys := len(t.slots) - t.borrowed
-	most, least := batchLimits(roundTrip, keys)
-	if keys > most || t.open == maxOpenBatches {
-		return false
-	}
+func (t *batcher) follow(c *call, accepted int32, answer []byte, roundTrip time.Duration) bool {
 	if c.state[c.heads[len(c.heads)-1]].Load() == unsent { // more keys are about to be sent
 		return false
 	}
-	if cap(t.slots)-len(t.slots) < least || batchable(c, accepted, least) < least {
+	first, subject := c.chains.Next(accepted), c.events[accepted].Destination
+	if !t.pays(c, first, 0, roundTrip) || c.events[first].Destination != subject {
 		return false
 	}
 	// A duplicate is usually followed by more, and a batch with a duplicate is refused.
 	var ack pubAck
-	if json.Unmarshal(answer, &ack) != nil || ack.Duplicate || !t.policy.allows(ack.streamID) {
+	if json.Unmarshal(answer, &ack) != nil || ack.Duplicate {
 		return false
 	}
-	first := c.chains.Next(accepted)
-	b := batch{id: rand.Text(), stream: ack.streamID, size: 1 + t.borrow(batchable(c, accepted, maxBatchEvents)-1)}
+	if t.lately == nil || len(t.lately) == maxTakers {
+		t.lately = make(map[string]taker)
+	}
+	t.lately[subject] = taker{ack.streamID, time.Now()}
+	return t.start(c, first, ack.streamID)
+}
+
+// lead sends the events of a key as a batch from the first one on, and reports whether it did.
+// moreKeys are about to be sent.
+func (t *batcher) lead(c *call, first int32, moreKeys int, roundTrip time.Duration) bool {
+	last := t.lately[c.events[first].Destination]
+	return time.Since(last.at) < takerLifetime && t.pays(c, first, moreKeys, roundTrip) && t.start(c, first, last.stream)
+}
+
+// pays reports whether a batch that begins with an event would be better than single messages.
+func (t *batcher) pays(c *call, first int32, moreKeys int, roundTrip time.Duration) bool {
+	keys := len(t.slots) - t.borrowed + moreKeys
+	most, least := batchLimits(roundTrip, keys)
+	if keys > most || t.open == maxOpenBatches {
+		return false
+	}
+	return cap(t.slots)-len(t.slots) >= least && batchable(c, first, least) == least
+}
+
+// start sends a batch if its stream allows that, and reports whether it did.
+func (t *batcher) start(c *call, first int32, stream streamID) bool {
+	if !t.policy.allows(stream) {
+		return false
+	}
+	b := batch{id: rand.Text(), stream: stream, size: 1 + t.borrow(batchable(c, first, maxBatchEvents)-1)}
 	if c.batches == nil {
 		c.batches = make(map[int32]batch)
 	}
@@ -108,14 +144,14 @@ func (t *batcher) start(c *call, accepted int32, answer []byte, roundTrip time.D
 	return true
 }
 
-// batchable counts the events after an accepted one that fit in a batch, up to limit. They
+// batchable counts the events of a key that fit in a batch, from one on and up to limit. They
 // need dedup ids, so that the stream refuses a batch that arrives after its retry.
-func batchable(c *call, accepted int32, limit int) int {
+func batchable(c *call, first int32, limit int) int {
 	n, bytes := 0, 0
-	for i := c.chains.Next(accepted); i >= 0 && n < limit; i = c.chains.Next(i) {
+	for i := first; i >= 0 && n < limit; i = c.chains.Next(i) {
 		e := &c.events[i]
 		bytes += len(e.Payload)
-		if bytes > maxBatchBytes || e.DedupID == "" || e.Destination != c.events[accepted].Destination {
+		if bytes > maxBatchBytes || e.DedupID == "" || e.Destination != c.events[first].Destination {
 			break
 		}
 		n++

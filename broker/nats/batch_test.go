@@ -156,6 +156,34 @@ func TestBatch_Outcomes(t *testing.T) {
 	}
 }
 
+func TestBatch_AtADistanceBeginsWithTheFirstEvent(t *testing.T) {
+	t.Parallel()
+	const total, odd = 40, 20
+	for name, c := range map[string]struct {
+		stream   func(*jetstream.StreamConfig)
+		accepted int
+		batches  []int
+	}{
+		"stored":            {func(*jetstream.StreamConfig) {}, total, []int{total}},
+		"no longer allowed": {func(c *jetstream.StreamConfig) { c.AllowAtomicPublish = false }, total, nil},
+		"full stream":       {func(c *jetstream.StreamConfig) { c.MaxMsgs = odd }, odd, nil},
+		"subject removed":   {func(c *jetstream.StreamConfig) { c.Subjects = []string{"other"} }, 0, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			url := batchServer(t, "").ClientURL()
+			js, cfg, events := connect(t, url), busyStream(), busyEvents("k", "busy.a", total)
+			c.stream(&cfg)
+			b := connectedBroker(t, nats.Config{URL: url})
+			b.AssumeDistantBatches(makeStream(t, js, cfg), "busy.a")
+			wantOutcomes(t, b, b.Publish(patient(t), events), c.accepted, relay.IsUnavailable)
+			if got := wantStored(t, js, "busy", events[:c.accepted]); !slices.Equal(got, c.batches) {
+				t.Errorf("batches of %v events, want %v", got, c.batches)
+			}
+		})
+	}
+}
+
 func TestBatch_Duplicates(t *testing.T) {
 	t.Parallel()
 	url := batchServer(t, "").ClientURL()

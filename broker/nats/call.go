@@ -68,7 +68,7 @@ func newCall(ctx context.Context, events []relay.Event, errs []error) *call {
 func (l *link) sendHeads(ctx context.Context, b *Broker, c *call) {
 	m := messages.Get().(*message)
 	defer messages.Put(m)
-	for _, i := range c.heads {
+	for n, i := range c.heads {
 		if c.state[i].Load() == decided { // refused before it was sent
 			continue
 		}
@@ -89,6 +89,9 @@ func (l *link) sendHeads(ctx context.Context, b *Broker, c *call) {
 		}
 		if !c.state[i].CompareAndSwap(unsent, sent) {
 			<-b.slots
+			continue
+		}
+		if l.acks.lead(c, i, len(c.heads)-n-1) {
 			continue
 		}
 		if err := m.publish(l.nc, &c.events[i], c.reply.of(i)); err != nil {
@@ -230,7 +233,7 @@ func (a *acks) handle(b *Broker, l *link, msg *natsgo.Msg) {
 	if c == nil || i >= uint64(len(c.events)) {
 		return
 	}
-	if i == 0 {
+	if i == 0 && !isBatch {
 		a.roundTrip.Note(time.Since(c.began))
 	}
 	if isBatch {
@@ -259,6 +262,17 @@ func (a *acks) handleBatch(c *call, b *Broker, l *link, first int32, answer []by
 
 func (a *acks) send(c *call, l *link, i int32) error {
 	return a.next.publish(l.nc, &c.events[i], c.reply.prefix+strconv.FormatInt(int64(i), 36))
+}
+
+// lead is [batcher.lead] if the server is distant. A lost connection may have decided the event meanwhile.
+func (a *acks) lead(c *call, first int32, moreKeys int) bool {
+	roundTrip := a.roundTrip.Get()
+	if roundTrip < farRoundTrip || c.chains.Next(first) < 0 {
+		return false
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return c.state[first].Load() == sent && a.batcher.lead(c, first, moreKeys, roundTrip)
 }
 
 // decide records the failure of a send.
@@ -292,7 +306,7 @@ func (a *acks) follow(c *call, b *Broker, l *link, i int32, answer []byte, err e
 			i, err = next, relay.ErrNotSent
 			continue
 		}
-		if a.batcher.start(c, i, answer, a.roundTrip.Get()) {
+		if a.batcher.follow(c, i, answer, a.roundTrip.Get()) {
 			return
 		}
 		if err = a.send(c, l, next); err == nil {

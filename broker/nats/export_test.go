@@ -14,5 +14,16 @@ func (b *Broker) AssumeBatches(name string) {
 	b.link.Load().acks.batcher.policy.record(streamID{Name: name}, true, time.Hour)
 }
 
+// AssumeDistantBatches is AssumeBatches for a distant server that has just accepted an event of a subject.
+func (b *Broker) AssumeDistantBatches(name, subject string) {
+	a := &b.link.Load().acks
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.roundTrip.Forget()
+	a.roundTrip.Note(farRoundTrip)
+	a.batcher.policy.record(streamID{Name: name}, true, time.Hour)
+	a.batcher.lately = map[string]taker{subject: {streamID{Name: name}, time.Now().Add(time.Hour)}}
+}
+
 // Pending returns the number of slots in use.
 func (b *Broker) Pending() int { return len(b.slots) }
