@@ -9,6 +9,7 @@ import (
 	"io"
 	"iter"
 	"slices"
+	"sync"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -122,8 +123,29 @@ func (b *Batch) Len() int { return len(b.entries) }
 // ID returns the id of the event with an index.
 func (b *Batch) ID(index int) outbox.ID { return b.entries[index].id }
 
-// Parts yields the events in order, a bounded amount at a time.
+// Parts yields the events in order, a bounded amount at a time. While the caller writes a part of small
+// events, it parses the next. Large events would gain little from that, and need twice the memory.
 func (b *Batch) Parts() iter.Seq2[[]outbox.Event, error] {
+	return func(yield func([]outbox.Event, error) bool) {
+		next, stop := iter.Pull2(b.parts())
+		defer stop()
+		for part, err, ok := next(); ok; {
+			following := sync.OnceFunc(func() { part, err, ok = next() })
+			current, failure := part, err
+			var ahead sync.WaitGroup
+			if len(current) == partEvents {
+				ahead.Go(following)
+			}
+			more := yield(current, failure)
+			if ahead.Wait(); !more {
+				return
+			}
+			following()
+		}
+	}
+}
+
+func (b *Batch) parts() iter.Seq2[[]outbox.Event, error] {
 	return func(yield func([]outbox.Event, error) bool) {
 		scanner := newScanner(b.spool.reader())
 		var part []outbox.Event
