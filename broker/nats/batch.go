@@ -42,6 +42,7 @@ type batch struct {
 	id     string
 	stream streamID
 	size   int
+	leads  bool // no answer to a single event of its key has preceded it
 }
 
 // pubAck is a stream's answer to a message or a batch.
@@ -68,7 +69,7 @@ type batcher struct {
 	borrowed int           // slots that batches hold beyond those of their first events
 	open     int           // batches in flight
 	message  message
-	// lately has the subjects for which a batch has just followed a single event.
+	// lately has the subjects of busy keys for which a stream has just accepted an event.
 	lately map[string]taker
 }
 
@@ -105,14 +106,14 @@ func (t *batcher) follow(c *call, accepted int32, answer []byte, roundTrip time.
 		t.lately = make(map[string]taker)
 	}
 	t.lately[subject] = taker{ack.streamID, time.Now()}
-	return t.start(c, first, ack.streamID)
+	return t.start(c, first, batch{stream: ack.streamID})
 }
 
 // lead sends the events of a key as a batch from the first one on, and reports whether it did.
 // moreKeys are about to be sent.
 func (t *batcher) lead(c *call, first int32, moreKeys int, roundTrip time.Duration) bool {
 	last := t.lately[c.events[first].Destination]
-	return time.Since(last.at) < takerLifetime && t.pays(c, first, moreKeys, roundTrip) && t.start(c, first, last.stream)
+	return time.Since(last.at) < takerLifetime && t.pays(c, first, moreKeys, roundTrip) && t.start(c, first, batch{stream: last.stream, leads: true})
 }
 
 // pays reports whether a batch that begins with an event would be better than single messages.
@@ -126,11 +127,11 @@ func (t *batcher) pays(c *call, first int32, moreKeys int, roundTrip time.Durati
 }
 
 // start sends a batch if its stream allows that, and reports whether it did.
-func (t *batcher) start(c *call, first int32, stream streamID) bool {
-	if !t.policy.allows(stream) {
+func (t *batcher) start(c *call, first int32, b batch) bool {
+	if !t.policy.allows(b.stream) {
 		return false
 	}
-	b := batch{id: rand.Text(), stream: stream, size: 1 + t.borrow(batchable(c, first, maxBatchEvents)-1)}
+	b.id, b.size = rand.Text(), 1+t.borrow(batchable(c, first, maxBatchEvents)-1)
 	if c.batches == nil {
 		c.batches = make(map[int32]batch)
 	}

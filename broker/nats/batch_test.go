@@ -184,6 +184,19 @@ func TestBatch_AtADistanceBeginsWithTheFirstEvent(t *testing.T) {
 	}
 }
 
+func TestBatch_AtADistanceADuplicateFirstSuspendsNothing(t *testing.T) {
+	t.Parallel()
+	url := batchServer(t, "").ClientURL()
+	js, b, events := connect(t, url), connectedBroker(t, nats.Config{URL: url}), busyEvents("k", "busy.a", 100)
+	stream := makeStream(t, js, busyStream())
+	wantOutcomes(t, b, b.Publish(patient(t), events[:1]), 1, nil)
+	b.AssumeDistantBatches(stream, "busy.a")
+	wantOutcomes(t, b, b.Publish(patient(t), events), len(events), nil)
+	if got := wantStored(t, js, "busy", events); !slices.Equal(got, []int{98}) {
+		t.Errorf("batches of %v events, want one after the first new event", got)
+	}
+}
+
 func TestBatch_Duplicates(t *testing.T) {
 	t.Parallel()
 	url := batchServer(t, "").ClientURL()

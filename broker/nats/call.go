@@ -254,7 +254,11 @@ func (a *acks) handleBatch(c *call, b *Broker, l *link, first int32, answer []by
 		a.follow(c, b, l, a.batcher.accept(c, first), answer, nil)
 		return
 	}
-	a.batcher.abandon(c, first)
+	if pending.leads { // it may only have begun with a duplicate, which the single event's answer will show
+		a.batcher.release(c, first)
+	} else {
+		a.batcher.abandon(c, first)
+	}
 	if err := a.send(c, l, first); err != nil {
 		a.follow(c, b, l, first, nil, err)
 	}
@@ -267,12 +271,20 @@ func (a *acks) send(c *call, l *link, i int32) error {
 // lead is [batcher.lead] if the server is distant. A lost connection may have decided the event meanwhile.
 func (a *acks) lead(c *call, first int32, moreKeys int) bool {
 	roundTrip := a.roundTrip.Get()
-	if roundTrip < farRoundTrip || c.chains.Next(first) < 0 {
+	if roundTrip < farRoundTrip || c.chains.Next(first) < 0 || c.cutoff.Passed() {
 		return false
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return c.state[first].Load() == sent && a.batcher.lead(c, first, moreKeys, roundTrip)
+}
+
+// forgetServer is told that the next connection may lead to another server.
+func (a *acks) forgetServer() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.roundTrip.Forget()
+	a.batcher.lately = nil
 }
 
 // decide records the failure of a send.

@@ -217,7 +217,7 @@ func (l *link) lost(b *Broker, err error) {
 	}
 	l.up.Store(false)
 	l.why.Store(&err)
-	l.acks.roundTrip.Forget()
+	l.acks.forgetServer()
 	l.acks.fail(b, l, func(*relay.Event) bool { return true }, func(e *relay.Event) error {
 		return fmt.Errorf("publish to nats, topic %q: connection lost before the ack: %w", e.Topic, err)
 	})
