@@ -96,7 +96,7 @@ func (b *Backpressure) Refused(retry bool, now time.Time) {
 	}
 }
 
-// Down is told of a result in an outage. The counts do not fade meanwhile, or the rate would have to rise
+// Down is told of a probe in an outage. The counts do not fade meanwhile, or the rate would have to rise
 // from nothing afterwards.
 func (b *Backpressure) Down(now time.Time) { b.counted = now }
 

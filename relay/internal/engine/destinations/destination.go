@@ -197,7 +197,9 @@ func (d *Destination) Contended(now time.Time) bool {
 // Start counts a batch that begins.
 func (d *Destination) Start(retries bool, now time.Time) {
 	d.Window.Start(d.Load.Batches, now)
-	d.Backpressure.Start(now)
+	if d.Backpressure.Start(now); d.FailedAgain() {
+		d.Backpressure.Down(now)
+	}
 	d.Load.Start(retries, now)
 }
 
@@ -221,9 +223,6 @@ func (d *Destination) LearnRequest(err error, retry bool, took, timeout time.Dur
 // LearnRate takes the same result for the pace of requests. An outage's later probes say nothing about
 // a rate limit. backlog says that the last fetch was full.
 func (d *Destination) LearnRate(err error, failedBefore, backlog bool) {
-	if d.FailedAgain() {
-		d.Backpressure.Down(time.Now())
-	}
 	if err == nil || errclass.Refused(err) {
 		d.Backpressure.Accepted(failedBefore, backlog || d.excluded, time.Now())
 	} else if ability.IsReceiverDown(err) && !d.FailedAgain() {
