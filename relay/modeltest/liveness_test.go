@@ -192,12 +192,12 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 	s := b.siege
 	var longest time.Duration
 	var slowSent time.Time
-	seen := map[string]bool{}
+	seen, last := map[string]bool{}, map[string]time.Time{}
 	for _, a := range b.server.Log() {
 		if seen[a.Identity] && s.life == 0 && !s.poison {
 			t.Errorf("%+v: duplicate without a fault: %s", s, a.Payload)
 		}
-		if string(a.Payload) == "slow" && (!seen[a.Identity] || s.life > 0) { // a crash returns a claim to the backlog
+		if string(a.Payload) == "slow" && (!seen[a.Identity] || b.crashedBetween(last[a.Identity], a.At)) { // a crash returns a claim to the backlog
 			slowSent = a.At
 		}
 		if e, healthy := written[string(a.Payload)]; healthy {
@@ -207,7 +207,7 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 			}
 			delete(written, string(a.Payload))
 		}
-		seen[a.Identity] = true
+		seen[a.Identity], last[a.Identity] = true, a.At
 	}
 	for _, body := range b.blockedByCoincidence() {
 		delete(written, body)
@@ -224,6 +224,15 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 			t.Errorf("%s is blocked: %s", h.Payload, h.LastError)
 		}
 	}
+}
+
+func (b *besieged) crashedBetween(from, to time.Time) bool {
+	for _, at := range b.orphans.crashed.Range {
+		if at, _ := at.(time.Time); !at.Before(from) && !at.After(to) {
+			return true
+		}
+	}
+	return false
 }
 
 // blockedByCoincidence returns the events of the keys whose first event is blocked because it looks like the cause of the crashes.

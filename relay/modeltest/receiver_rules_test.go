@@ -243,7 +243,7 @@ func (s *stage) exceeds(e *ticket, until time.Time, allowance time.Duration) boo
 // of one crash after another, can then exceed the estimate in waitBound. With on_error: continue, only slow
 // requests count, and those that overlap count once. It omits the time that waited omits.
 func (s *stage) queued(e *ticket, until time.Time) (spent time.Duration) {
-	if s.Competing == "" {
+	if s.Competing == "" || s.Slow == 0 && s.Crashers == 0 && s.KeyShare == 0 {
 		return 0
 	}
 	serial, counted := s.Competing == relay.OnErrorStop, e.written
