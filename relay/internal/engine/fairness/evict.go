@@ -123,7 +123,7 @@ func (e *Evictor) canSkip(q *buffer.Queue, keep int) bool {
 // nextTurn returns how long to hold some rows of one key.
 func (e *Evictor) nextTurn(ev *eviction, rows int, now time.Time) time.Duration {
 	if !ev.dest.IsClosed() || e.pauses.Blocks(ev.dest) {
-		return e.pauses.Deferral(ev.dest, e.handoff, now)
+		return e.pauses.Deferral(ev.dest, e.handoff(), now)
 	}
 	return ev.dest.Flow.Book(rows, ev.allowance, now, backoff.LongestRetry)
 }

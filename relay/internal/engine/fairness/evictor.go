@@ -3,7 +3,6 @@ package fairness
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/sql/silence"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -23,7 +22,7 @@ type Evictor struct {
 	poller   *poll.Poller
 	heldKeys *heldkeys.HeldKeys
 	skipped  *skippedRows
-	handoff  time.Duration // the longest that a relay which is cut off keeps its lanes
+	handoff  func() time.Duration
 
 	exclusions map[*destinations.Destination]exclusion
 	nextTrim   time.Time
@@ -43,11 +42,11 @@ type progress struct {
 
 func progressOf(d *destinations.Destination) progress { return progress{d.Queued(), d.Load} }
 
-// NewEvictor returns the evictor of a buffer.
-func NewEvictor(lease time.Duration, router *destinations.Router, b *buffer.Buffer, poller *poll.Poller, heldKeys *heldkeys.HeldKeys) *Evictor {
+// NewEvictor returns the evictor of a buffer. handoff is the argument of [destinations.Pauses.Deferral].
+func NewEvictor(handoff func() time.Duration, router *destinations.Router, b *buffer.Buffer, poller *poll.Poller, heldKeys *heldkeys.HeldKeys) *Evictor {
 	return &Evictor{
 		Env: router.Env, router: router, pauses: router.Pauses(), buffer: b, poller: poller, heldKeys: heldKeys,
-		skipped: newSkippedRows(router, b), handoff: 2 * max(lease, silence.DefaultLease), exclusions: map[*destinations.Destination]exclusion{},
+		skipped: newSkippedRows(router, b), handoff: handoff, exclusions: map[*destinations.Destination]exclusion{},
 	}
 }
 
