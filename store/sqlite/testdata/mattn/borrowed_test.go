@@ -14,12 +14,13 @@ import (
 
 	_ "github.com/mattn/go-sqlite3"
 
+	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 	"github.com/postrider/postrider/store/sqlite"
-	"github.com/postrider/postrider/store/storetest"
 )
 
 const (
@@ -83,8 +84,8 @@ func TestSuite(t *testing.T) {
 	storetest.Run(t, func(t *testing.T) storetest.Harness {
 		name := newFile(t)
 		tables := storetest.SQL{DB: connect(t, "sqlite3", name+patient+"&_journal_mode=WAL"), Dialect: outbox.SQLite}
-		open := func(cfg sqlite.Config) func(testing.TB) relay.Store {
-			return func(t testing.TB) relay.Store {
+		open := func(cfg sqlite.Config) func(testing.TB) storeapi.Store {
+			return func(t testing.TB) storeapi.Store {
 				cfg := cfg
 				cfg.DB, cfg.BusyTimeout = connect(t, "sqlite3", name), patience
 				cfg.DB.SetMaxOpenConns(1)
@@ -152,11 +153,11 @@ func TestConnectionIsReturnedUnchanged(t *testing.T) {
 	exec(t, db, "CREATE TEMP TABLE this_connection (n)")
 	exec(t, db, "INSERT INTO outbox (topic) VALUES ('t')")
 	s := openStore(t, sqlite.Config{DB: db, DurableSettle: true})
-	fetched, err := s.Fetch(t.Context(), relay.FetchQuery{Rows: 1})
+	fetched, err := s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1})
 	must(t, err)
-	_, err = s.Settle(t.Context(), relay.Settlement{Delivered: []relay.Ref{fetched.Rows[0].Ref}})
+	_, err = s.Settle(t.Context(), storeapi.Settlement{Delivered: []storeapi.Ref{fetched.Rows[0].Ref}})
 	must(t, err)
-	_, err = s.Resolve(t.Context(), "INSERT INTO orders VALUES (length(?)) RETURNING n, 'x'", nil, func(relay.RowID, []byte) error { return nil })
+	_, err = s.Resolve(t.Context(), "INSERT INTO orders VALUES (length(?)) RETURNING n, 'x'", nil, func(storeapi.RowID, []byte) error { return nil })
 	if !strings.Contains(relay.HintOf(err), "may only read") {
 		t.Errorf("a query that writes: %v", err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/broker/sqlinbox"
 	"github.com/postrider/postrider/internal/sql/sqlitefile"
+	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/sqlite"
 )
@@ -57,7 +58,7 @@ func TestABorrowedPoolNoticesALaterLibrary(t *testing.T) {
 	exec(t, connect(t, "sqlite3", name), "INSERT INTO orders VALUES (1)")
 	var err error
 	for deadline := time.Now().Add(time.Minute); err == nil && time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		_, err = s.Fetch(t.Context(), relay.FetchQuery{Rows: 1})
+		_, err = s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1})
 	}
 	if !errors.Is(err, sqlitefile.ErrOtherLibrary) {
 		t.Errorf("Fetch: %v", err)
@@ -85,7 +86,7 @@ func TestAnotherLibraryOnAnotherFileIsAccepted(t *testing.T) {
 		name := newFile(t)
 		exec(t, connect(t, "sqlite", name+"?_pragma=journal_mode("+mode+")"), "INSERT INTO outbox (topic) VALUES ('t')")
 		first, second := openStore(t, sqlite.Config{URL: name}), openStore(t, sqlite.Config{URL: name})
-		if fetched, err := second.Fetch(t.Context(), relay.FetchQuery{Rows: 1}); err != nil || len(fetched.Rows) != 1 {
+		if fetched, err := second.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1}); err != nil || len(fetched.Rows) != 1 {
 			t.Errorf("%s: %d rows, %v", mode, len(fetched.Rows), err)
 		}
 		borrower := openStore(t, sqlite.Config{DB: connect(t, "sqlite", name)})
