@@ -131,6 +131,7 @@ func (o oneOf) HeldKeys(ctx context.Context, after storeapi.Key, limit int) ([]s
 func (o oneOf) Settle(ctx context.Context, s storeapi.Settlement) (storeapi.Settled, error) {
 	s.Delivered = changed(s.Delivered, func(r *storeapi.Ref) { o.idIn(&r.ID) })
 	s.Dropped = changed(s.Dropped, func(r *storeapi.Ref) { o.idIn(&r.ID) })
+	s.Ignored = changed(s.Ignored, func(r *storeapi.Ref) { o.idIn(&r.ID) })
 	s.Marks = changed(s.Marks, func(m *storeapi.Mark) { o.idIn(&m.ID) })
 	s.Dead = changed(s.Dead, func(d *storeapi.Death) { o.idIn(&d.ID) })
 	return o.Schemas.Settle(ctx, s)
