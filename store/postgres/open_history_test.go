@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"fmt"
 	"io/fs"
 	"strings"
 	"testing"
@@ -69,6 +70,7 @@ func TestLookups_AreUnwantedWhereThereIsAStandby(t *testing.T) {
 	}
 	up, _ := s.lookupMigration(t)
 	must(t, run(t, s.admin, up))
+	s.Exec(t, fmt.Sprint("UPDATE {{version}} SET version = ", outbox.SchemaVersion))
 	if n, got := s.Count(t, countLookups), drops(); n != 0 || got != nil {
 		t.Errorf("%d indexes after the cure and the migration; still to run: %q", n, got)
 	}
