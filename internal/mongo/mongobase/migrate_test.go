@@ -132,7 +132,7 @@ func TestUp_RefusesANewerFormat(t *testing.T) {
 		must(t, err)
 		_, err = db.Up(t.Context())
 		wantRefusal(t, err, "newer than this release")
-		if _, _, err := db.Check(t.Context()); errclass.IsMisconfigured(err) != (ahead == 2) {
+		if _, _, err := db.Check(t.Context()); !errclass.IsMisconfigured(err) || !strings.Contains(errclass.HintOf(err), "newer release") {
 			t.Errorf("%d ahead: %v", ahead, err)
 		}
 	}
