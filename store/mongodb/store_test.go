@@ -312,6 +312,10 @@ func TestOpen_WithALogin(t *testing.T) {
 		t.Errorf("without the privilege to write a heartbeat: %v", err)
 	}
 	grant(may("outbox_session", "insert", "update", "remove"))
+	if _, err := store.Open(t.Context()); !errclass.IsMisconfigured(err) || !strings.Contains(err.Error(), "outbox_version") {
+		t.Errorf("without the privilege to convert: %v", err)
+	}
+	grant(may("outbox_version", "update"))
 	_, err := store.Open(t.Context())
 	testutil.Must(t, err)
 	if err := store.Listen(t.Context(), func() {}); !strings.Contains(errclass.HintOf(err), "changeStream") {

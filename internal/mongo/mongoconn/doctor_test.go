@@ -20,37 +20,47 @@ import (
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/store/mongodb"
 )
 
-func TestChecker_BranchesNeedToUpdateTheVersion(t *testing.T) {
+func TestSetup_AConversionNeedsToUpdateTheVersion(t *testing.T) {
 	tier.Full(t)
 	server := testenv.StartMongoDB(t, testenv.MongoDBConfig{Auth: true})
-	problems := func(user string, roles ...any) (all string) {
+	connect := func(user string, roles ...any) *mongodb.Store {
 		server.Run(t, "shop", bson.D{{Key: "createUser", Value: user}, {Key: "pwd", Value: testenv.Password}, {Key: "roles", Value: bson.A(roles)}})
-		conn := mongoconn.New(func() (string, error) { return server.URL(user, "shop"), nil }, outbox.Names{})
-		defer conn.Close()
-		if user == "owner" {
-			_, err := conn.Migrator(dbapi.MigrateOptions{}).Up(t.Context())
-			testutil.Must(t, err)
-		}
-		checks, err := conn.Checker().Checks(doctor.Database{Branched: true})
+		store, err := mongodb.New(mongodb.Config{URL: server.URL(user, "shop")})
 		testutil.Must(t, err)
-		for _, check := range checks {
-			if check.Name == doctor.BranchesCheck {
-				findings, err := check.Run(t.Context())
-				testutil.Must(t, err)
-				for _, f := range findings {
-					all += f.Problem
-				}
+		t.Cleanup(func() { store.Close() })
+		return store
+	}
+	problems := func(store *mongodb.Store) (all string) {
+		for _, f := range doctor.Examine(t.Context(), doctor.Database{Store: store}).Findings {
+			if f.Check == "setup" {
+				all += f.Problem + " " + f.Hint
 			}
 		}
 		return all
 	}
-	if found := problems("owner", "readWrite", "dbAdmin"); found != "" {
+	var settles bson.A
+	for _, name := range []string{"outbox", "outbox_session"} {
+		settles = append(settles, bson.M{"resource": bson.M{"db": "shop", "collection": name}, "actions": bson.A{"update", "remove"}})
+	}
+	server.Run(t, "shop", bson.D{{Key: "createRole", Value: "settles"}, {Key: "roles", Value: bson.A{"read"}}, {Key: "privileges", Value: settles}})
+	owner, limited := connect("owner", "readWrite", "dbAdmin"), connect("limited", "settles")
+	conn := mongoconn.New(func() (string, error) { return server.URL("owner", "shop"), nil }, outbox.Names{})
+	defer conn.Close()
+	_, err := conn.Migrator(dbapi.MigrateOptions{}).Up(t.Context())
+	testutil.Must(t, err)
+
+	if found := problems(owner); found != "" {
 		t.Errorf("with the privilege: %s", found)
 	}
-	if found := problems("reader", "read"); !strings.Contains(found, "outbox_version") {
+	if found := problems(limited); !strings.Contains(found, "outbox_version") || !strings.Contains(found, "postrider grants") {
 		t.Errorf("without the privilege: %q", found)
+	}
+	testutil.Must(t, owner.Convert(t.Context()))
+	if found := problems(limited); found != "" {
+		t.Errorf("without the privilege, after the conversion: %s", found)
 	}
 }
 
