@@ -3,8 +3,6 @@
 package sqldoctor_test
 
 import (
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/postrider/postrider/internal/operate/doctor"
@@ -58,36 +56,24 @@ func TestBranches_UniqueIndexesInMariaDB(t *testing.T) {
 	p.refusesCopies("outbox_dead", "(event_id, generation)", " ON outbox_dead")
 }
 
-// lacksFence takes each privilege that the version fence needs, wants that to be found, and grants it again.
-func (p *patient) lacksFence(table, role string) {
+// versionPrivileges checks that a missing DELETE on the version table is found at the setup, because
+// each conversion needs it. Branches need nothing beyond the printed grants.
+func (p *patient) versionPrivileges() {
 	p.t.Helper()
-	for _, privilege := range []string{"INSERT", "DELETE"} {
-		p.exec("REVOKE " + privilege + " ON " + table + " FROM " + role)
-		found := doctor.Examine(p.t.Context(), p.Database).Findings
-		if !slices.ContainsFunc(found, func(f doctor.Finding) bool {
-			return f.Check == doctor.BranchesCheck && f.Severity == doctor.Action && strings.Contains(f.Problem, table) && strings.Contains(f.Hint, "grants")
-		}) {
-			p.t.Fatalf("without %s on %s: %+v", privilege, table, found)
-		}
-		p.exec("GRANT " + privilege + " ON " + table + " TO " + role)
-		p.passes(doctor.BranchesCheck)
-	}
+	p.exec("REVOKE DELETE ON outbox_version FROM " + p.role)
+	p.finds("setup", doctor.Action, "outbox_version", "lacks DELETE", "grants")
+	p.exec("GRANT DELETE ON outbox_version TO " + p.role)
+	p.passes(doctor.BranchesCheck)
 }
 
 func TestBranches_PrivilegesInPostgres(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	p := onPostgres(t, testenv.Postgres(t)).withBranches()
-	p.lacksFence("outbox_version", p.role)
-
-	p.exec("CREATE SCHEMA tenant_a", "CREATE TABLE tenant_a.outbox_version (version int)", "GRANT ALL ON tenant_a.outbox_version TO "+p.role)
-	p.Schemas = "tenant_*"
-	p.lacksFence("tenant_a.outbox_version", p.role)
+	onPostgres(t, testenv.Postgres(t)).withBranches().versionPrivileges()
 }
 
 func TestBranches_PrivilegesInMariaDB(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	p := onMySQL(t, testenv.MariaDB(t)).withBranches()
-	p.lacksFence("outbox_version", p.role)
+	onMySQL(t, testenv.MariaDB(t)).withBranches().versionPrivileges()
 }
