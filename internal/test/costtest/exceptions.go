@@ -19,6 +19,10 @@ var commonExceptions = []Exception{
 		Reason: "a command reads all records, to know the names of the branches",
 	},
 	{
+		Calls: []string{"plan cancel"}, Counts: Rows | Bytes, With: BranchedTopics,
+		Reason: "it reads the pauses, which hold events back, in one query with the records",
+	},
+	{
 		Calls: []string{"list pending", "search pending", "plan cancel"}, Counts: Rows, With: Backlog | WaitingTopics | Held,
 		Reason: sortedState,
 	},
