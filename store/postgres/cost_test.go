@@ -22,6 +22,10 @@ var costExceptions = []costtest.Exception{
 		Calls: []string{"SetBranches", "SetBranches none", "WaitingBranches"}, Counts: costtest.Rows, With: costtest.WaitingTopics,
 		Reason: "under the database's collation, the copies of a topic are no range of the index, so it lists the topics",
 	},
+	{
+		Calls: []string{"dead retry", "replay", "Split", "Promote"}, ExtraRows: 99 * 100 / 2, With: costtest.BatchEvents | costtest.BatchTopics,
+		Reason: "for each of the last 100 events that a transaction inserts, the trigger for the order of commits reads the later ones",
+	},
 }
 
 var informedChoices = []costtest.Exception{

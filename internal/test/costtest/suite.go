@@ -56,7 +56,9 @@ type Exception struct {
 	Calls  []string
 	Counts Count
 	With   Growth
-	Reason string
+	// ExtraRows is a bounded number of rows that the calls may examine besides.
+	ExtraRows int64
+	Reason    string
 }
 
 // Run runs the suite. The exceptions are those of this store alone.
@@ -86,7 +88,11 @@ func compare(t *testing.T, o Outbox, g Growth, exceptions []Exception) {
 	if small["Settle"].Rows == 0 {
 		t.Fatal("the meter counts no rows")
 	}
-	grows := func(m measurement) bool { return excess(small[m.call], m.Cost, mayGrow(m.call, g, exceptions)) != 0 }
+	grows := func(m measurement) bool {
+		counts, extraRows := mayGrow(m.call, g, exceptions)
+		m.Rows -= extraRows
+		return excess(small[m.call], m.Cost, counts) != 0
+	}
 	o.grow(t, g, 1, factor)
 	large := play(t, o, g, factor)
 	for n := 0; n < repeats && slices.ContainsFunc(large, grows); n++ {
@@ -106,16 +112,17 @@ func compare(t *testing.T, o Outbox, g Growth, exceptions []Exception) {
 	}
 }
 
-func mayGrow(call string, g Growth, exceptions []Exception) (counts Count) {
+func mayGrow(call string, g Growth, exceptions []Exception) (counts Count, extraRows int64) {
 	if g&(BatchEvents|BatchTopics) != 0 {
 		counts = Rows | Bytes // the work itself has grown
 	}
 	for _, e := range exceptions {
 		if e.With&g != 0 && e.Reason != "" && slices.Contains(e.Calls, call) {
 			counts |= e.Counts
+			extraRows += e.ExtraRows
 		}
 	}
-	return counts
+	return counts, extraRows
 }
 
 // excess returns the counts that have grown too much. Any count may double, as when an index gains a
