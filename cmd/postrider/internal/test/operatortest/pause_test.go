@@ -1,8 +1,10 @@
 package operatortest
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -22,8 +24,8 @@ func TestPause_FailsIfARelayDoesNotConfirm(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	d := clitest.NewFileDB(t).Migrated(t)
-	d.Exec(t, `INSERT INTO outbox_relay (instance, epoch, beat, host, version) VALUES ('old', 1, 1, 'h', 'v');
-		UPDATE outbox_lane SET owner = 'old'`)
+	d.Exec(t, fmt.Sprintf(`INSERT INTO outbox_relay (instance, epoch, beat, host, version) VALUES ('old', 1, %d, 'h', 'v');
+		UPDATE outbox_lane SET owner = 'old'`, time.Now().Add(time.Hour).UnixMilli()*2)) // a heartbeat that stays fresh
 	r := clitest.Exits(t, clitest.ExitFailed, d.Env(), "pause", "--topic", "bills")
 	clitest.Contains(t, r.Out, `topic "bills" is paused, but not every relay has confirmed it`)
 	clitest.Contains(t, r.Errors, "is stored", `from relay old on "h"`)
