@@ -47,6 +47,8 @@ func TestPrintedCommands_CoverEachSchema(t *testing.T) {
 		clitest.Contains(t, clitest.Must(t, env, "why", "1"), " --only "+only+`"`)
 		want = append(want, "events --state dead --only "+only, "events --state scheduled --only "+only)
 	}
+	// Status prints no command for cancelled events.
+	d.Exec(t, `UPDATE tenant_a.outbox_dead SET cause_class = 'rejected'; UPDATE tenant_b.outbox_dead SET cause_class = 'rejected'`)
 	out := clitest.Must(t, env, "status")
 	for _, command := range want {
 		if strings.Count(out, command) != 1 {
