@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
@@ -67,12 +68,32 @@ func TestRunbook_RestoreFromABackup(t *testing.T) {
 			restored.Exec(t, clitest.Must(t, owner, "grants", "--relay", role))
 			restored.Exec(t, "SELECT setval('legacy_id_seq', 1000)")
 			clitest.InsertEvent(t, restored, table, "4")
+			if table == "legacy" {
+				retryDoubtfulRow(t, relayer, out, "1001")
+			}
 			relayUntil(t, relayer, out, "[1 2 3 4]")
 
 			clitest.Contains(t, clitest.Must(t, relayer, "replay", "--since", "12h"), "done=3") // for a consumer that lost its database
 			relayUntil(t, relayer, out+".anew", "[1 2 4]")
 		})
 	}
+}
+
+// retryDoubtfulRow runs a relay until it holds the one row that may have been sent after the backup,
+// and then releases that row.
+func retryDoubtfulRow(t *testing.T, env []string, out, row string) {
+	t.Helper()
+	r := clitest.StartRelay(t, append(env, "POSTRIDER_BROKER=file:"+out))
+	r.WaitFor(t, "restored or moved while no relay watched")
+	held := func() clitest.Acted { return clitest.Act(t, env, "events", "--state", "held") }
+	clitest.Eventually(t, func() bool { return len(held().Events) > 0 }, r.Errors.String)
+	if events := held().Events; len(events) != 1 || !strings.HasSuffix(events[0].ID, "/"+row) {
+		t.Fatalf("held: %+v, want the row %s", events, row)
+	}
+	if r.Stop(); applied(t, out) != "[1 2 3]" {
+		t.Fatalf("applied %s before the retry", applied(t, out))
+	}
+	clitest.Contains(t, clitest.Must(t, env, "retry", "--all"), "done=1")
 }
 
 func TestRunbook_MoveFromAnAdoptedTableToOurOwn(t *testing.T) {
