@@ -116,7 +116,10 @@ func TestDashboard_ShowsAnOutageARestartAndTheRecovery(t *testing.T) {
 	d.shows("billing", "Consumers: source", "source", 0)
 	d.shows("billing", "Outages", "", 1)
 	d.await("", `ALERTS{alertname="ConsumerSourceDown", consumer="consume:billing"}`, 1)
-	clitest.Contains(t, clitest.Must(t, db.Env(), "status", "--consumer", "consume:billing"), "pending")
+	clitest.Eventually(t, func() bool { // the consumer's next heartbeat reports the outage
+		r := clitest.Program(t, db.Env(), "status", "--consumer", "consume:billing")
+		return r.Code == clitest.ExitFailed && strings.Contains(r.Out, "takes no messages from its source") && strings.Contains(r.Out, "pending")
+	}, consumer.Errors.String)
 
 	// One relay comes back under its address, and one as a new instance.
 	first.MustStop(t)
