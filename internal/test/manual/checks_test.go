@@ -43,11 +43,11 @@ func (r *reader) psql(script string) string {
 
 func TestAdopting(t *testing.T) {
 	t.Parallel()
-	r := openOnPostgres(t, "docs/guides/adopting.md")
-	r.psql(`CREATE TABLE outbox (id text PRIMARY KEY, aggregate_type text, aggregate_id text, event_type text, payload text,
+	r := openOnPostgres(t, "docs/guides/adopting.md", "shop/main.outbox", "…/public.outbox") // the page shows SQLite's names
+	r.psql(`CREATE TABLE outbox (id serial PRIMARY KEY, aggregate_type text, aggregate_id text, event_type text, payload text,
 			status text DEFAULT 'PENDING' CHECK (status IN ('PENDING', 'PROCESSING', 'SENT', 'FAILED')),
 			created_at timestamptz NOT NULL DEFAULT now(), sent_at timestamptz);
-		INSERT INTO outbox VALUES ('e1', 'orders', '17', 'placed', '{}')`)
+		INSERT INTO outbox VALUES (DEFAULT, 'orders', '17', 'placed', '{}')`)
 	r.followUpTo("postrider events")
 	r.run("postrider relay --once --broker stdout:")
 	r.follow()

@@ -67,10 +67,10 @@ func TestAdopt_FollowsANeighbouringCursor(t *testing.T) {
 	t.Parallel()
 	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
 		d.CreateFile(t)
-		d.Exec(t, `CREATE TABLE outbox (id integer PRIMARY KEY, payload text NOT NULL);
+		d.Exec(t, `CREATE TABLE outbox (id `+d.SerialKey()+`, payload text NOT NULL);
 			CREATE TABLE outbox_progress (last_sent_id integer);
 			CREATE TABLE postrider_dead (reason text);
-			INSERT INTO outbox VALUES (1, '{}'), (2, '{}'), (3, '{}');
+			INSERT INTO outbox (payload) VALUES ('{}'), ('{}'), ('{}');
 			INSERT INTO outbox_progress VALUES (1)`)
 		proposed := clitest.Must(t, d.Env(), "adopt", "--table", "outbox", "--topic", "=${orders")
 		clitest.Contains(t, proposed, "start: {after: 1}", `prefix: "postrider_own"`)

@@ -25,6 +25,17 @@ type Database struct {
 // IsFile reports whether it is a SQLite file.
 func (d Database) IsFile() bool { return d.PG == nil && d.MySQL == nil }
 
+// SerialKey is the type of an integer primary key that the database fills.
+func (d Database) SerialKey() string {
+	switch {
+	case d.PG != nil:
+		return "serial PRIMARY KEY"
+	case d.MySQL != nil:
+		return "integer AUTO_INCREMENT PRIMARY KEY"
+	}
+	return "integer PRIMARY KEY"
+}
+
 // File is the path of a SQLite database.
 func (d Database) File() string { return strings.TrimPrefix(d.URL, "sqlite:") }
 

@@ -61,7 +61,8 @@ func TestAdopt_SpringModulithRecipes(t *testing.T) {
 
 	// Spring completes the rows of an empty listener before the relay reads them.
 	shop("listener", 0)
-	proposed := clitest.Must(t, d.Env(), "adopt", "--table", "event_publication")
+	clitest.Contains(t, clitest.Fails(t, d.Env(), "adopt", "--table", "event_publication"), `"publication_date" gives the order`, "--accept-skips")
+	proposed := clitest.Must(t, d.Env(), "adopt", "--table", "event_publication", "--accept-skips")
 	relays(proposed, 0, 0)
 	shop("listener", 20)
 	relays(proposed, 20, 20)
@@ -78,10 +79,10 @@ func TestAdopt_MassTransitKeepsDestinationAndExpiry(t *testing.T) {
 	t.Parallel()
 	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
 		d.CreateFile(t)
-		d.Exec(t, `CREATE TABLE outbox (sequence_number integer PRIMARY KEY, sent_time timestamp NULL DEFAULT '2020-01-01 00:00:00', outbox_id integer DEFAULT 1,
+		d.Exec(t, `CREATE TABLE outbox (sequence_number `+d.SerialKey()+`, sent_time timestamp NULL DEFAULT '2020-01-01 00:00:00', outbox_id integer DEFAULT 1,
 				message_id char(36), message_type varchar(50) DEFAULT 'Pay', body varchar(50) DEFAULT '{}', destination_address varchar(256), expiration_time date);
-			INSERT INTO outbox (sequence_number, destination_address, expiration_time)
-				VALUES (1, 'queue:cards', NULL), (2, 'queue:expired', '2020-01-02'), (3, 'queue:banks', '2999-01-01')`)
+			INSERT INTO outbox (destination_address, expiration_time)
+				VALUES ('queue:cards', NULL), ('queue:expired', '2020-01-02'), ('queue:banks', '2999-01-01')`)
 		sent := clitest.RelayProposal(t, d, clitest.Must(t, d.Env(), "adopt", "--table", "outbox"))
 		clitest.Contains(t, strings.Join(sent, "\n"), `"topic":"queue:cards"`, `"topic":"queue:banks"`)
 		if len(sent) != 2 {
