@@ -244,5 +244,6 @@ def test_no_step_down_loses_an_event(db, table):
     for step in 1, 13, LATEST:
         with pytest.raises(Exception, match="would be lost"):
             undo(step)
-    assert db.column("SELECT topic FROM kept UNION ALL SELECT topic FROM kept_dead") == ["t"]
+    topic = b"t" if db.dialect == "mysql" else "t"
+    assert db.column("SELECT topic FROM kept UNION ALL SELECT topic FROM kept_dead") == [topic]
     db.migrate(down=True, names=names, drop_events=True)
