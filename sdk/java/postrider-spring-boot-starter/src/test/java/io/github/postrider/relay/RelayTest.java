@@ -21,6 +21,7 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -34,6 +35,7 @@ import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.support.TransactionTemplate;
 
@@ -72,6 +74,13 @@ class RelayTest {
         default -> {}
       }
     }
+  }
+
+  // The tests share an outbox, which would refuse a relay that delivers elsewhere than the last one.
+  @BeforeEach
+  void forgetWhereTheOutboxDelivers() {
+    new JdbcTemplate(new DriverManagerDataSource(System.getenv("SPRING_DATASOURCE_URL")))
+        .execute("DO $$ BEGIN DELETE FROM outbox_place; EXCEPTION WHEN undefined_table THEN NULL; END $$");
   }
 
   @Test
