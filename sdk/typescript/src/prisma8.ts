@@ -10,7 +10,7 @@ export interface Prisma8Transaction {
   readonly invalidated: boolean;
   readonly raw: { sql(strings: TemplateStringsArray, ...values: never[]): { affectedCount(): { build(): unknown } } };
   execute(plan: never): PromiseLike<{ affectedRows: number }>;
-  transaction(work: (nested: never) => Promise<void>): PromiseLike<unknown>;
+  transaction(work: (nested: Prisma8Transaction) => Promise<void>): PromiseLike<unknown>;
 }
 
 /** Recognizes a client of Prisma 8 on PostgreSQL, or its transaction. */
