@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { readFileSync, renameSync, unlinkSync, writeFileSync } from "node:fs";
+import { readFileSync, unlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import Database from "better-sqlite3";
@@ -203,10 +203,9 @@ test("a relay ends with its killed parent, although another child lives on", asy
   expect(isRunning(sibling!)).toBe(true);
 });
 
-variation("a broker gets the events, the command comes from postrider-bin, and the process ends after stop", async () => {
+variation("a broker gets the events, the command comes from its package, and the process ends after stop", async () => {
   const { directory, database, write } = application('const relay = await run(); process.stdin.on("end", relay.stop).resume();', 'broker: "stdout:"');
   unlinkSync(join(directory, "bin/postrider"));
-  renameSync(join(directory, `node_modules/@postrider/bin-${process.platform}-${process.arch}`), join(directory, "node_modules/postrider-bin"));
   writeFileSync(join(directory, "postrider.yaml"), "this file is not read");
   const [id] = write({});
   const app = launch(directory, "node", "app.mjs");
