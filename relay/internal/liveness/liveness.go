@@ -153,13 +153,17 @@ func (d *Detector) LooksAlive(m Member, now time.Time) bool {
 
 // Evicted is told that this relay has evicted m.
 func (d *Detector) Evicted(m Member) {
+	delete(d.seen, m.Instance)
 	if m.HasLanes {
 		d.crashed, d.inherits, d.crashSeen = true, true, d.looked
 	}
 }
 
-// Forget drops what was seen of a relay.
-func (d *Detector) Forget(instance string) { delete(d.seen, instance) }
+// Missed is told that an eviction has changed nothing. The relay gets a new lease's time, because it may have
+// renewed. If the next look does not find it, a peer has evicted it first.
+func (d *Detector) Missed(m Member) {
+	d.seen[m.Instance] = &heartbeat{epoch: m.Epoch, beat: m.Beat, since: d.looked, hadLanes: m.HasLanes, abandoned: true}
+}
 
 // TakeCrash reports, once, that lanes which were just gained call for a slow start.
 func (d *Detector) TakeCrash() (crashed bool) {

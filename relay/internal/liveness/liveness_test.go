@@ -66,6 +66,19 @@ func TestLook_TellsACrashFromAnOrderlyStop(t *testing.T) {
 	}
 }
 
+func TestMissed_IsACrashIfAPeerHasEvictedFirst(t *testing.T) {
+	t.Parallel()
+	dead, renewed := Member{Instance: "a", HasLanes: true}, Member{Instance: "a", HasLanes: true, Beat: 1}
+	for name, next := range map[string][]Member{"evicted": nil, "renewed": {renewed}, "unchanged": {dead}} {
+		d := New(lease)
+		d.Look([]Member{dead}, at(0))
+		d.Missed(dead)
+		if index, _ := d.Look(next, at(0)); index != -1 || d.TakeCrash() != (name == "evicted") {
+			t.Errorf("%s: got index %d, or the wrong verdict on a crash", name, index)
+		}
+	}
+}
+
 func TestEvicted_ReportsFreedLanesOnce(t *testing.T) {
 	t.Parallel()
 	for _, hasLanes := range []bool{false, true} {
