@@ -2,13 +2,16 @@ package scenariotest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -111,4 +114,25 @@ func stallWithBacklog(t *testing.T, seed uint64) {
 	if most := store.most(); most > 3 {
 		t.Errorf("a row was fetched %d times in a second in which no batch returned", most)
 	}
+}
+
+// The store writes a dead letter only under a lease, so the event would be read and refused again at once.
+func TestLeaseLost_ADeadLetterThatIsNotWrittenIsNotSentOnAndOn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		refuse := func(relay.Event) error { return relay.Permanent(errors.New("invalid")) }
+		w := newWorld(t, memory.ServerConfig{PerCall: 10 * time.Millisecond, Verdict: refuse})
+		var calls []int
+		n := w.node(sizes(&calls), func(c *relay.Config) { c.Routes[0].OnFailure = relay.OnFailureDeadLetter })
+		time.Sleep(2100 * time.Millisecond) // just after a renewal
+		for _, m := range w.db.Members() {
+			testutil.Must(t, w.db.Leave(t.Context(), m.Fence))
+		}
+		w.put("orders", "k", "invalid")
+		w.drained(time.Minute)
+		n.stop()
+		if len(calls) > 3 || len(w.db.Dead()) != 1 {
+			t.Errorf("%d calls for %d dead letters", len(calls), len(w.db.Dead()))
+		}
+	})
 }

@@ -275,6 +275,9 @@ func (s *Settler) commit(ctx context.Context, p *pending, settlement storeapi.Se
 			s.Health.NoteHistory(result.History)
 		}
 		s.Health.LogPostponed(postponed())
+		if result.Missed > 0 && len(settlement.Dead) > 0 { // without its lease, the relay would send those events on and on
+			s.membership.RenewSoon()
+		}
 	}, err
 }
 
