@@ -48,6 +48,9 @@ func (d *Demand) OneIsEnough(prompt, late uint64, now time.Time) bool {
 	return !now.Before(d.sharedUntil)
 }
 
+// Gained is told that lanes have come. Their events may have waited elsewhere, so a backlog must last from now on.
+func (d *Demand) Gained(now time.Time) { d.looked, d.behindSince = now, time.Time{} }
+
 func (d *Demand) share(now time.Time) {
 	switch alone := now.Sub(d.sharedUntil); {
 	case alone < 0:

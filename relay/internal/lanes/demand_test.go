@@ -55,3 +55,17 @@ func TestDemand_HelpLastsLongerIfTheBacklogReturns(t *testing.T) {
 		t.Error("a long calm did not shorten the help")
 	}
 }
+
+func TestDemand_OldEventsThatComeWithLanesAreNoBacklog(t *testing.T) {
+	t.Parallel()
+	d, start := Demand{AnyRate: true}, time.Unix(0, 0)
+	for second := range uint64(10) {
+		now := start.Add(time.Duration(second) * time.Second)
+		if second == 0 || second == 2 || second == 4 {
+			d.Gained(now)
+		}
+		if enough := d.OneIsEnough(0, second, now); enough != (second < 7) {
+			t.Errorf("after %d s: one is enough: %t", second, enough)
+		}
+	}
+}
