@@ -40,8 +40,26 @@ type venue struct {
 	targets []relay.Target
 }
 
-func newVenue(targets ...relay.Target) *venue {
-	return &venue{memory.NewBroker(memory.ServerConfig{}), targets}
+// arrivals has the events of all venues in their order. Their times would not tell it, because a move can take none.
+type arrivals struct {
+	mu  sync.Mutex
+	all []venueArrival
+}
+
+type venueArrival struct {
+	payload string
+	venue   *venue
+}
+
+func (a *arrivals) newVenue(targets ...relay.Target) *venue {
+	v := &venue{targets: targets}
+	v.Broker = memory.NewBroker(memory.ServerConfig{Verdict: func(e relay.Event) error {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.all = append(a.all, venueArrival{string(e.Payload), v})
+		return nil
+	}})
+	return v
 }
 
 // moves plays one history.
@@ -54,6 +72,7 @@ type moves struct {
 	// branched sends the events through a branch.
 	branched bool
 
+	arrivals       *arrivals
 	venues, strays []*venue
 	visited        []*venue // in the order of the deploys
 	good, bad      []*placed
@@ -69,9 +88,10 @@ type placed struct {
 }
 
 func newMoves(t *testing.T, seed uint64) *moves {
-	r := rand.New(rand.NewPCG(seed, 117))
+	r, log := rand.New(rand.NewPCG(seed, 117)), new(arrivals)
+	newVenue := log.newVenue
 	m := &moves{
-		t: t, random: r, db: memory.New(memory.Config{Name: "db", Sessions: r.IntN(2) == 0}),
+		t: t, random: r, arrivals: log, db: memory.New(memory.Config{Name: "db", Sessions: r.IntN(2) == 0}),
 		claim: oneOf(r, relay.ClaimLanes, relay.ClaimLanes, relay.ClaimCompeting), active: oneOf(r, 0, 256),
 		venues: []*venue{
 			newVenue(relay.Target{Kind: "nats", Hosts: "a:1,b:1"}, relay.Target{Kind: "nats", Hosts: "b:1,c:1"}),
@@ -246,20 +266,11 @@ func (m *moves) check() {
 			m.t.Errorf("stray: %d events went to %+v", n, s.targets)
 		}
 	}
-	type arrival struct {
-		memory.Accepted
-		venue *venue
-	}
-	var all []arrival
-	for _, s := range m.venues {
-		for _, a := range s.Log() {
-			all = append(all, arrival{a, s})
-		}
-	}
-	slices.SortStableFunc(all, func(a, b arrival) int { return a.At.Compare(b.At) })
+	m.arrivals.mu.Lock()
+	defer m.arrivals.mu.Unlock()
 	has, rest := map[int]bool{}, m.visited
-	for _, a := range all {
-		n, err := strconv.Atoi(string(a.Payload))
+	for _, a := range m.arrivals.all {
+		n, err := strconv.Atoi(a.payload)
 		testutil.Must(m.t, err)
 		at := slices.Index(rest, a.venue)
 		if at < 0 {
