@@ -123,8 +123,12 @@ func TestAdvice_RetireInARollback(t *testing.T) {
 	old := clitest.StartRelay(t, nil, "--config", file)
 	d.awaitSaying(file, "status", "postrider retire")
 	readyz := "http://" + clitest.AdminAddress(t, old) + "/readyz"
-	clitest.Answers(t, readyz, "postrider retire")
-	_, said := clitest.Get(t, readyz)
+	var said string
+	clitest.Eventually(t, func() bool { // a later answer may be about the other database
+		_, said = clitest.Get(t, readyz)
+		clitest.SilentOn(t, readyz, said)
+		return strings.Contains(said, "postrider retire")
+	}, func() string { return said })
 	clitest.Contains(t, step(t, said, "retire"), "--only shop")
 
 	clitest.Contains(t, d.paste(said, "retire"), "free to be left out")
