@@ -184,6 +184,20 @@ func TestBatch_AtADistanceBeginsWithTheFirstEvent(t *testing.T) {
 	}
 }
 
+// A leaf node refuses at once while its hub is away, however distant the hub's streams are.
+func TestBatch_OnlyAStreamsAckTellsTheDistance(t *testing.T) {
+	t.Parallel()
+	url := batchServer(t, "").ClientURL()
+	b, e := connectedBroker(t, nats.Config{URL: url}), busyEvents("k", "busy.a", 1)[0]
+	if err := publishOne(t, b, e); err == nil || b.RoundTrip() != 0 {
+		t.Fatalf("without a stream: %v, and a round trip of %v", err, b.RoundTrip())
+	}
+	makeStream(t, connect(t, url), busyStream())
+	if err := publishOne(t, b, e); err != nil || b.RoundTrip() == 0 {
+		t.Fatalf("with a stream: %v, and a round trip of %v", err, b.RoundTrip())
+	}
+}
+
 func TestBatch_AtADistanceADuplicateFirstSuspendsNothing(t *testing.T) {
 	t.Parallel()
 	url := batchServer(t, "").ClientURL()

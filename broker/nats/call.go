@@ -233,14 +233,15 @@ func (a *acks) handle(b *Broker, l *link, msg *natsgo.Msg) {
 	if c == nil || i >= uint64(len(c.events)) {
 		return
 	}
-	if i == 0 && !isBatch {
-		a.roundTrip.Note(time.Since(c.began))
-	}
 	if isBatch {
 		a.handleBatch(c, b, l, int32(i), msg.Data)
 		return
 	}
-	a.follow(c, b, l, int32(i), msg.Data, b.answer(&c.events[i], msg))
+	err := b.answer(&c.events[i], msg)
+	if i == 0 && err == nil { // a refusal may come from a server nearer than the stream
+		a.roundTrip.Note(time.Since(c.began))
+	}
+	a.follow(c, b, l, int32(i), msg.Data, err)
 }
 
 // handleBatch takes the answer to a batch. A refusal does not say which event caused it,

@@ -25,5 +25,8 @@ func (b *Broker) AssumeDistantBatches(name, subject string) {
 	a.batcher.lately = map[string]taker{subject: {streamID{Name: name}, time.Now().Add(time.Hour)}}
 }
 
+// RoundTrip returns how far away a connected broker takes its streams to be, or 0.
+func (b *Broker) RoundTrip() time.Duration { return b.link.Load().acks.roundTrip.Get() }
+
 // Pending returns the number of slots in use.
 func (b *Broker) Pending() int { return len(b.slots) }
