@@ -138,6 +138,8 @@ type Row struct {
 	// Unholdable says that the store cannot mark this flawed row or any other row of its key,
 	// and may have cut the key short. The relay makes it a dead letter instead.
 	Unholdable bool
+	// Doubted says that the row is sound, but may have been sent before. Flaw then names the remedy too.
+	Doubted bool
 }
 
 // Held is the state of a held row. The zero value is not held.

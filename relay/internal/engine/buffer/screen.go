@@ -119,12 +119,16 @@ func (s *Screen) Verdict(it *Item) Verdict {
 		m.Held, m.After = storeapi.HeldRetry, recheckSize
 	}
 	if m.Error != row.LastError {
-		s.Log.Warn("event held: beyond a limit", naming.TopicAttr(row.Topic), "key", s.Redact.Key(row.Key.Key), "event", row.EventID, "error", m.Error)
+		why := "event held: beyond a limit"
+		if row.Doubted {
+			why = "event held: it may have been sent before"
+		}
+		s.Log.Warn(why, naming.TopicAttr(row.Topic), "key", s.Redact.Key(row.Key.Key), "event", row.EventID, "error", m.Error)
 	}
 	return Verdict{Mark: m}
 }
 
-// Problem says which limit a row exceeds.
+// Problem says which limit a row exceeds, or why it is in doubt.
 func (s *Screen) Problem(row *storeapi.Row) error {
 	flaw := row.Flaw
 	switch {
@@ -136,6 +140,8 @@ func (s *Screen) Problem(row *storeapi.Row) error {
 		flaw = fmt.Sprintf("its type is longer than %d bytes", maxNameBytes)
 	case len(row.ContentType) > maxNameBytes:
 		flaw = fmt.Sprintf("its content_type is longer than %d bytes", maxNameBytes)
+	case row.Doubted:
+		return errors.New("the event cannot be sent: " + flaw)
 	}
 	return errclass.Hint(errors.New("the event cannot be sent: "+flaw), advice.OrSkip("correct the event"))
 }

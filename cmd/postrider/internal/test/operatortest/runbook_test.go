@@ -93,6 +93,9 @@ func retryDoubtfulRow(t *testing.T, env []string, out, row string) {
 	if r.Stop(); applied(t, out) != "[1 2 3]" {
 		t.Fatalf("applied %s before the retry", applied(t, out))
 	}
+	if log := r.Errors.String(); strings.Contains(log, "beyond a limit") || strings.Contains(log, "correct the event") {
+		t.Errorf("the log blames the row, which needs only a retry:\n%s", log)
+	}
 	clitest.Contains(t, clitest.Must(t, env, "retry", "--all"), "done=1")
 }
 
