@@ -40,6 +40,8 @@ type Client struct {
 	recall    *recall    // the last step of gathering, while it runs
 	ready     []*receipt // received, not returned yet
 
+	redelivered int // how many messages of the last request had been delivered before
+
 	lost        chan struct{} // of the deliveries since the last hand-over
 	handingOver bool          // the caller may still have deliveries that are lost
 
@@ -148,7 +150,7 @@ func (c *Client) next(ctx context.Context, limit int) error {
 		if err != nil {
 			return err
 		}
-		c.batch, c.follows = batch, 0
+		c.batch, c.follows, c.redelivered = batch, 0, 0
 	}
 	select {
 	case m, ok := <-c.batch.Messages():
@@ -205,6 +207,8 @@ func (c *Client) take(m jetstream.Msg) {
 	}
 	if c.follows = 0; meta.NumDelivered == 1 {
 		c.follows = meta.Sequence.Stream + 1
+	} else {
+		c.redelivered++
 	}
 	c.last, c.heard = meta.Sequence.Consumer, time.Now()
 	if r := c.hand.put(c, m, meta); r != nil {

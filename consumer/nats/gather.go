@@ -45,7 +45,7 @@ func (c *Client) gather(ctx context.Context, limit int) error {
 		return err
 	}
 	if missing := info.NumAckPending - heldNow; missing > 0 {
-		return c.next(ctx, missing) // a request for more would stand until its end
+		return c.awaitMissing(ctx, missing)
 	}
 	if info.NumAckPending < heldNow {
 		// The stream has dropped some of them, or another client has acknowledged them late.
@@ -55,6 +55,21 @@ func (c *Client) gather(ctx context.Context, limit int) error {
 	}
 	return pause(ctx, 5*time.Millisecond) // acknowledgements are on their way
 }
+
+// awaitMissing asks for the messages that another client had. Until they are due again, the server
+// answers with new ones, which would fill the memory. So the client asks for one at a time, and for
+// more only as redeliveries come.
+func (c *Client) awaitMissing(ctx context.Context, missing int) error {
+	if c.redelivered == 0 && c.follows > 0 {
+		if err := pause(ctx, min(c.Patience()/probes, pull/4)); err != nil {
+			return err
+		}
+	}
+	return c.next(ctx, min(2*c.redelivered+1, missing)) // a request for more would stand until its end
+}
+
+// probes is how often awaitMissing asks within AckWait.
+const probes = 40
 
 // recall checks that the server still waits for each message in hand. Equal numbers do not
 // prove that: another client may have acknowledged a message in hand, and may have one that is

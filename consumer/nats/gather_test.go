@@ -46,6 +46,39 @@ func TestGather_AMessageThatTheStreamDroppedInHandHoldsNothingUp(t *testing.T) {
 	must(c.Close(ctx))
 }
 
+// A predecessor has died with 200 messages, and a backlog follows them. The server answers each request
+// with new messages until those are due again, and the client must keep all of them in memory.
+func TestGather_TakesFewNewMessagesWhileItWaitsForOldOnes(t *testing.T) {
+	t.Parallel()
+	const orphans, backlog = 200, 1000
+	js := connect(t, testenv.NATS(t).URL())
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	name := "S" + rand.Text()
+	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name}})
+	testutil.Must(t, err)
+	for range backlog {
+		_, err := js.Publish(ctx, name, nil)
+		testutil.Must(t, err)
+	}
+	dead, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "billing", AckWait: 2 * time.Second})
+	testutil.Must(t, err)
+	batch, err := dead.Fetch(orphans, jetstream.FetchMaxWait(3*time.Minute), jetstream.FetchHeartbeat(time.Minute))
+	testutil.Must(t, err)
+	for range orphans {
+		<-batch.Messages()
+	}
+
+	c, err := nats.New(nats.Config{JetStream: js, Stream: name, Consumer: "billing"})
+	testutil.Must(t, err)
+	got, err := c.Receive(ctx, backlog)
+	testutil.Must(t, err)
+	if len(got) < orphans || len(got) == backlog {
+		t.Errorf("the client has gathered %d of %d messages to get %d old ones", len(got), backlog, orphans)
+	}
+	testutil.Must(t, c.Close(ctx))
+}
+
 // serving has one consumer.
 type serving struct {
 	jetstream.JetStream
