@@ -84,10 +84,14 @@ func (c Config) validate() error {
 // group is the priority group in which the server pins one client.
 const group = "postrider"
 
+// maxAckPending lets a request of 1,000 messages arrive while one is stored and another is acknowledged.
+// The server's default is 1,000, with which these steps take turns.
+const maxAckPending = 3000
+
 // wanted is the consumer to make where there is none.
 func (c Config) wanted(pinned bool) jetstream.ConsumerConfig {
 	w := jetstream.ConsumerConfig{
-		Durable: c.Consumer, AckPolicy: jetstream.AckExplicitPolicy, AckWait: c.AckWait, MaxDeliver: -1,
+		Durable: c.Consumer, AckPolicy: jetstream.AckExplicitPolicy, AckWait: c.AckWait, MaxDeliver: -1, MaxAckPending: maxAckPending,
 	}
 	if len(c.Subjects) == 1 {
 		w.FilterSubject = c.Subjects[0] // servers before 2.10 know no list

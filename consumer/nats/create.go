@@ -16,6 +16,9 @@ import (
 var errVanished = errors.New("the durable consumer was deleted, so events may be lost " +
 	`(hint: add it again, or restart this process to create it; "postrider reconcile" finds the missing events)`)
 
+// errPendingLimit says that the server, the account or the stream allows fewer unacknowledged messages.
+var errPendingLimit = &jetstream.APIError{ErrorCode: 10121}
+
 // create creates the durable consumer at the start, and in a stream that has replaced the former one.
 // A consumer that was deleted by itself is left to the operator: a new one would lack its settings,
 // and would hide that a stream with interest retention has dropped its messages. A user who may not
@@ -30,7 +33,12 @@ func (c *Client) create(ctx context.Context) (jetstream.Consumer, error) {
 			return nil, errVanished
 		}
 	}
-	source, err := js.CreateConsumer(ctx, c.cfg.Stream, c.cfg.wanted(!c.cfg.Shared && pins(js.Conn().ConnectedServerVersion())))
+	wanted := c.cfg.wanted(!c.cfg.Shared && pins(js.Conn().ConnectedServerVersion()))
+	source, err := js.CreateConsumer(ctx, c.cfg.Stream, wanted)
+	if errors.Is(err, errPendingLimit) {
+		wanted.MaxAckPending = 0 // the server then applies its limit
+		source, err = js.CreateConsumer(ctx, c.cfg.Stream, wanted)
+	}
 	if err != nil {
 		return nil, err
 	}
