@@ -266,6 +266,8 @@ type KeyRead struct {
 	Key
 	// Rows may be sent now, in this order.
 	Rows []Row
+	// Behind says that the first of Rows is [HeldBehind], so the row that it has waited for is gone.
+	Behind bool
 	// Open says that the key has no held row at all.
 	Open bool
 	// Blocked says that the head waits for an operator.

@@ -75,6 +75,8 @@ func readKey(k storeapi.Key, rows []*record, limit int, v view, b *budget) store
 		case cut || len(out.Rows) >= limit || !b.fits(r.within(v)):
 			out.More = true
 			return out
+		case first:
+			out.Behind = r.held == storeapi.HeldBehind
 		}
 		out.Rows = append(out.Rows, r.load(v))
 	}

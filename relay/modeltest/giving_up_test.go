@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/postrider/postrider/internal/destination"
@@ -162,15 +163,59 @@ func (subscribers) Publish(_ context.Context, events []relay.Event) []error {
 	return []error{nil}
 }
 
+func launchSubscribers(t *testing.T, db *memory.Store) (end func(kill bool)) {
+	return launch(t, db, subscribers{destination.NewHosts(func(e relay.Event) string { return e.Type }, true)},
+		relay.Route{Destination: "{type}", ExpireAfter: 3 * time.Minute, OnFailure: relay.OnFailureDeadLetter})
+}
+
+// A relay ends while a key's events are held, and all are too old when the next one starts.
+func TestModel_ExpiryAfterATakeover(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		first     string // the customer of an event that is still there, and waits for a retry
+		failure   string // of that event
+		customers []string
+		dead      int
+	}{
+		"the failed event has just expired":      {"", "", []string{"a", "a", "b"}, 0},
+		"a dead customer follows it":             {"", "", []string{"dead", "dead", "a"}, 2},
+		"the failed event is another's":          {"dead", "status 503", []string{"a", "b"}, 1},
+		"the failed event is the customer's own": {"a", "status 503", []string{"a", "a"}, 3},
+		"the first event was only deferred":      {"a", "", []string{"a", "a"}, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				db := memory.New(memory.Config{Name: "db"})
+				hold := func(customer string, m storeapi.Mark) {
+					m.Ref = db.Insert(relay.Row{Key: relay.Key{Topic: "t", Key: "k"}, Type: customer, Payload: []byte("1")})[0].Ref
+					if _, err := db.Settle(t.Context(), relay.Settlement{Marks: []storeapi.Mark{m}}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if c.first != "" {
+					hold(c.first, storeapi.Mark{Held: storeapi.HeldRetry, Error: c.failure})
+				}
+				for _, customer := range c.customers {
+					hold(customer, storeapi.Mark{Held: storeapi.HeldBehind})
+				}
+				time.Sleep(time.Hour)
+				launchSubscribers(t, db)
+				time.Sleep(time.Minute)
+				if dead, left := len(db.Dead()), len(db.Pending()); dead != c.dead || left > 0 {
+					t.Errorf("%d events have expired and %d are left, want %d and 0", dead, left, c.dead)
+				}
+			})
+		})
+	}
+}
+
 // Keys have events for several customers, and relays are replaced while they wait.
 func TestModel_OnlyADeadCustomersEventsExpire(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, 16, func(t *testing.T, seed uint64) {
 		r, db := rand.New(rand.NewPCG(seed, 53)), memory.New(memory.Config{Name: "db"})
-		start := func() func(bool) {
-			return launch(t, db, subscribers{destination.NewHosts(func(e relay.Event) string { return e.Type }, true)},
-				relay.Route{Destination: "{type}", ExpireAfter: 3 * time.Minute, OnFailure: relay.OnFailureDeadLetter})
-		}
+		start := func() func(bool) { return launchSubscribers(t, db) }
 		end := start()
 		for range 4 {
 			for range r.IntN(20) {

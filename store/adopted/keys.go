@@ -88,7 +88,7 @@ func (r *keyReader) state(f *query.Row) rules.Held {
 	if f.Held == storeapi.HeldRetry {
 		return rules.Held{Wait: rules.RetryWait(time.UnixMicro(f.RetryAt).Sub(r.now), r.longest)}
 	}
-	return rules.Held{Blocked: f.Held == storeapi.HeldBlocked}
+	return rules.Held{Blocked: f.Held == storeapi.HeldBlocked, Behind: f.Held == storeapi.HeldBehind}
 }
 
 // read reads the held rows of a key in order, up to the first that waits.

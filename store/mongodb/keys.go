@@ -83,7 +83,7 @@ func (s *Store) readHeld(ctx context.Context, what string, f func(context.Contex
 }
 
 func (r keyReader) state(e *mongobase.Event) rules.Held {
-	h := rules.Held{Blocked: e.Held == storeapi.HeldBlocked}
+	h := rules.Held{Blocked: e.Held == storeapi.HeldBlocked, Behind: e.Held == storeapi.HeldBehind}
 	if e.Held == storeapi.HeldRetry {
 		h.Wait = rules.RetryWait(e.Retry.Sub(r.now), r.longest)
 	}

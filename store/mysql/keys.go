@@ -107,7 +107,7 @@ func (kr *keyReader) lookAtKeys(ctx context.Context, c *conn, keys []storeapi.Ke
 	for i, k := range keys {
 		out[i] = storeapi.KeyRead{Key: k}
 		read := func(v row) error {
-			h := heldRow{id: integer(v[0]), bytes: integer(v[3])}
+			h := heldRow{id: integer(v[0]), bytes: integer(v[3]), Held: rules.Held{Behind: integer(v[4]) != 0}}
 			if h.bytes > rowBytes {
 				h.bytes = 0 // it is not loaded
 			}

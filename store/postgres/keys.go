@@ -42,6 +42,9 @@ func (s *Store) ReadKeys(ctx context.Context, keys []storeapi.Key, limit int) ([
 		}
 		k := &out[place]
 		if int4Value(v[0]) == 1 {
+			if len(k.Rows) == 0 {
+				k.Behind = boolValue(v[3])
+			}
 			k.Rows = append(k.Rows, storeapi.Row{})
 			return d.row(v[7:], &k.Rows[len(k.Rows)-1])
 		}

@@ -70,12 +70,12 @@ loose AS MATERIALIZED (
 ),
 rows AS (
 	SELECT place, id, event_id, generation, topic, key, type, schema_version, subject_version,
-		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, failures
+		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, failures, held = 'behind' AS behind
 	FROM held h JOIN stops s USING (place)
 	WHERE h.n <= $3 AND h.id < coalesce(s.waiting, 9223372036854775807) AND h.id < coalesce(s.front, 9223372036854775807)
 	UNION ALL
 	SELECT place, id, event_id, generation, topic, key, type, schema_version, subject_version,
-		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, failures
+		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, failures, false
 	FROM (SELECT *, row_number() OVER (PARTITION BY place ORDER BY id) AS n FROM loose) l WHERE n <= $3
 ),
 sized AS (
@@ -83,7 +83,7 @@ sized AS (
 	FROM (SELECT *, ` + largestPart + ` AS largest FROM (SELECT *, ` + headerSize + ` AS header_size FROM rows OFFSET 0) r) r
 	WINDOW w AS (ORDER BY place, id ROWS UNBOUNDED PRECEDING)
 )
-SELECT 1, place::int, NULL::int, NULL::bool, NULL::bool, NULL::bigint, NULL::bool, ` + sentWithin("$6", "true") + `
+SELECT 1, place::int, NULL::int, behind, NULL::bool, NULL::bigint, NULL::bool, ` + sentWithin("$6", "true") + `
 FROM sized WHERE total <= $5::bigint OR nth = 1
 UNION ALL
 SELECT 2, k.place::int,

@@ -130,7 +130,7 @@ func (h heldRow) state(ms, far int64) rules.Held {
 	if h.held == storeapi.HeldRetry {
 		return rules.Held{Wait: limits.Wait(rules.RetryWait(h.retryAt-ms, far-ms), time.Millisecond)}
 	}
-	return rules.Held{Blocked: h.held == storeapi.HeldBlocked}
+	return rules.Held{Blocked: h.held == storeapi.HeldBlocked, Behind: h.held == storeapi.HeldBehind}
 }
 
 // stopAtUnheld cuts each key before its lowest row that is not held. One look

@@ -72,6 +72,16 @@ var keyCases = []testcase{
 			t.Errorf("row %+v", r)
 		}
 	}},
+	{"whether the lowest row has only waited for another", func(t *testing.T, d *desk) {
+		for key, held := range map[string][]storeapi.Held{"orphan": {storeapi.HeldBehind, storeapi.HeldRetry}, "retry": {storeapi.HeldRetry, storeapi.HeldBehind}} {
+			for i, row := range d.write(t, events("t", key, 2)...) {
+				d.mark(t, row, held[i], 0)
+			}
+			if k := d.readKey(t, "t", key, 9); len(k.Rows) != 2 || k.Behind != (key == "orphan") {
+				t.Errorf("%+v", k)
+			}
+		}
+	}},
 	{"nothing before the lowest row's retry_at", func(t *testing.T, d *desk) {
 		rows := d.write(t, events("t", "k", 2)...)
 		d.mark(t, rows[1], storeapi.HeldBehind, 0)

@@ -30,6 +30,7 @@ func RetryWait[T ~int64](ahead, longest T) T {
 type Held struct {
 	Blocked bool          // it waits for an operator
 	Wait    time.Duration // until its retry is due
+	Behind  bool          // it is held only because an earlier row was
 	// BehindUnheld says that an earlier row of its key is not held. Another relay may be
 	// sending that row, and nothing may overtake it.
 	BehindUnheld bool
@@ -50,6 +51,8 @@ func (h Held) Admit(read *storeapi.KeyRead, n, limit int) bool {
 	case n == limit, h.BehindUnheld:
 		read.More = true
 		return false
+	case n == 0:
+		read.Behind = h.Behind
 	}
 	return true
 }

@@ -12,11 +12,12 @@ import (
 //
 // Events wait by key, so one for a healthy customer can wait behind one for a dead customer until both are
 // too old. It does not expire before it has had a request, and its wait is not excused as a customer's.
-// Each retry of the first event reads its key, so a relay that takes over learns of the wait in time.
+// Each retry of the first event reads its key, so a relay that takes over learns of the wait in time. If that
+// event has just gone, the relay cannot tell whose it was, and takes it for another customer's.
 
 // blockedKey is a key whose first event has failed at a customer.
 type blockedKey struct {
-	by     string    // the id of that destination
+	by     string    // the id of that destination, or "" if it is unknown
 	others bool      // at the last read, an event for another one waited behind a failed event
 	until  time.Time // when the key must have been read again
 }
@@ -24,8 +25,9 @@ type blockedKey struct {
 // mostBlocked bounds the memory. The events of further keys expire as usual.
 const mostBlocked = 20_000
 
-// NoteRead is told of the rows that were read of a held key. more says that it has further ones.
-func (b *Buffer) NoteRead(key storeapi.Key, rows []*Item, more bool) {
+// NoteRead is told of the rows that were read of a held key. more says that it has further ones, and
+// orphaned that the first has waited for an event whose end this relay has not seen.
+func (b *Buffer) NoteRead(key storeapi.Key, rows []*Item, more, orphaned bool) {
 	s := b.screen
 	if len(rows) == 0 {
 		if !more {
@@ -41,11 +43,11 @@ func (b *Buffer) NoteRead(key storeapi.Key, rows []*Item, more bool) {
 	failed := ShowsFailure(&head.Row)
 	k.others = failed && slices.ContainsFunc(rows, func(it *Item) bool { return it.Dest != head.Dest })
 	// An event that fails its one request after such a wait must not make the later ones of its customer expire.
-	if failed && (!known || !s.Expired(head)) {
+	if failed && (k.by == "" || !s.Expired(head)) {
 		k.by = head.Dest.ID
 	}
 	k.until = time.Now().Add(2*head.Queue.Topic.Route.LongestRetry() + time.Minute)
-	if known || (k.others || failed && more) && len(s.blocked) < mostBlocked {
+	if known || (k.others || failed && more || orphaned && s.Expired(head)) && len(s.blocked) < mostBlocked {
 		s.blocked[key] = k
 	}
 }

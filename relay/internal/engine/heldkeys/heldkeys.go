@@ -78,6 +78,7 @@ type heldKey struct {
 	reading  bool
 	queued   bool // it is in toRead
 	wantRead bool
+	seen     bool   // a read has returned rows of it
 	released func() // for each of its rows that leaves the buffer
 }
 

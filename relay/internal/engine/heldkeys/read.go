@@ -129,7 +129,8 @@ func (h *HeldKeys) take(k *heldKey, r *storeapi.KeyRead) {
 			taken = append(taken, it)
 		}
 	}
-	h.buffer.NoteRead(k.Key, taken, more)
+	h.buffer.NoteRead(k.Key, taken, more, r.Behind && !k.seen)
+	k.seen = k.seen || len(taken) > 0
 	switch {
 	case k.items > 0:
 		k.wantRead = true
