@@ -51,12 +51,12 @@ loose AS MATERIALIZED (
 ),
 rows AS (
 	SELECT place, id, event_id, generation, topic, key, type, schema_version, subject_version,
-		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, failures
+		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, failures, held = 'behind' AS behind
 	FROM held h JOIN stops s USING (place)
 	WHERE h.n <= $3 AND h.id < coalesce(s.waiting, 9223372036854775807) AND h.id < coalesce(s.front, 9223372036854775807)
 	UNION ALL
 	SELECT place, id, event_id, generation, topic, key, type, schema_version, subject_version,
-		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, failures
+		payload, content_type, headers, created_at, queued_at, available_at, attempts, last_error, failures, false
 	FROM (SELECT *, row_number() OVER (PARTITION BY place ORDER BY id) AS n FROM loose) l WHERE n <= $3
 ),
 sized AS (
@@ -65,7 +65,7 @@ sized AS (
 	THEN octet_length(headers::text) ELSE coalesce(pg_column_size(headers), 0) END AS header_size FROM rows OFFSET 0) r) r
 	WINDOW w AS (ORDER BY place, id ROWS UNBOUNDED PRECEDING)
 )
-SELECT 1, place::int, NULL::int, NULL::bool, NULL::bool, NULL::bigint, NULL::bool, id, event_id, generation, topic, CASE WHEN octet_length(key) > 4096 THEN left(key, 4096) ELSE key END,
+SELECT 1, place::int, NULL::int, behind, NULL::bool, NULL::bigint, NULL::bool, id, event_id, generation, topic, CASE WHEN octet_length(key) > 4096 THEN left(key, 4096) ELSE key END,
 	CASE WHEN true AND largest <= $6 OR octet_length(type) <= 255 THEN type END, schema_version, subject_version,
 	CASE WHEN true AND largest <= $6 THEN payload END,
 	CASE WHEN true AND largest <= $6 OR octet_length(content_type) <= 255 THEN content_type END,
