@@ -118,19 +118,16 @@ func TestConsumer_CreationIsLoggedAndADeletedOneIsLeftToTheOperator(t *testing.T
 	testutil.Must(t, err)
 }
 
-func TestConsumer_HasRoomForSeveralRequestsUnlessALimitForbidsIt(t *testing.T) {
+func TestConsumer_MaxAckPendingYieldsToALimit(t *testing.T) {
 	t.Parallel()
-	js := connect(t, testenv.NATS(t).URL())
+	js := pinningServer(t)
 	for limit, want := range map[int]int{0: 3000, 500: 500} {
 		name := "S" + rand.Text()
 		stream, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: name, ConsumerLimits: jetstream.StreamConsumerLimits{MaxAckPending: limit}})
 		testutil.Must(t, err)
-		if stream.CachedInfo().Config.ConsumerLimits.MaxAckPending != limit {
-			continue // a server before 2.10 has no such limit
-		}
 		_, err = js.Publish(t.Context(), name, nil)
 		testutil.Must(t, err)
-		c, err := nats.New(nats.Config{JetStream: js, Stream: name, Consumer: "billing"})
+		c, err := nats.New(nats.Config{JetStream: js, Stream: name, Consumer: "billing", MaxAckPending: 3000})
 		testutil.Must(t, err)
 		_, err = c.Receive(t.Context(), 1)
 		testutil.Must(t, errors.Join(err, c.Close(t.Context())))

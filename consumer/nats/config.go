@@ -36,6 +36,9 @@ type Config struct {
 	// AckWait is after what time the server gives a new consumer's message to somebody
 	// else: how long events stand still after a kill. Default 10s.
 	AckWait time.Duration
+	// MaxAckPending is how many unacknowledged messages a new consumer may have, if the server
+	// pins one client and has no lower limit. Default: the server's, which is 1,000.
+	MaxAckPending int
 	// Shared lets all processes of a consumer receive at once. The order of keys is not
 	// kept then. Default false.
 	Shared bool
@@ -78,20 +81,19 @@ func (c Config) validate() error {
 	if c.AckWait < 0 {
 		bad("ack_wait: negative")
 	}
+	if c.MaxAckPending < 0 {
+		bad("max_ack_pending: negative")
+	}
 	return errors.Join(errs...)
 }
 
 // group is the priority group in which the server pins one client.
 const group = "postrider"
 
-// maxAckPending lets a request of 1,000 messages arrive while one is stored and another is acknowledged.
-// The server's default is 1,000, with which these steps take turns.
-const maxAckPending = 3000
-
 // wanted is the consumer to make where there is none.
 func (c Config) wanted(pinned bool) jetstream.ConsumerConfig {
 	w := jetstream.ConsumerConfig{
-		Durable: c.Consumer, AckPolicy: jetstream.AckExplicitPolicy, AckWait: c.AckWait, MaxDeliver: -1, MaxAckPending: maxAckPending,
+		Durable: c.Consumer, AckPolicy: jetstream.AckExplicitPolicy, AckWait: c.AckWait, MaxDeliver: -1,
 	}
 	if len(c.Subjects) == 1 {
 		w.FilterSubject = c.Subjects[0] // servers before 2.10 know no list
@@ -106,6 +108,7 @@ func (c Config) wanted(pinned bool) jetstream.ConsumerConfig {
 	}
 	if pinned {
 		w.PriorityPolicy, w.PriorityGroups, w.PinnedTTL = jetstream.PriorityPolicyPinned, []string{group}, c.AckWait
+		w.MaxAckPending = c.MaxAckPending // without a pin, each takeover loads that many
 	}
 	return w
 }

@@ -60,6 +60,9 @@ func (c *Client) gather(ctx context.Context, limit int) error {
 // answers with new ones, which would fill the memory. So the client asks for one at a time, and for
 // more only as redeliveries come.
 func (c *Client) awaitMissing(ctx context.Context, missing int) error {
+	if !c.pinned() { // two clients notice each other only by requests that stand
+		return c.next(ctx, missing)
+	}
 	if c.redelivered == 0 && c.follows > 0 {
 		if err := pause(ctx, min(c.Patience()/probes, pull/4)); err != nil {
 			return err

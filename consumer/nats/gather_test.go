@@ -3,6 +3,7 @@ package nats_test
 import (
 	"context"
 	"crypto/rand"
+	"strconv"
 	"testing"
 	"time"
 
@@ -51,7 +52,7 @@ func TestGather_AMessageThatTheStreamDroppedInHandHoldsNothingUp(t *testing.T) {
 func TestGather_TakesFewNewMessagesWhileItWaitsForOldOnes(t *testing.T) {
 	t.Parallel()
 	const orphans, backlog = 200, 1000
-	js := connect(t, testenv.NATS(t).URL())
+	js := pinningServer(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	name := "S" + rand.Text()
@@ -61,13 +62,17 @@ func TestGather_TakesFewNewMessagesWhileItWaitsForOldOnes(t *testing.T) {
 		_, err := js.Publish(ctx, name, nil)
 		testutil.Must(t, err)
 	}
-	dead, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "billing", AckWait: 2 * time.Second})
+	dead, err := stream.CreateConsumer(ctx, jetstream.ConsumerConfig{
+		Durable: "billing", AckWait: 2 * time.Second,
+		PriorityPolicy: jetstream.PriorityPolicyPinned, PriorityGroups: []string{group}, PinnedTTL: time.Hour,
+	})
 	testutil.Must(t, err)
-	batch, err := dead.Fetch(orphans, jetstream.FetchMaxWait(3*time.Minute), jetstream.FetchHeartbeat(time.Minute))
+	batch, err := dead.Fetch(orphans, jetstream.FetchMaxWait(3*time.Minute), jetstream.FetchHeartbeat(time.Minute), jetstream.FetchPriorityGroup(group))
 	testutil.Must(t, err)
 	for range orphans {
 		<-batch.Messages()
 	}
+	testutil.Must(t, stream.UnpinConsumer(ctx, "billing", group))
 
 	c, err := nats.New(nats.Config{JetStream: js, Stream: name, Consumer: "billing"})
 	testutil.Must(t, err)
@@ -77,6 +82,31 @@ func TestGather_TakesFewNewMessagesWhileItWaitsForOldOnes(t *testing.T) {
 		t.Errorf("the client has gathered %d of %d messages to get %d old ones", len(got), backlog, orphans)
 	}
 	testutil.Must(t, c.Close(ctx))
+}
+
+// Without a pin, a standing request is how a rival learns that it must hand its messages back.
+func TestGather_WithoutAPinSoonHasARequestThatStands(t *testing.T) {
+	t.Parallel()
+	r := newRivalry(t, jetstream.ConsumerConfig{MaxAckPending: 200})
+	for i := range 300 {
+		r.publish(strconv.Itoa(i))
+	}
+	r.take("99")
+	ctx, cancel := context.WithCancel(r.ctx)
+	defer cancel()
+	c := r.client(func(fetches int) {
+		if fetches == 0 {
+			return
+		}
+		if info, err := r.rival.Info(r.ctx); err != nil || info.NumAckPending != 200 {
+			t.Errorf("the first request has left room for new messages: %+v, %v", info, err)
+		}
+		cancel()
+	})
+	if got, err := c.Receive(ctx, 10); err == nil {
+		t.Errorf("received %d messages while the rival has older ones", len(got))
+	}
+	r.must(c.Close(r.ctx))
 }
 
 // serving has one consumer.

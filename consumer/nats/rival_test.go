@@ -47,11 +47,18 @@ func newRivalry(t *testing.T, cfg jetstream.ConsumerConfig) *rivalry {
 
 const group = "postrider"
 
-func newPinnedRivalry(t *testing.T) *rivalry {
+func pinningServer(t *testing.T) jetstream.JetStream {
 	t.Helper()
-	if version := connect(t, testenv.NATS(t).URL()).Conn().ConnectedServerVersion(); !nats.Pins(version) {
+	js := connect(t, testenv.NATS(t).URL())
+	if version := js.Conn().ConnectedServerVersion(); !nats.Pins(version) {
 		t.Skipf("nats-server %s pins no client", version)
 	}
+	return js
+}
+
+func newPinnedRivalry(t *testing.T) *rivalry {
+	t.Helper()
+	pinningServer(t)
 	return newRivalry(t, jetstream.ConsumerConfig{PriorityPolicy: jetstream.PriorityPolicyPinned, PriorityGroups: []string{group}, PinnedTTL: time.Hour})
 }
 

@@ -31,6 +31,7 @@ func natsSource(c config.Consumer, o *sourceOptions) (consumer.Client, error) {
 	cfg := source.Config{
 		Stream: o.required("stream"), Consumer: cmp.Or(o.text("consumer"), durable),
 		Subjects: splitList(o.text("subjects")), AckWait: o.duration("ack_wait"), Start: o.start, Update: true,
+		MaxAckPending: 3000, // one batch arrives while another is stored and a third is acknowledged
 	}
 	server, err := natsConfig(c.From.Broker(), o.rest)
 	if err == nil {
