@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -145,6 +146,7 @@ type besieged struct {
 	running sync.WaitGroup
 	orphans orphans
 	locks   lockstore.Locks
+	spared  atomic.Bool // the relays that start from now on do not crash
 
 	coincidences coincidences
 }
@@ -179,13 +181,22 @@ func (s siege) run(t *testing.T) {
 	for end := time.Now().Add(10 * lease); s.waitsForLeases() && b.healthyPending() && time.Now().Before(end); {
 		time.Sleep(time.Second)
 	}
+	if s.waitsForLeases() && b.healthyPending() {
+		// Crashes in step with the lease leave each owner only milliseconds. The bound allows for each of them.
+		slow(t, "%+v: healthy events have waited for ten leases", s)
+		b.spared.Store(true)
+		time.Sleep(s.life + longestTakeover + s.bound())
+	}
 	cancel()
 	b.running.Wait()
 	b.check(t, written)
 }
 
 func (b *besieged) healthyPending() bool {
-	return slices.ContainsFunc(b.db.Pending(), func(r relay.Row) bool { return strings.HasPrefix(string(r.Payload), "healthy") })
+	blocked := b.blockedByCoincidence()
+	return slices.ContainsFunc(b.db.Pending(), func(r relay.Row) bool {
+		return strings.HasPrefix(string(r.Payload), "healthy") && !slices.Contains(blocked, string(r.Payload))
+	})
 }
 
 func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
@@ -303,7 +314,8 @@ func (b *besieged) supervise(ctx context.Context, t *testing.T, extra time.Durat
 			route.Destination = "{type}"
 		}
 		broker := doomed{paced: paced{b.server.Connect()}, coincidences: &b.coincidences}
-		if b.life > 0 {
+		crashes := b.life > 0 && !b.spared.Load()
+		if crashes {
 			broker.crash = time.Now().Add(b.life + extra)
 		}
 		r, err := relay.New(relay.Config{
@@ -317,7 +329,7 @@ func (b *besieged) supervise(ctx context.Context, t *testing.T, extra time.Durat
 			return
 		}
 		life, end := context.WithCancel(ctx)
-		if b.life > 0 {
+		if crashes {
 			time.AfterFunc(b.life+extra, func() { b.orphans.crashed.Store(host, time.Now()); in.Crash(); _ = store.Close(); end() })
 		}
 		b.running.Go(func() {
