@@ -54,6 +54,16 @@ func TestReceiver_HealthyKeysGoBeforeNewEventsOfFailingKeys(t *testing.T) {
 	})
 }
 
+// A relay remembers a failed event that its peer has delivered, and new events keep both relays busy.
+func TestReceiver_AKeyThatHasRecoveredAtAnotherRelayIsNotPassedForLong(t *testing.T) {
+	t.Parallel()
+	for range tier.Scale(2, 10) {
+		synctest.Test(t, plot{
+			Seed: 88376365821874, Relays: 2, Competing: relay.OnErrorStop, Concurrency: 8, Keys: 500, RandomShare: 0.48, RandomAnswer: unmarked,
+		}.run)
+	}
+}
+
 // startOutage starts a relay with competing claims, and returns when an outage of 30 s begins. The
 // relay probes shortly before its end, and then pauses for 15 s.
 func startOutage(t *testing.T, noLookahead bool) *stage {

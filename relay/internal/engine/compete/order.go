@@ -3,6 +3,7 @@ package compete
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -44,13 +45,18 @@ func failingByKey(items []*buffer.Item) map[storeapi.Key]int {
 // its time. Keys whose first event has failed without a refusal go last. The order within each key stays.
 //
 // No key is held, so a key that always fails keeps bringing untried events. Those would take the
-// probes, so among the untried keys, those with the fewest failing events go first.
-func failedLast(items []*buffer.Item) {
+// probes, so among the untried keys, those with the fewest failing events go first. Another relay may have
+// delivered those events since. So a key yields only until its first event is longestHold old, unless
+// the destination is down. now is the database's time.
+func failedLast(items []*buffer.Item, now time.Time) {
 	ranks, ofKey, failing := make(map[*buffer.Item]uint64, len(items)), map[storeapi.Key]uint64{}, failingByKey(items)
 	for _, it := range heads(items) {
 		ranks[it] = it.Standing().Rank
 		if it.Row.Key.Key != "" {
 			ofKey[it.Row.Key] = ranks[it]
+		}
+		if ranks[it] == 0 && it.Dest.IsClosed() && now.Sub(it.Row.Queued) > longestHold {
+			delete(failing, it.Row.Key)
 		}
 	}
 	rank := func(it *buffer.Item) uint64 { return max(ranks[it], ofKey[it.Row.Key]) }

@@ -28,7 +28,7 @@ func TestFailedLast_NewEventsKeepTheirOrderOnceAnEventHasAScore(t *testing.T) {
 	}
 	order := func() (keys []string) {
 		items := []*buffer.Item{event(100, "bad"), event(101, "good")}
-		failedLast(items)
+		failedLast(items, time.Time{})
 		for _, it := range items {
 			keys = append(keys, it.Row.Key.Key)
 		}
