@@ -47,7 +47,8 @@ func (b *Buffer) NoteRead(key storeapi.Key, rows []*Item, more, orphaned bool) {
 		k.by = head.Dest.ID
 	}
 	k.until = time.Now().Add(2*head.Queue.Topic.Route.LongestRetry() + time.Minute)
-	if known || (k.others || failed && more || orphaned && s.Expired(head)) && len(s.blocked) < mostBlocked {
+	mayBlockOthers := k.others || failed && more || orphaned && s.Expired(head)
+	if known || mayBlockOthers && len(s.blocked) < mostBlocked {
 		s.blocked[key] = k
 	}
 }
