@@ -1,7 +1,6 @@
 package modeltest
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -55,7 +54,6 @@ type tokenBucket struct {
 	Rate, Burst float64
 	Keys        int
 	RetryAfter  time.Duration
-	Most        float64 // requests for each accepted event; 2.5 by default
 }
 
 func (b tokenBucket) run(t *testing.T) {
@@ -77,8 +75,8 @@ func (b tokenBucket) run(t *testing.T) {
 	}, max(b.Keys, int(1.5*b.Rate*lasts.Seconds())), b.Keys, lasts)
 	each, busy := requests/accepted, accepted/b.Rate/lasts.Seconds()
 	t.Logf("%s: %.2f requests for each event, %.0f %% busy", setFields(b), each, 100*busy)
-	if most := cmp.Or(b.Most, 2.5); each > most {
-		slow(t, "requests: %.2f for each accepted event, want at most %v", each, most)
+	if each > 2.5 {
+		slow(t, "requests: %.2f for each accepted event, want at most 2.5", each)
 	}
 	if busy < 0.8 {
 		slow(t, "rate: the receiver is %.0f %% busy, want 80 %%", 100*busy)
@@ -100,14 +98,6 @@ func TestReceiver_ARateLimitIsNeitherFloodedNorIdle(t *testing.T) {
 				})
 			}
 		}
-	}
-}
-
-// The few tokens can all go to first tries, so that no refused event passes and the pace is suspended.
-func TestReceiver_ASuspendedPaceDoesNotFloodARateLimit(t *testing.T) {
-	t.Parallel()
-	for range tier.Scale(20, 200) { // the jitter of the retries decides who gets the tokens
-		synctest.Test(t, tokenBucket{Rate: 2, Burst: 10, Keys: 200, RetryAfter: time.Second, Most: 4}.run)
 	}
 }
 

@@ -40,9 +40,6 @@ const (
 	// mostWasted is below the 5 s for which failing keys may delay a healthy one.
 	mostWasted = 2500 * time.Millisecond
 	suspension = 10 * time.Second
-	// flooded is the passing share below which the pace holds even in a suspension. Behind a rate
-	// limit, hardly any unpaced request passes. And no wait is bounded if most new events fail.
-	flooded = 0.25
 )
 
 // NextStart returns from when another request may start.
@@ -52,16 +49,13 @@ func (b *Backpressure) NextStart() time.Time { return b.started.Add(b.gap()) }
 func (b *Backpressure) Start(now time.Time) { b.started = now }
 
 func (b *Backpressure) gap() time.Duration {
-	if b.all.refused == 0 {
+	if b.all.refused == 0 || b.counted.Before(b.suspended) {
 		return 0
 	}
 	// Retries of events that always fail say nothing about the rate, so the better share counts. If only
 	// retries are sent, the added refusal leaves the decision to them.
 	sent := b.all.accepted + b.all.refused
 	passing := max(b.all.accepted/sent, b.first.accepted/(b.first.accepted+b.first.refused+1))
-	if b.counted.Before(b.suspended) && passing >= flooded {
-		return 0
-	}
 	odds := min((1-passing)/passing, 1)
 	return time.Duration(odds * odds * min(float64(lately)/(headroom*passing*sent), float64(longestGap)))
 }
