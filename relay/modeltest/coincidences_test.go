@@ -18,7 +18,8 @@ type coincidences struct {
 }
 
 const (
-	suddenCrash  = 100 * time.Millisecond
+	// A relay notes after 100 ms that it has survived, and that note needs a moment to commit.
+	suddenCrash  = 105 * time.Millisecond
 	suspectAfter = 3
 )
 
