@@ -56,12 +56,14 @@ func TestS75_PasswordRotatedUnderLoad(t *testing.T) {
 
 	server.Do(t, "ACL", "SETUSER", "relay", "resetpass", ">second")
 	server.Do(t, "CLIENT", "KILL", "USER", "relay") // else it keeps who has logged in
-	before, failed := connections(t, server), b.failed.Load()
+	audited, failed := b.audits.Load(), b.failed.Load()
+	before := connections(t, server)
 	insert(db, 500, 500)
 	b.awaitFailures(t, 5)
-	// One each, and those of calls that have not returned.
-	if n, calls := connections(t, server)-before, b.failed.Load()-failed; n > int(calls)+5 {
-		t.Errorf("%d connections for %d failed calls", n, calls)
+	// After a failed call, the relay may audit the server. Each of the two connects once, and a few calls have not returned.
+	n, audits, calls := int64(connections(t, server)-before), b.audits.Load()-audited, b.failed.Load()-failed
+	if n > calls+audits+5 || audits > calls+5 {
+		t.Errorf("%d connections for %d failed calls and %d audits", n, calls, audits)
 	}
 	adaptertest.WriteFile(t, file, "second\n")
 	delivered(t, db, 1000)

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/broker/brokertest"
 	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
+	"github.com/postrider/postrider/internal/ability"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -100,10 +101,15 @@ var publishOne = adaptertest.PublishOne
 // patience is how long a test waits for what must come.
 const patience = adaptertest.Patience
 
-// watched counts the calls of a broker that failed in part.
+// watched counts the calls of a broker that failed in part, and its audits.
 type watched struct {
 	*redis.Broker
-	failed atomic.Int64
+	failed, audits atomic.Int64
+}
+
+func (w *watched) Audit(ctx context.Context, receipts []ability.Receipt) []ability.Verdict {
+	w.audits.Add(1)
+	return w.Broker.Audit(ctx, receipts)
 }
 
 func (w *watched) Publish(ctx context.Context, events []relay.Event) []error {
