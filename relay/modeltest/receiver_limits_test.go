@@ -56,7 +56,8 @@ type tokenBucket struct {
 	RetryAfter  time.Duration
 }
 
-func (b tokenBucket) run(t *testing.T) {
+// measure returns the requests for each accepted event, and the share of the rate that was used.
+func (b tokenBucket) measure(t *testing.T) (each, busy float64) {
 	const lasts = 40 * time.Second
 	var mu sync.Mutex
 	var requests, accepted float64
@@ -73,7 +74,11 @@ func (b tokenBucket) run(t *testing.T) {
 		tokens, accepted = tokens-1, accepted+1
 		return nil
 	}, max(b.Keys, int(1.5*b.Rate*lasts.Seconds())), b.Keys, lasts)
-	each, busy := requests/accepted, accepted/b.Rate/lasts.Seconds()
+	return requests / accepted, accepted / b.Rate / lasts.Seconds()
+}
+
+func (b tokenBucket) run(t *testing.T) {
+	each, busy := b.measure(t)
 	t.Logf("%s: %.2f requests for each event, %.0f %% busy", setFields(b), each, 100*busy)
 	if each > 2.5 {
 		slow(t, "requests: %.2f for each accepted event, want at most 2.5", each)
@@ -98,6 +103,24 @@ func TestReceiver_ARateLimitIsNeitherFloodedNorIdle(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// If the few tokens all went to first tries, no refused event would pass, and the pace would be suspended.
+// The jitter of the retries decides that, so it shows in a share of the runs.
+func TestReceiver_RetriesGetTheirShareOfARateLimit(t *testing.T) {
+	t.Parallel()
+	const runs = 20
+	var flooded []float64
+	for range runs {
+		synctest.Test(t, func(t *testing.T) {
+			if each, _ := (tokenBucket{Rate: 2, Burst: 10, Keys: 200, RetryAfter: time.Second}).measure(t); each > 2.5 {
+				flooded = append(flooded, each)
+			}
+		})
+	}
+	if len(flooded) > runs/10 {
+		t.Errorf("%d of %d runs had more than 2.5 requests for each accepted event: %.1f", len(flooded), runs, flooded)
 	}
 }
 

@@ -45,6 +45,12 @@ const (
 // NextStart returns from when another request may start.
 func (b *Backpressure) NextStart() time.Time { return b.started.Add(b.gap()) }
 
+// InDoubt reports whether the pace will soon be suspended unless a refused event passes. Retries should then
+// go first: every other request passes a rate limit, so in turns with first tries they may never pass.
+func (b *Backpressure) InDoubt() bool {
+	return b.wasted > mostWasted*2/3 && b.gap() > 0 && b.counted.Sub(b.cured) >= suspension
+}
+
 // Start is told that a request begins.
 func (b *Backpressure) Start(now time.Time) { b.started = now }
 
