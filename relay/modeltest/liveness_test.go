@@ -201,7 +201,7 @@ func (b *besieged) healthyPending() bool {
 
 func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 	s := b.siege
-	var longest time.Duration
+	var longest, behindSlow time.Duration
 	var slowSent time.Time
 	seen, last := map[string]bool{}, map[string]time.Time{}
 	for _, a := range b.server.Log() {
@@ -212,10 +212,12 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 			slowSent = a.At
 		}
 		if e, healthy := written[string(a.Payload)]; healthy {
-			// The claim that sends the last slow event, and one that hangs, may still come first.
-			if excused := s.waitsForSlow() && a.At.Sub(slowSent) <= 3*publishTimeout; !excused {
-				longest = max(longest, a.At.Sub(e.at)-b.orphans.allowance(e.lane, e.at, a.At))
+			wait := a.At.Sub(e.at) - b.orphans.allowance(e.lane, e.at, a.At)
+			if s.waitsForSlow() && wait > s.bound() { // the bound applies from the end of that backlog
+				wait = min(wait, a.At.Sub(slowSent))
+				behindSlow = max(behindSlow, wait)
 			}
+			longest = max(longest, wait)
 			delete(written, string(a.Payload))
 		}
 		seen[a.Identity], last[a.Identity] = true, a.At
@@ -225,6 +227,10 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 	}
 	if t.Logf("%+v: the longest wait is %v", s, longest); longest > s.bound() || len(written) > 0 {
 		t.Errorf("the bound is %v, and %d healthy events were not delivered", s.bound(), len(written))
+	}
+	// Usually only the claim that sends the last slow event, and one that hangs, come first.
+	if behindSlow > 3*publishTimeout {
+		slow(t, "%+v: a healthy event has waited for %v after the last slow one", s, behindSlow)
 	}
 	if s.life == 0 && !s.waitsForSlow() && b.healthyPending() {
 		t.Error("healthy events were not settled")
