@@ -45,11 +45,9 @@ const (
 // NextStart returns from when another request may start.
 func (b *Backpressure) NextStart() time.Time { return b.started.Add(b.gap()) }
 
-// InDoubt reports whether the pace will soon be suspended unless a refused event passes. Retries should then
-// go first: every other request passes a rate limit, so in turns with first tries they may never pass.
-func (b *Backpressure) InDoubt() bool {
-	return b.wasted > mostWasted*2/3 && b.gap() > 0 && b.counted.Sub(b.cured) >= suspension
-}
+// InDoubt reports whether the pace will soon be suspended. Retries should then go first, because they can
+// prevent that. Every other request passes a rate limit, so in turns with first tries they may never pass.
+func (b *Backpressure) InDoubt() bool { return b.wasted > mostWasted*2/3 && b.gap() > 0 }
 
 // Start is told that a request begins.
 func (b *Backpressure) Start(now time.Time) { b.started = now }
@@ -107,7 +105,11 @@ func (b *Backpressure) Refused(retry bool, now time.Time) {
 func (b *Backpressure) Down(now time.Time) { b.counted = now }
 
 func (b *Backpressure) waste(now time.Time) {
-	b.wasted += min(b.gap(), now.Sub(b.counted)) // concurrent requests have shared their wait
+	wait := b.gap()
+	if b.InDoubt() { // first tries have also waited for the answer
+		wait += now.Sub(b.started)
+	}
+	b.wasted += min(wait, now.Sub(b.counted)) // concurrent requests have shared their wait
 	if b.wasted > mostWasted {
 		b.wasted, b.suspended = 0, now.Add(suspension)
 	}

@@ -1,0 +1,32 @@
+package admit
+
+import (
+	"testing"
+	"time"
+)
+
+// First tries wait while retries go ahead, also for the answers, which take far longer than the gaps.
+func TestBackpressure_SlowRefusalsDoNotProlongTheDoubt(t *testing.T) {
+	t.Parallel()
+	const answer = 200 * time.Millisecond
+	var b Backpressure
+	var doubted time.Duration
+	now := time.Now()
+	for i := 0; b.suspended.IsZero(); i++ {
+		start, inDoubt := now, b.InDoubt()
+		now = now.Add(b.gap())
+		b.Start(now)
+		if !inDoubt && i%2 == 0 {
+			b.Accepted(false, false, now)
+		} else {
+			now = now.Add(answer)
+			b.Refused(true, now)
+		}
+		if inDoubt {
+			doubted += now.Sub(start)
+		}
+	}
+	if doubted == 0 || doubted > mostWasted/3+2*answer {
+		t.Errorf("retries went first for %v", doubted)
+	}
+}
