@@ -221,7 +221,7 @@ func (d *Destination) LearnRequest(err error, retry bool, took, timeout time.Dur
 }
 
 // LearnRate takes the same result for the pace of requests. An outage's later probes say nothing about
-// a rate limit. backlog says that the last fetch was full.
+// a rate limit. backlog says that the last fetch was full, or that more rows wait than a fetch brings.
 func (d *Destination) LearnRate(err error, failedBefore, backlog bool) {
 	if err == nil || errclass.Refused(err) {
 		d.Backpressure.Accepted(failedBefore, backlog || d.excluded, time.Now())
