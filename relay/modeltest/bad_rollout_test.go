@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -100,6 +101,7 @@ type badRollout struct {
 type replica struct {
 	*relay.Relay
 	stop, kill func()
+	published  *atomic.Bool // it has called the broker
 }
 
 const (
@@ -202,6 +204,14 @@ func (b *badRollout) startBad() {
 	} else {
 		b.pass(exposure, true)
 	}
+	// Only events show such a mistake, and a relay's lanes can miss all of the few keys.
+	if !b.mistake.contradictsRecord() && !p.published.Load() && p.Ready() == nil {
+		slow(b.t, "a relay with %s has got no event, and is undone", b.mistake)
+		b.bad = b.bad[:len(b.bad)-1]
+		p.stop()
+		b.pass(exposure, true)
+		return
+	}
 	b.exposed = append(b.exposed, p)
 }
 
@@ -215,7 +225,11 @@ func (b *badRollout) end(replicas *[]*replica) {
 }
 
 func (b *badRollout) start(m mistake) *replica {
+	var published atomic.Bool
 	in := fault.New(func(c fault.Call) (f fault.Fault) {
+		if c.Method == "Publish" {
+			published.Store(true)
+		}
 		if m == wrongSecret && c.Method == "Publish" {
 			f.Err = relay.Rejected(errors.New("400 bad signature"))
 		}
@@ -240,7 +254,7 @@ func (b *badRollout) start(m mistake) *replica {
 			b.t.Error(err)
 		}
 	})
-	return &replica{Relay: r, stop: func() { cancel(); <-done; in.Crash() }, kill: func() { in.Crash(); _ = session.Close(); cancel() }}
+	return &replica{Relay: r, published: &published, stop: func() { cancel(); <-done; in.Crash() }, kill: func() { in.Crash(); _ = session.Close(); cancel() }}
 }
 
 // pass lets some time pass, with or without traffic. The events of a round have one key, and so one lane.
