@@ -138,6 +138,17 @@ func TestLiveness_CrashesInStepWithTakeovers(t *testing.T) {
 	}.run)
 }
 
+// After its restart, the relay meets only rejected events of the healthy destination, and defers the others.
+func TestLiveness_EventsThatAnOutageHasDeferredPassTheRetries(t *testing.T) {
+	t.Parallel()
+	for range tier.Scale(4, 60) { // the jitter of the retries decides which events it meets
+		synctest.Test(t, siege{
+			claim: relay.ClaimCompeting, onError: relay.OnErrorStop, relays: 1, life: 34193 * time.Millisecond, sessions: true,
+			hanging: 12, slow: 3, refusing: 3, rejectedKeys: 150, poison: true, shared: true,
+		}.run)
+	}
+}
+
 // besieged is the state of one siege.
 type besieged struct {
 	siege
