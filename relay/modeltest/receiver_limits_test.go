@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -122,6 +123,47 @@ func TestReceiver_RetriesGetTheirShareOfARateLimit(t *testing.T) {
 	if len(flooded) > runs/10 {
 		t.Errorf("%d of %d runs had more than 2.5 requests for each accepted event: %.1f", len(flooded), runs, flooded)
 	}
+}
+
+// slowRefuser takes one request at a time, and needs a while to refuse the events without a payload.
+type slowRefuser struct{ oneByOne }
+
+func (slowRefuser) Concurrency() int { return 1 }
+
+func (slowRefuser) Publish(_ context.Context, events []relay.Event) []error {
+	if len(events[0].Payload) > 0 {
+		return []error{nil}
+	}
+	time.Sleep(200 * time.Millisecond)
+	return []error{status503.err()}
+}
+
+// The gaps of the pace are tiny beside such answers, so the time before a suspension is long.
+func TestReceiver_RetriesLeaveTurnsToFirstTriesBeforeASuspension(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const refused = 100
+		db := memory.New(memory.Config{Name: "db"})
+		for i := range refused {
+			db.Insert(relay.Row{Key: relay.Key{Topic: "t", Key: fmt.Sprint(i)}})
+		}
+		r, err := relay.New(relay.Config{
+			Databases: []relay.Database{{Name: "db", Store: db.Connect()}}, Brokers: map[string]relay.Broker{"default": slowRefuser{}},
+			Routes: []relay.Route{{Format: "raw"}},
+		})
+		testutil.Must(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		running.Go(func() { _ = r.Run(ctx) })
+		for began := time.Now(); ctx.Err() == nil; time.Sleep(400 * time.Millisecond) {
+			db.Insert(relay.Row{Key: relay.Key{Topic: "t", Key: fmt.Sprint(time.Now())}, Payload: []byte("1")})
+			if waiting := len(db.Pending()) - refused; waiting > 6 && time.Since(began) > 3*time.Minute { // after the refused events' first tries
+				t.Fatalf("%d healthy events wait after %v", waiting, time.Since(began))
+			}
+		}
+	})
 }
 
 func TestReceiver_DrawnRateLimits(t *testing.T) {

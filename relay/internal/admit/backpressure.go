@@ -45,9 +45,16 @@ const (
 // NextStart returns from when another request may start.
 func (b *Backpressure) NextStart() time.Time { return b.started.Add(b.gap()) }
 
-// InDoubt reports whether the pace will soon be suspended. Retries should then go first, because they can
-// prevent that. Every other request passes a rate limit, so in turns with first tries they may never pass.
-func (b *Backpressure) InDoubt() bool { return b.wasted > mostWasted*2/3 && b.gap() > 0 }
+// RetriesInARow returns how many retries go between two first tries. They are more shortly before a
+// suspension, which they can prevent: every other request passes a rate limit, and may always be a first try.
+func (b *Backpressure) RetriesInARow() int {
+	if b.inDoubt() {
+		return 4
+	}
+	return 1
+}
+
+func (b *Backpressure) inDoubt() bool { return b.wasted > mostWasted*2/3 && b.gap() > 0 }
 
 // Start is told that a request begins.
 func (b *Backpressure) Start(now time.Time) { b.started = now }
@@ -106,7 +113,7 @@ func (b *Backpressure) Down(now time.Time) { b.counted = now }
 
 func (b *Backpressure) waste(now time.Time) {
 	wait := b.gap()
-	if b.InDoubt() { // first tries have also waited for the answer
+	if b.inDoubt() { // first tries have also waited for the answer
 		wait += now.Sub(b.started)
 	}
 	b.wasted += min(wait, now.Sub(b.counted)) // concurrent requests have shared their wait

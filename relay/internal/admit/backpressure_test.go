@@ -13,7 +13,7 @@ func TestBackpressure_SlowRefusalsDoNotProlongTheDoubt(t *testing.T) {
 	var doubted time.Duration
 	now := time.Now()
 	for i := 0; b.suspended.IsZero(); i++ {
-		start, inDoubt := now, b.InDoubt()
+		start, inDoubt := now, b.inDoubt()
 		now = now.Add(b.gap())
 		b.Start(now)
 		if !inDoubt && i%2 == 0 {

@@ -4,11 +4,11 @@ import "time"
 
 // Load counts the batches that are in flight to one destination or broker.
 type Load struct {
-	Batches     int
-	Retries     int       // those of them that hold retries
-	RetriedLast bool      // the last one held retries
-	Retried     time.Time // when the last batch of retries began
-	Moved       time.Time // when a batch last returned, or began after none
+	Batches  int
+	Retries  int       // those of them that hold retries
+	RetryRun int       // how many of the last ones in a row held retries
+	Retried  time.Time // when the last batch of retries began
+	Moved    time.Time // when a batch last returned, or began after none
 
 	lastFirst time.Time // when a batch of first attempts last returned
 }
@@ -21,9 +21,12 @@ func (l *Load) Start(retries bool, now time.Time) {
 	if l.Batches++; l.Batches == 1 {
 		l.Moved = now
 	}
-	if l.RetriedLast = retries; retries {
+	if retries {
 		l.Retries++
+		l.RetryRun++
 		l.Retried = now
+	} else {
+		l.RetryRun = 0
 	}
 }
 

@@ -98,7 +98,7 @@ func (s *batcher) fill(b *batch, d *destinations.Destination, n int, now time.Ti
 	before := len(b.Items)
 	// Where both kinds may be waiting for the same place, they take turns.
 	scarce := oneAtATime || d.Outlet.PerEvent() && d.Load.Batches < 2*retryLimit
-	firstAttemptsTurn := d.Load.RetriedLast && !d.Backpressure.InDoubt() || d.IsHalfOpen()
+	firstAttemptsTurn := d.Load.RetryRun >= d.Backpressure.RetriesInARow() || d.IsHalfOpen()
 	yield := scarce && firstAttemptsWait && firstAttemptsTurn
 	if retries && before == 0 && !yield {
 		s.takeFrom(b, d, true, min(n, retryLimit), mark)
