@@ -21,7 +21,7 @@ require (
 	github.com/magiconair/properties v1.8.10
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20270105191318-0d524d44f2b5
+	github.com/postrider/postrider v0.0.0-20270105191838-fc906d93967b
 	github.com/postrider/postrider/broker/aws v0.0.0-20270105191326-2be6ea7eb4bb
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270105191326-2be6ea7eb4bb
 	github.com/postrider/postrider/outbox v0.0.0-20270105094048-4c1b861cd5f0
