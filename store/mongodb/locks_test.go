@@ -2,9 +2,11 @@ package mongodb
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -24,6 +26,65 @@ func TestLocks_NameTheLikelyHolder(t *testing.T) {
 	defer s.lockRow(t, rows[0])()
 	if holder := oldestTransaction(t.Context(), s.DB); !strings.Contains(holder, "(client 127.0.0.1") {
 		t.Errorf("held by %q", holder)
+	}
+}
+
+func TestLocks_ADistantServerNamesNoFreeDocument(t *testing.T) {
+	t.Parallel()
+	s := newSetup(t)
+	tx := s.begin(t)
+	rows := tx.Insert(t, slices.Repeat([]storeapi.Row{{Key: storeapi.Key{Topic: "t"}}}, 4)...)
+	tx.Commit(t)
+	defer s.lockRow(t, rows[2])()
+	refs := make([]storeapi.Ref, len(rows))
+	for i, row := range rows {
+		refs[i] = row.Ref
+	}
+	store, proxy := s.behindProxy(t)
+	proxy.SetDelay(halvingTime / 10) // a probe has five round trips
+	locks, err := store.FindLocks(t.Context(), refs)
+	proxy.SetDelay(0)
+	if _, found := locks[rows[2].ID]; err != nil || len(locks) != 1 || !found {
+		t.Errorf("locks %v, %v; want that of row %v", locks, err, rows[2].ID)
+	}
+}
+
+func TestBisect_FindsEachLockInTime(t *testing.T) {
+	const timeout = 30 * time.Second
+	rows := make([]storeapi.Ref, 1000)
+	for i := range rows {
+		rows[i].ID = storeapi.IntID(int64(i))
+	}
+	for name, c := range map[string]struct {
+		locked        []storeapi.Ref
+		probe, within time.Duration
+		most          int // rows in the result
+	}{
+		"none":                         {nil, time.Second, time.Second, 0},
+		"several, near":                {[]storeapi.Ref{rows[0], rows[400], rows[401], rows[999]}, 5 * time.Millisecond, time.Second, 4},
+		"the first, distant":           {rows[:1], 400 * time.Millisecond, timeout / 3, 1},
+		"the last, distant":            {rows[999:], 400 * time.Millisecond, timeout / 3, 1},
+		"all, near":                    {rows, 5 * time.Millisecond, halvingTime * 6 / 5, 1000},
+		"all, distant":                 {rows, 100 * time.Millisecond, 4 * time.Second, 1000},
+		"the first, too slow to reach": {rows[:1], 2 * time.Second, timeout * 2 / 3, 100},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
+				defer cancel()
+				began := time.Now()
+				found, err := bisect(ctx, rows, func(group []storeapi.Ref) (bool, error) {
+					time.Sleep(c.probe)
+					return slices.ContainsFunc(group, func(row storeapi.Ref) bool { return slices.Contains(c.locked, row) }), nil
+				})
+				if took := time.Since(began); err != nil || len(found) > c.most || took > c.within {
+					t.Errorf("%d rows in %v, %v; want at most %d in %v", len(found), took, err, c.most, c.within)
+				}
+				if i := slices.IndexFunc(c.locked, func(row storeapi.Ref) bool { return !slices.Contains(found, row) }); i >= 0 {
+					t.Errorf("missed the lock of row %v", c.locked[i].ID)
+				}
+			})
+		})
 	}
 }
 
