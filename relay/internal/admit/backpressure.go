@@ -40,21 +40,25 @@ const (
 	// mostWasted is below the 5 s for which failing keys may delay a healthy one.
 	mostWasted = 2500 * time.Millisecond
 	suspension = 10 * time.Second
+	// From doubtfulWaste on, a suspension is near, and doubtfulRetries go between two first tries.
+	doubtfulWaste   = mostWasted * 2 / 3
+	doubtfulRetries = 4
 )
 
 // NextStart returns from when another request may start.
 func (b *Backpressure) NextStart() time.Time { return b.started.Add(b.gap()) }
 
-// RetriesInARow returns how many retries go between two first tries. They are more shortly before a
-// suspension, which they can prevent: every other request passes a rate limit, and may always be a first try.
+// RetriesInARow returns how many retries go between two first tries. If both simply took turns, a rate
+// limit that lets every other request pass could refuse all retries, and the pace would be suspended
+// for lack of one that passes. So retries get more turns shortly before a suspension.
 func (b *Backpressure) RetriesInARow() int {
 	if b.inDoubt() {
-		return 4
+		return doubtfulRetries
 	}
 	return 1
 }
 
-func (b *Backpressure) inDoubt() bool { return b.wasted > mostWasted*2/3 && b.gap() > 0 }
+func (b *Backpressure) inDoubt() bool { return b.wasted > doubtfulWaste && b.gap() > 0 }
 
 // Start is told that a request begins.
 func (b *Backpressure) Start(now time.Time) { b.started = now }
