@@ -130,7 +130,7 @@ func (s *setup) lockRow(t testing.TB, row storeapi.Row) (unlock func()) {
 	testutil.Must(t, session.StartTransaction())
 	_, err = s.Outbox.UpdateOne(mongo.NewSessionContext(t.Context(), session), bson.M{"event_id": mongobase.UUID(row.EventID)}, bson.M{"$set": bson.M{"type": "edited"}})
 	testutil.Must(t, err)
-	return sync.OnceFunc(func() { session.EndSession(t.Context()) })
+	return sync.OnceFunc(func() { session.EndSession(context.WithoutCancel(t.Context())) })
 }
 
 // document returns a row as a writer inserts it.

@@ -12,7 +12,9 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/postrider/postrider/internal/mongo/mongobase"
 	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 )
@@ -29,24 +31,40 @@ func TestLocks_NameTheLikelyHolder(t *testing.T) {
 	}
 }
 
+// lockSecond writes two documents, and locks the second until the test ends.
+func (s *setup) lockSecond(t *testing.T) []storeapi.Ref {
+	t.Helper()
+	rows := s.write(t, event("a", "free"), event("b", "locked"))
+	t.Cleanup(s.lockRow(t, rows[1]))
+	return []storeapi.Ref{rows[0].Ref, rows[1].Ref}
+}
+
+func wantSecondLocked(t *testing.T, store *Store, rows []storeapi.Ref) {
+	t.Helper()
+	locks, err := store.FindLocks(t.Context(), rows)
+	if _, found := locks[rows[1].ID]; err != nil || len(locks) != 1 || !found {
+		t.Errorf("locks %v, %v; want that of row %v", locks, err, rows[1].ID)
+	}
+}
+
 func TestLocks_ADistantServerNamesNoFreeDocument(t *testing.T) {
 	t.Parallel()
 	s := newSetup(t)
-	tx := s.begin(t)
-	rows := tx.Insert(t, slices.Repeat([]storeapi.Row{{Key: storeapi.Key{Topic: "t"}}}, 4)...)
-	tx.Commit(t)
-	defer s.lockRow(t, rows[2])()
-	refs := make([]storeapi.Ref, len(rows))
-	for i, row := range rows {
-		refs[i] = row.Ref
-	}
 	store, proxy := s.behindProxy(t)
+	rows := s.lockSecond(t)
 	proxy.SetDelay(halvingTime / 10) // a probe has five round trips
-	locks, err := store.FindLocks(t.Context(), refs)
-	proxy.SetDelay(0)
-	if _, found := locks[rows[2].ID]; err != nil || len(locks) != 1 || !found {
-		t.Errorf("locks %v, %v; want that of row %v", locks, err, rows[2].ID)
-	}
+	wantSecondLocked(t, store, rows)
+}
+
+func TestLocks_AKilledProbeIsRepeated(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	server := testenv.StartMongoDB(t, testenv.MongoDBConfig{})
+	s := setupAt(t, server.Database(t))
+	store, rows := s.open(t), s.lockSecond(t)
+	fault := bson.M{"failCommands": bson.A{"delete"}, "errorCode": mongobase.CodeInterrupted}
+	server.Run(t, "admin", bson.D{{Key: "configureFailPoint", Value: "failCommand"}, {Key: "mode", Value: bson.M{"times": 1}}, {Key: "data", Value: fault}})
+	wantSecondLocked(t, store, rows)
 }
 
 func TestBisect_FindsEachLockInTime(t *testing.T) {
@@ -62,11 +80,11 @@ func TestBisect_FindsEachLockInTime(t *testing.T) {
 	}{
 		"none":                         {nil, time.Second, time.Second, 0},
 		"several, near":                {[]storeapi.Ref{rows[0], rows[400], rows[401], rows[999]}, 5 * time.Millisecond, time.Second, 4},
-		"the first, distant":           {rows[:1], 400 * time.Millisecond, timeout / 3, 1},
-		"the last, distant":            {rows[999:], 400 * time.Millisecond, timeout / 3, 1},
+		"the first, distant":           {rows[:1], 120 * time.Millisecond, timeout / 10, 1},
+		"the last, distant":            {rows[999:], 120 * time.Millisecond, timeout / 10, 1},
 		"all, near":                    {rows, 5 * time.Millisecond, halvingTime * 6 / 5, 1000},
 		"all, distant":                 {rows, 100 * time.Millisecond, 4 * time.Second, 1000},
-		"the first, too slow to reach": {rows[:1], 2 * time.Second, timeout * 2 / 3, 100},
+		"the first, too slow to reach": {rows[:1], time.Second, timeout / 4, 250},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
