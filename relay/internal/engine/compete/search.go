@@ -103,17 +103,20 @@ func (s *claimSearch) skip(cl *claim, items []*buffer.Item) bool {
 		}
 	}
 	var hopeless []*buffer.Item
-	failing := outlastedKeys(items)
+	failing, untried := outlastedKeys(items), false
 	for _, it := range items {
 		switch failures := it.Row.Failures.Uncounted; {
 		case failing[it.Row.Key], failures > 0 && it.Dest.Judge.Outlasted(it.EventRef(), failures):
 			hopeless = append(hopeless, it)
 		case failures == 0 && it.Standing().Rank == 0:
-			return false
+			untried = true
 		}
 	}
 	if !cl.full {
-		return cl.fresh
+		return cl.fresh && !untried
+	}
+	if untried { // better probes may follow, but are not worth reordering a key
+		hopeless = slices.DeleteFunc(hopeless, func(it *buffer.Item) bool { return it.Row.Key.Key != "" && !it.Standing().Own })
 	}
 	if 2*len(hopeless) <= len(items) {
 		return false

@@ -44,3 +44,27 @@ func TestClaimSearch_AnEventThatKeepsFailingIsNoProbeAndHoldsItsKey(t *testing.T
 		t.Errorf("%d rows may be sent and %d wait, want only the last two to be sent", len(free), len(behind))
 	}
 }
+
+// A few untried events at the end of a claim may fail too, and would take the round from those behind them.
+func TestClaimSearch_AFullClaimOfFailedEventsMakesRoomForProbes(t *testing.T) {
+	t.Parallel()
+	const failed = 9
+	items := searchedEvents(failed + 1)
+	for _, it := range items[:failed] {
+		it.Row.Failures.Uncounted = 3
+	}
+	s := claimSearch{keys: map[storeapi.Key]*deferredKey{}}
+	if s.skip(&claim{fresh: true}, items) {
+		t.Error("a claim with all rows has left its untried event to the next")
+	}
+	c := &Competitor{pace: &claimPace{}}
+	if cl := (&claim{c: c, full: true}); !s.skip(cl, items) || cl.Len() != failed {
+		t.Errorf("%d rows are deferred, want the %d that have failed", cl.Len(), failed)
+	}
+	for _, it := range items[:failed] {
+		it.Row.Key.Key = "order"
+	}
+	if cl := (&claim{c: c, full: true}); s.skip(cl, items) || cl.Len() > 0 {
+		t.Errorf("%d rows of a key are deferred, although they may only have met the outage", cl.Len())
+	}
+}
