@@ -21,7 +21,7 @@ require (
 	github.com/magiconair/properties v1.8.10
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
-	github.com/postrider/postrider v0.0.0-20270105205221-305c3e7dfe0b
+	github.com/postrider/postrider v0.0.0-20270105214344-8276f2adb7cc
 	github.com/postrider/postrider/broker/aws v0.0.0-20270105205317-e3aea6733e9b
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270105205317-e3aea6733e9b
 	github.com/postrider/postrider/outbox v0.0.0-20270105094048-4c1b861cd5f0
