@@ -190,6 +190,13 @@ func TestFleet_Rare(t *testing.T) {
 			Changes:     []change{{5608 * time.Millisecond, recreate, 0, setup{Active: 1, Lease: 30 * time.Second}}},
 			WholeBroker: true, Import: burst{Events: 600, Keys: 1000, Takes: 200 * time.Millisecond, Tenant: true},
 		},
+		"a relay that loses its lanes after one failure does not count as cut off": {
+			Relays: []setup{
+				{Lease: 30 * time.Second, Unrouted: true, CutOff: true}, {},
+				{Active: 2, Lease: 30 * time.Second, Unrouted: true, CutOff: true}, {Lease: 30 * time.Second, CutOff: true},
+			},
+			Sessions: true, RetryAfter: 10 * time.Second,
+		},
 		"a relay that polls reports a missing route": {Relays: []setup{{Unrouted: true}, {Read: relay.ReadTail}}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -70,6 +70,9 @@ func (r *reach) unreachable(now time.Time) []string {
 			ended = ended.Add(r.cfg.PublishTimeout)
 		}
 		d.Outage.BrokerRecovered(ended)
+		if ownsNoLane && d.Judge.AwaitsFirstProbe() && !d.Outage.Listed() { // its lanes left before a probe could confirm the failure
+			continue
+		}
 		entry := r.entry(d, members, now)
 		staleCircuit := d.IsOpen() && d.Outage.Recovered()
 		switch {
