@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 // slowDestination gets a fleet's import.
 const slowDestination = "import"
 
-// limitedKey gets a fleet's Retry-After.
+// limitedKey gets a fleet's Retry-After, and so does each key that begins with it.
 var limitedKey = relay.Key{Topic: "orders", Key: "over its quota"}
 
 // shipment is an event of a fleet, and what its destination did with it. Its payload is its index.
@@ -44,6 +45,7 @@ type destinations struct {
 	shipments []*shipment
 	last      map[relay.Key]*shipment
 	told      map[*pod][]time.Time // when each relay got a Retry-After
+	called    map[*pod]time.Time   // when each relay last began a call to "orders"
 }
 
 func (d *destinations) expect(e *shipment) {
@@ -78,6 +80,16 @@ func (d *destinations) obeysFirstAnswer(p *pod, destination string) bool {
 	return destination == "orders" && len(d.told[p]) > 0 && time.Since(d.told[p][0]) < d.RetryAfter
 }
 
+// staysAway reports whether a relay has also made no call to the destination since that answer.
+func (d *destinations) staysAway(p *pod, destination string) bool {
+	if !d.obeysFirstAnswer(p, destination) {
+		return false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !d.called[p].After(d.told[p][0])
+}
+
 // takes is how long a call lasts.
 func (d *destinations) takes(events []relay.Event) time.Duration {
 	if events[0].Destination != slowDestination {
@@ -97,7 +109,7 @@ func (d *destinations) accept(p *pod, events []relay.Event) []error {
 		}
 		e := d.shipments[index]
 		switch {
-		case e.key != limitedKey || d.RetryAfter == 0:
+		case !strings.HasPrefix(e.key.Key, limitedKey.Key) || d.RetryAfter == 0:
 			e.accepted++
 			e.early = e.early || e.before != nil && e.before.accepted == 0
 		case limited:
@@ -126,6 +138,11 @@ func (c podClient) Publish(ctx context.Context, events []relay.Event) []error {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
+	}
+	if events[0].Destination == "orders" {
+		c.to.mu.Lock()
+		c.to.called[c.pod] = time.Now()
+		c.to.mu.Unlock()
 	}
 	if err := c.call(ctx, c.to.reachedBy(c.pod, events[0].Destination), c.to.takes(events)); err != nil {
 		return slices.Repeat([]error{err}, len(events))

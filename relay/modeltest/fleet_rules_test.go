@@ -195,7 +195,7 @@ func (w *watch) allowed(e *healthyWait, owner *pod) bool {
 		return !w.Sessions && time.Since(owner.crashed) < w.longestLease()*6/5
 	case !owner.stopped.IsZero(): // it keeps its lanes until its calls have returned
 		return time.Since(owner.stopped) < publishTimeout
-	case w.broker.obeysFirstAnswer(owner, e.destination): // a relay that is cut off meanwhile cannot notice that
+	case w.broker.staysAway(owner, e.destination): // a relay that is cut off meanwhile cannot notice that
 		return true
 	case !w.broker.reachedBy(owner, e.destination):
 		if e.handoff == nil {
@@ -204,7 +204,7 @@ func (w *watch) allowed(e *healthyWait, owner *pod) bool {
 		e.handoff[owner] += fleetTick
 		return e.handoff[owner] <= 2*max(owner.lease(), lease) // a shorter lease does not shorten the timeouts
 	}
-	return false
+	return w.broker.obeysFirstAnswer(owner, e.destination)
 }
 
 // undeliverable reports whether an event needs an operator.
@@ -223,7 +223,7 @@ func (w *watch) undeliverable(e *healthyWait, owner *pod) bool {
 // canTakeOver reports whether some relay reaches an event's destination, may send there, and may get its lane.
 func (w *watch) canTakeOver(e *healthyWait) bool {
 	return w.anyLive(func(p *pod) bool {
-		return w.broker.reachedBy(p, e.destination) && !w.broker.obeysFirstAnswer(p, e.destination) && !w.mustStandBy(p)
+		return w.broker.reachedBy(p, e.destination) && !w.broker.staysAway(p, e.destination) && !w.mustStandBy(p)
 	})
 }
 

@@ -55,11 +55,16 @@ type pod struct {
 func (p *pod) String() string { return p.host }
 func (p *pod) live() bool     { return p.stopped.IsZero() && p.crashed.IsZero() }
 
+func newSite(t *testing.T, f fleet) *site {
+	s := &site{fleet: f, t: t, db: memory.New(memory.Config{Name: "db", Sessions: f.Sessions}), pods: map[string]*pod{}}
+	s.broker = &destinations{fleet: f, last: map[relay.Key]*shipment{}, told: map[*pod][]time.Time{}, called: map[*pod]time.Time{}}
+	return s
+}
+
 // run plays the changes under steady traffic, lets the fleet settle, and checks the rules.
 func (f fleet) run(t *testing.T) {
 	t.Log("fleet:", f)
-	s := &site{fleet: f, t: t, db: memory.New(memory.Config{Name: "db", Sessions: f.Sessions}), pods: map[string]*pod{}}
-	s.broker = &destinations{fleet: f, last: map[relay.Key]*shipment{}, told: map[*pod][]time.Time{}}
+	s := newSite(t, f)
 	s.watch = &watch{
 		site: s, broken: map[string]bool{}, yields: map[*pod]bool{},
 		cutAt: map[*pod]time.Time{}, downForAll: map[*pod]bool{}, heldUntil: map[relay.Key]time.Time{},
