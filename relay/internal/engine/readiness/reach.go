@@ -70,9 +70,6 @@ func (r *reach) unreachable(now time.Time) []string {
 			ended = ended.Add(r.cfg.PublishTimeout)
 		}
 		d.Outage.BrokerRecovered(ended)
-		if ownsNoLane && d.Judge.AwaitsFirstProbe() && !d.Outage.Listed() { // its lanes left before a probe could confirm the failure
-			continue
-		}
 		entry := r.entry(d, members, now)
 		staleCircuit := d.IsOpen() && d.Outage.Recovered()
 		switch {
@@ -129,6 +126,8 @@ func (r *reach) delivers(now time.Time) (names []string) {
 // that another relay lists, so that its lanes do not come here, and one before the first delivery.
 func (r *reach) entry(d *destinations.Destination, members []lanes.Member, now time.Time) string {
 	name, lasted := naming.HashKey(d.ID), now.Sub(d.Judge.Since())
+	_, listedByOther := r.asked[name]
+	unlisted := !listedByOther && !d.Outage.Listed()
 	switch {
 	case d.Judge.Asked(): // it has answered, and another relay should not try it during the wait
 		lasted = d.Outage.LastFailure().Sub(d.Judge.Since())
@@ -136,11 +135,18 @@ func (r *reach) entry(d *destinations.Destination, members []lanes.Member, now t
 		lasted = r.cfg.Lease
 	case d.Hangs(): // it was silent before the first timeout too
 		lasted += r.cfg.PublishTimeout
+	case unlisted && !d.Accepted().IsZero() && sendsNothing(members): // the fault was brief, and no probe can follow
+		d.Outage.BrokerRecovered(now)
 	}
-	if _, listed := r.asked[name]; !listed && !d.Outage.Listed() && lasted <= r.cfg.Lease/2 {
+	if unlisted && lasted <= r.cfg.Lease/2 {
 		return ""
 	}
 	return d.Outage.Advance(name, members, d.Judge.Until(), now, r.cfg.Lease)
+}
+
+// sendsNothing reports whether this relay, the first of the members, needs lanes and has none.
+func sendsNothing(members []lanes.Member) bool {
+	return len(members) > 0 && members[0].Lanes == 0 && !members[0].Says.Competes
 }
 
 // answers returns [selfreport.Announcement].Reaches.
