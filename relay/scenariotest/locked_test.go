@@ -93,6 +93,35 @@ func TestLockedRow_DoesNotHoldUpTheSlowStart(t *testing.T) {
 	})
 }
 
+// The failure of a key's first event also marks its second, so it waits for the lock on that one.
+func TestLockedRow_MakesNoSuspectOfAnotherEventOfItsKey(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		var mended atomic.Bool
+		w := newWorld(t, memory.ServerConfig{Verdict: func(e relay.Event) error {
+			if e.Key == "k" && !mended.Load() {
+				return relay.Rejected(errRefused)
+			}
+			return nil
+		}})
+		crashing := w.node(nil)
+		time.Sleep(time.Second)
+		crashing.kill()
+		w.put("orders", "k", "first")
+		locks := &lockstore.Locks{}
+		locks.Lock(2*time.Minute, w.put("orders", "k", "second"))
+		for range 4 {
+			in := fault.New(nil)
+			n := w.node(nil, func(c *relay.Config) { c.Databases[0].Store = fault.NewStore(locks.On(w.db.Connect()), in) })
+			time.Sleep(20 * time.Second)
+			in.Crash()
+			n.kill()
+		}
+		mended.Store(true)
+		w.node(nil)
+		w.drained(2 * time.Minute)
+	})
+}
+
 func TestLockedRow_KeepsItsFailureUntilTheLockEnds(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		refusals := 0

@@ -22,6 +22,17 @@ func (it *Item) WithCrashes(c storeapi.Crashes) storeapi.Mark {
 	return m
 }
 
+// NoteOutlived records that the relay has outlived a send with a new marker.
+func (it *Item) NoteOutlived() { it.outlived = true }
+
+// Acquittal returns the mark that says so in the row, for an outcome that cannot replace the marker yet.
+func (it *Item) Acquittal() (m storeapi.Mark, ok bool) {
+	if !it.outlived {
+		return m, false
+	}
+	return it.WithCrashes(it.Row.Failures.Crashes.Crashed().Outlived()), true
+}
+
 // HasCrashMarker reports whether a row has a marker.
 func HasCrashMarker(r *storeapi.Row) bool { return r.Failures.Crashes != storeapi.Crashes{} }
 

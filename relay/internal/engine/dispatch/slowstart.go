@@ -161,6 +161,7 @@ func (s *slowStart) step(now time.Time, inFlight map[*batch]time.Time) {
 	for b, m := range s.marked {
 		if !m.sent.IsZero() && s.outlived(b, m.sent, now) {
 			delete(s.marked, b)
+			b.Items[0].NoteOutlived()
 			s.settler.Mark(nil, b.Items[0].WithCrashes(m.marker.Outlived()), func() { s.endTrial(b) })
 		}
 	}
@@ -202,6 +203,9 @@ func (s *slowStart) quiet(now time.Time, inFlight map[*batch]time.Time) bool {
 
 // returned is told that a marked batch is no longer in flight. Its outcome replaces the marker.
 func (s *slowStart) returned(b *batch) {
+	if m := s.marked[b]; m != nil && m.noted {
+		b.Items[0].NoteOutlived()
+	}
 	delete(s.marked, b)
 	s.settler.Unmark(b.Items[0])
 	s.endTrial(b)

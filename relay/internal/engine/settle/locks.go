@@ -103,17 +103,22 @@ func (l *LockWaits) Begin(items []*buffer.Item, locks storeapi.Locks) {
 }
 
 // setAside takes the outcomes of the keys that wait out of a settlement. What waits for its commit
-// stays, and must ask [buffer.Locked] before it continues a key.
+// stays, and must ask [buffer.Locked] before it continues a key. A crash marker would last as long as
+// the lock, and blame its event for any crash in that time, so the settlement gets its acquittal.
 func (l *LockWaits) setAside(p *pending) {
 	if len(l.waits) == 0 {
 		return
 	}
 	byRow := map[storeapi.RowID]*pending{}
+	var acquittals []storeapi.Mark
 	move := func(deletes bool, list func(*pending) *[]*buffer.Item) (moved []*buffer.Item) {
 		*list(p) = slices.DeleteFunc(*list(p), func(it *buffer.Item) bool {
 			w := l.waits[buffer.LockNameOf(&it.Row)]
 			if w == nil || deletes && w.needsSpace() {
 				return false
+			}
+			if m, ok := it.Acquittal(); ok && w.until.IsZero() { // in the other waits, no mark can be written
+				acquittals = append(acquittals, m)
 			}
 			*list(&w.pending) = append(*list(&w.pending), it.Detached())
 			byRow[it.Row.ID], moved = &w.pending, append(moved, it)
@@ -125,6 +130,7 @@ func (l *LockWaits) setAside(p *pending) {
 	l.buffer.Release(move(false, func(p *pending) *[]*buffer.Item { return &p.others }))
 	move(true, func(p *pending) *[]*buffer.Item { return &p.untaken }) // their batch releases them
 	p.moveVerdicts(byRow)
+	p.marks = append(p.marks, acquittals...)
 }
 
 // moveVerdicts gives the marks and dead letters of some rows to other settlements.
