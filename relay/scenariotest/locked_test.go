@@ -122,6 +122,22 @@ func TestLockedRow_MakesNoSuspectOfAnotherEventOfItsKey(t *testing.T) {
 	})
 }
 
+func TestLockedRow_LetsNoLaterEventKeepCrashingTheApplication(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		locks := &lockstore.Locks{}
+		locks.Lock(time.Hour, w.put("orders", "k", "first"))
+		w.put("orders", "k", "!kills")
+		crashes := w.supervise(1, false, func(c *relay.Config) {
+			handlerRoute(3)(c)
+			c.Databases[0].Store = locks.On(w.db.Connect())
+		})
+		if crashes < 3 || crashes > 5 {
+			t.Errorf("%d crashes, want the 3 to 5 that it takes without a lock", crashes)
+		}
+	})
+}
+
 func TestLockedRow_KeepsItsFailureUntilTheLockEnds(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		refusals := 0

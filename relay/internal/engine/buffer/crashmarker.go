@@ -22,15 +22,19 @@ func (it *Item) WithCrashes(c storeapi.Crashes) storeapi.Mark {
 	return m
 }
 
-// NoteOutlived records that the relay has outlived a send with a new marker.
-func (it *Item) NoteOutlived() { it.outlived = true }
+// NoteMarked records that the row in the table has a newer marker than the item.
+func (it *Item) NoteMarked() { it.marked = true }
 
-// Acquittal returns the mark that says so in the row, for an outcome that cannot replace the marker yet.
-func (it *Item) Acquittal() (m storeapi.Mark, ok bool) {
-	if !it.outlived {
+// MarkerAfter returns the mark that changes only the row's marker, to the one that an outcome
+// would leave. It reports false if the row has no marker to replace and the outcome adds no crash.
+func (it *Item) MarkerAfter(outcome storeapi.Crashes) (m storeapi.Mark, needed bool) {
+	switch {
+	case !it.marked && outcome.Sends <= it.Row.Failures.Crashes.Sends:
 		return m, false
+	case outcome == storeapi.Crashes{}:
+		return it.WithError(""), true
 	}
-	return it.WithCrashes(it.Row.Failures.Crashes.Crashed().Outlived()), true
+	return it.WithCrashes(outcome), true
 }
 
 // HasCrashMarker reports whether a row has a marker.

@@ -21,7 +21,7 @@ type Item struct {
 	onRelease func()
 	confirmed bool // a fetch has shown that it is in the table ([Exclusion])
 	settling  bool // a settlement is removing it from the table
-	outlived  bool // see [Item.NoteOutlived]
+	marked    bool // see [Item.NoteMarked]
 	detached  bool // see [Item.Detached]
 }
 

@@ -145,6 +145,7 @@ func (s *slowStart) note(b *batch) {
 	m.noted = true
 	s.settler.Mark(nil, b.Items[0].WithCrashes(m.marker), func() {
 		m.sent = time.Now()
+		b.Items[0].NoteMarked()
 		m.send()
 	})
 }
@@ -161,7 +162,6 @@ func (s *slowStart) step(now time.Time, inFlight map[*batch]time.Time) {
 	for b, m := range s.marked {
 		if !m.sent.IsZero() && s.outlived(b, m.sent, now) {
 			delete(s.marked, b)
-			b.Items[0].NoteOutlived()
 			s.settler.Mark(nil, b.Items[0].WithCrashes(m.marker.Outlived()), func() { s.endTrial(b) })
 		}
 	}
@@ -203,9 +203,6 @@ func (s *slowStart) quiet(now time.Time, inFlight map[*batch]time.Time) bool {
 
 // returned is told that a marked batch is no longer in flight. Its outcome replaces the marker.
 func (s *slowStart) returned(b *batch) {
-	if m := s.marked[b]; m != nil && m.noted {
-		b.Items[0].NoteOutlived()
-	}
 	delete(s.marked, b)
 	s.settler.Unmark(b.Items[0])
 	s.endTrial(b)

@@ -103,22 +103,28 @@ func (l *LockWaits) Begin(items []*buffer.Item, locks storeapi.Locks) {
 }
 
 // setAside takes the outcomes of the keys that wait out of a settlement. What waits for its commit
-// stays, and must ask [buffer.Locked] before it continues a key. A crash marker would last as long as
-// the lock, and blame its event for any crash in that time, so the settlement gets its acquittal.
+// stays, and must ask [buffer.Locked] before it continues a key.
+//
+// What the outcomes say about crashes stays too. Otherwise a crash during the lock would count against
+// an event that has long returned, and not against one that has caused it.
 func (l *LockWaits) setAside(p *pending) {
 	if len(l.waits) == 0 {
 		return
 	}
 	byRow := map[storeapi.RowID]*pending{}
-	var acquittals []storeapi.Mark
+	crashes := map[storeapi.RowID]storeapi.Crashes{}
+	for _, m := range p.marks {
+		crashes[m.ID] = m.Failures.Crashes
+	}
+	var markers []storeapi.Mark
 	move := func(deletes bool, list func(*pending) *[]*buffer.Item) (moved []*buffer.Item) {
 		*list(p) = slices.DeleteFunc(*list(p), func(it *buffer.Item) bool {
 			w := l.waits[buffer.LockNameOf(&it.Row)]
 			if w == nil || deletes && w.needsSpace() {
 				return false
 			}
-			if m, ok := it.Acquittal(); ok && w.until.IsZero() { // in the other waits, no mark can be written
-				acquittals = append(acquittals, m)
+			if m, needed := it.MarkerAfter(crashes[it.Row.ID]); needed && w.until.IsZero() { // in the other waits, no mark can be written
+				markers = append(markers, m)
 			}
 			*list(&w.pending) = append(*list(&w.pending), it.Detached())
 			byRow[it.Row.ID], moved = &w.pending, append(moved, it)
@@ -130,7 +136,7 @@ func (l *LockWaits) setAside(p *pending) {
 	l.buffer.Release(move(false, func(p *pending) *[]*buffer.Item { return &p.others }))
 	move(true, func(p *pending) *[]*buffer.Item { return &p.untaken }) // their batch releases them
 	p.moveVerdicts(byRow)
-	p.marks = append(p.marks, acquittals...)
+	p.marks = append(p.marks, markers...)
 }
 
 // moveVerdicts gives the marks and dead letters of some rows to other settlements.
