@@ -7,7 +7,7 @@ go 1.26.0
 require (
 	cloud.google.com/go/iam v1.5.3
 	cloud.google.com/go/pubsub/v2 v2.3.0
-	github.com/postrider/postrider v0.0.0-20270105223202-2c17b646eba9
+	github.com/postrider/postrider v0.0.0-20270106061025-3efa047530d8
 	github.com/postrider/postrider/outbox v0.0.0-20270105094048-4c1b861cd5f0
 	google.golang.org/api v0.258.0
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20251213004720-97cd9d5aeac2
