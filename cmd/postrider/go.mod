@@ -22,8 +22,8 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.3
 	github.com/nats-io/nats.go v1.55.0
 	github.com/postrider/postrider v0.0.0-20270106061025-3efa047530d8
-	github.com/postrider/postrider/broker/aws v0.0.0-20270105223225-3ab16b8a605f
-	github.com/postrider/postrider/broker/pubsub v0.0.0-20270105223225-3ab16b8a605f
+	github.com/postrider/postrider/broker/aws v0.0.0-20270106061103-9af3ed7ab3c4
+	github.com/postrider/postrider/broker/pubsub v0.0.0-20270106061103-9af3ed7ab3c4
 	github.com/postrider/postrider/outbox v0.0.0-20270105094048-4c1b861cd5f0
 	github.com/pressly/goose/v3 v3.30.1
 	github.com/prometheus/client_golang v1.25.0
