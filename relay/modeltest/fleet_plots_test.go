@@ -192,8 +192,10 @@ func TestFleet_Rare(t *testing.T) {
 		},
 		"a relay that loses its lanes after one failure does not count as cut off": {
 			Relays: []setup{
-				{Lease: 30 * time.Second, Unrouted: true, CutOff: true}, {},
-				{Active: 2, Lease: 30 * time.Second, Unrouted: true, CutOff: true}, {Lease: 30 * time.Second, CutOff: true},
+				{Lease: 30 * time.Second, Unrouted: true, CutOff: true},
+				{},
+				{Active: 2, Lease: 30 * time.Second, Unrouted: true, CutOff: true},
+				{Lease: 30 * time.Second, CutOff: true},
 			},
 			Sessions: true, RetryAfter: 10 * time.Second,
 		},
