@@ -1,6 +1,6 @@
 module github.com/postrider/postrider
 
-go 1.26.0
+go 1.27.0
 
 // These are the oldest versions that we support, because Go raises an application's modules to them.
 // A comment says why one is recent. The command and go.work select newer ones.

@@ -2,7 +2,7 @@
 #
 #   docker build -f deploy/Dockerfile --build-arg VERSION=v0.1.0 --build-arg COMMIT=$(git rev-parse HEAD) -t postrider:v0.1.0 .
 
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 ARG TARGETOS TARGETARCH VERSION=devel COMMIT=
 COPY . /src
 WORKDIR /src/cmd/postrider

@@ -1,3 +1,3 @@
 module github.com/postrider/postrider/outbox
 
-go 1.24
+go 1.27.0

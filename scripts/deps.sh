@@ -12,7 +12,7 @@ umask 022
 sudo=; [ "$(id -u)" = 0 ] || sudo=sudo
 die() { echo "deps: $*" >&2; exit 1; }
 have() { command -v "$1" >/dev/null 2>&1; }
-have go || die "Go is missing; install Go 1.26 or later first"
+have go || die "Go is missing; install Go 1.27 or later first"
 conda=$(command -v micromamba || command -v mamba || command -v conda || true)
 
 need() {

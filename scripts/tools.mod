@@ -1,7 +1,7 @@
 // The Go tools of scripts/test.sh. They have their own file, so that no released module requires them.
 module tools
 
-go 1.26.0
+go 1.27.0
 
 tool gotest.tools/gotestsum
 

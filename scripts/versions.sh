@@ -1,6 +1,6 @@
 # Versions of what "make deps" installs. Sourced by the other scripts.
 GO_OLD=go1.24.9                  # the outbox module also builds and tests with it
-NODE=24.16.0                     # conda-forge: nodejs
+NODE=26.10.0                     # conda-forge: nodejs
 GOLANGCI=2.12.2                  # conda-forge: golangci-lint
 ACTIONLINT=1.7.12                # conda-forge
 POSTGRES="18.6 15.18"            # conda-forge: postgresql; 15 is for PostGIS, and Debian's comes first

@@ -60,11 +60,11 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
@@ -149,7 +149,7 @@ jobs:
         with: {name: dist, path: dist}
       - uses: actions/setup-node@v5
         with:
-          node-version: 24 # Trusted publishing needs npm 11.5.1.
+          node-version: 26 # Trusted publishing needs npm 11.5.1.
       - run: scripts/publish.sh npm dist "$VERSION" "$(npm config get registry)"
         env:
           NPM_CONFIG_PROVENANCE: "true"
@@ -192,7 +192,7 @@ jobs:
         with: {name: dist, path: dist}
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - uses: mamba-org/setup-micromamba@v3
         with:

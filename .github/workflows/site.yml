@@ -25,7 +25,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6 # scripts/deps.sh requires Go
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - id: pages
         uses: actions/configure-pages@v6

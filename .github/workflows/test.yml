@@ -38,7 +38,7 @@ jobs:
       - run: git config --system --add safe.directory '*' # the checkout belongs to the runner's user
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false # it restores only an exact key, and each new pin changes a go.sum
       - id: go
         run: |
@@ -80,7 +80,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6 # It puts the folder of "go install" on PATH.
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - run: go install ./cmd/postrider
       - run: scripts/first-steps.sh

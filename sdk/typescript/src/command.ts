@@ -7,7 +7,7 @@ import { delimiter, join, resolve } from "node:path";
 const platform = `${process.platform}-${process.arch}`;
 const program = process.platform === "win32" ? "postrider.exe" : "postrider";
 
-export const installHint = "install the library with its optional dependencies, or from a clone with Go 1.26, or put postrider in PATH";
+export const installHint = "install the library with its optional dependencies, or from a clone with Go 1.27, or put postrider in PATH";
 
 export function findCommand(): string | undefined {
   // The search includes the application, because this library may be a link or part of a bundle.

@@ -53,7 +53,7 @@ def find_command() -> str:
     raise RelayError(
         'the command "postrider" is not installed '
         "(hint: put it on the PATH, or pass its path as command=; an install from a clone builds it "
-        'with Go 1.26, and "pip install -v" shows any error of that build)'
+        'with Go 1.27, and "pip install -v" shows any error of that build)'
     )
 
 
