@@ -18,7 +18,7 @@ conda=$(command -v micromamba || command -v mamba || command -v conda || true)
 need() {
 	for name; do
 		case $name in
-		all) need ci postgis pg-upgrade writers spring avro asyncapi recipes deploy rehearsal old-go ;;
+		all) need ci postgis pg-upgrade writers spring avro asyncapi recipes deploy rehearsal ;;
 		ci) need cc servers cloudevents browser lint site ;;
 		servers) need clients postgres pgbouncer mariadb mysql mongodb kafka nats rabbitmq artemis valkey mosquitto moto ;;
 		soak)
@@ -119,8 +119,8 @@ need() {
 			;;
 		site) need venv; cached site "$(digest site/requirements.txt)" from_pypi --only-binary :all: -r site/requirements.txt ;;
 		actionlint) forge actionlint "$ACTIONLINT" ;;
-		lint) need python typescript java rust actionlint; forge golangci-lint "$GOLANGCI"; npm_tools weblint admin/testdata/lint ;;
-		old-go) cached old-go "$GO_OLD" env GOWORK=off GOTOOLCHAIN="$GO_OLD" go -C outbox version ;;
+		golangci) cached tools/golangci-lint "$GOLANGCI" go_install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$GOLANGCI" ;;
+		lint) need python typescript java rust actionlint golangci; npm_tools weblint admin/testdata/lint ;;
 		maven) debian javac default-jdk-headless; debian mvn maven ;;
 		venv) python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv" ;;
 		*) die "unknown need \"$name\"" ;;

@@ -5,7 +5,7 @@ set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh
 . scripts/copy.sh
-linter=$cache/tools/golangci-lint/bin/golangci-lint
+linter=$cache/tools/golangci-lint/golangci-lint
 [ -x "$linter" ] || { echo 'lint: no golangci-lint; run "make deps"' >&2; exit 1; }
 [ "${1:-}" != fmt ] || exec "$linter" fmt ./...
 

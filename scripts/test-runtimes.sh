@@ -1,8 +1,8 @@
 #!/bin/sh
-# Runs the guides' first programs and the libraries' tests, as CI does, on other versions than CI's.
+# Runs the guides' first programs and the libraries' tests, as CI does, on conda-forge's newest
+# Python, Node.js and Java, with the newest packages.
 #
-#   test-runtimes.sh newest [LIBRARY...]   conda-forge's newest Python, Node.js and Java, and the newest packages
-#   test-runtimes.sh oldest [LIBRARY...]   the oldest Python, Node.js and Java that the libraries declare
+#   test-runtimes.sh [LIBRARY...]
 #
 # The libraries are python, typescript and java. The script works in a copy of the checkout, from
 # which it removes the pins. It has a cache of its own, and installs the runtimes anew each time.
@@ -11,13 +11,6 @@ cd "$(dirname "$0")/.."
 . scripts/versions.sh
 . scripts/copy.sh
 die() { echo "test-runtimes: $*" >&2; exit 1; }
-age=${1:-}
-case $age in
-newest) runtimes="python nodejs openjdk" ;;
-oldest) runtimes=$OLDEST_RUNTIMES ;;
-*) die "usage: $0 newest|oldest [LIBRARY...]" ;;
-esac
-shift
 libraries=${*:-java python typescript}
 for library in $libraries; do [ -f "scripts/sdk-$library.sh" ] || die "unknown library $library; use python, typescript or java"; done
 conda=$(command -v micromamba || command -v mamba || command -v conda) || die "the runtimes come from conda-forge; install micromamba"
@@ -35,7 +28,7 @@ PATH=$cache/nodejs/path:$PATH jdk=$cache/openjdk/lib/jvm
 # Each runtime has its own environment, so that no other holds its version back.
 install_runtime() {
 	rm -rf "${cache:?}/$1"
-	"$conda" create -y -q -p "$cache/$1" -c conda-forge --override-channels "$(printf '%s\n' $runtimes | grep "^$1")" >&2
+	"$conda" create -y -q -p "$cache/$1" -c conda-forge --override-channels "$1" >&2
 }
 
 # unpin_java selects the newest Spring Boot, and the newest dependencies of the core library.
@@ -59,7 +52,7 @@ unpin_java() (
 
 prepare_python() {
 	install_runtime python
-	sed -i 's/==.*//; /^mypy$/d; /^ruff$/d' sdk/python/tools/requirements.txt # some pins exclude the oldest Python too
+	sed -i 's/==.*//; /^mypy$/d; /^ruff$/d' sdk/python/tools/requirements.txt
 	rm -rf "$cache/sdk-python"
 	scripts/sdk-python.sh deps >&2
 	"$PYTHON" --version
@@ -69,7 +62,7 @@ prepare_python() {
 prepare_typescript() {
 	install_runtime nodejs
 	mkdir "$cache/nodejs/path"; ln -s ../bin/node ../bin/npm ../bin/npx "$cache/nodejs/path"
-	[ "$age" = oldest ] || (cd sdk/typescript && node tools/unpin.mjs >&2)
+	(cd sdk/typescript && node tools/unpin.mjs >&2)
 	scripts/sdk-typescript.sh deps >&2
 	echo "Node.js $(node --version)"
 	node -e 'const { packages } = require("./sdk/typescript/package-lock.json");
@@ -79,7 +72,7 @@ prepare_typescript() {
 # Maven downloads with the machine's Java, as in "make deps", which has the machine's certificates.
 prepare_java() {
 	install_runtime openjdk
-	[ "$age" = oldest ] || unpin_java >&2
+	unpin_java >&2
 	rm -rf "$cache/sdk-java/builds"
 	scripts/sdk-java.sh deps >&2
 	"$jdk/bin/java" --version | head -1
@@ -88,7 +81,7 @@ prepare_java() {
 }
 
 steps() {
-	run=$age packages= installs=
+	run=newest packages= installs=
 	. scripts/gotest.sh
 	for library in $libraries; do
 		"prepare_$library" >"bin/versions-$library" &
@@ -98,7 +91,7 @@ steps() {
 	for install in $installs; do wait "$install" || failed=install; done
 	[ -z "$failed" ] || die "an installation failed; its error is above"
 	export JAVA_HOME="$jdk" PATH="$jdk/bin:$PATH"
-	gotest "the libraries on the $age versions" env $packages
+	gotest "the libraries on the newest versions" env $packages
 	echo "== versions"
 	for library in $libraries; do xargs <"bin/versions-$library" | fold -s -w 120; echo; done
 	rm -rf "$checkout/bin/test/$run"; mkdir -p "$checkout/bin/test"; cp -R "$results" "$checkout/bin/test"

@@ -1,7 +1,6 @@
 # Versions of what "make deps" installs. Sourced by the other scripts.
-GO_OLD=go1.24.9                  # the outbox module also builds and tests with it
 NODE=26.10.0                     # conda-forge: nodejs
-GOLANGCI=2.12.2                  # conda-forge: golangci-lint
+GOLANGCI=2.16.0                  # built from its module, because it must be built with our Go
 ACTIONLINT=1.7.12                # conda-forge
 POSTGRES="18.6 15.18"            # conda-forge: postgresql; 15 is for PostGIS, and Debian's comes first
 POSTGRES_UPGRADE=17.10           # the manual's pg_upgrade starts here; Debian's can be newer than our 18
@@ -29,8 +28,7 @@ CONFLUENT_KAFKA=2.16.2           # Confluent's client for Python, which reads an
 PSYCOPG=3.3.10                   # drivers of examples/writers; TypeScript's are in its package.json, Rust's in its Cargo.lock
 PGJDBC=42.7.8
 POWERSHELL=7.6.6                 # conda-forge; for "make test-platforms" alone
-WINE_RUNTIMES="python=3.12 nodejs=22 openjdk=17" # likewise: conda-forge's builds for Windows
-OLDEST_RUNTIMES="python=3.10 nodejs=20 openjdk=17" # for "make test-oldest": what the libraries declare
+WINE_RUNTIMES="python=3.15 nodejs=26 openjdk=25" # likewise: conda-forge's builds for Windows
 VERSIONS_PLUGIN=2.18.0           # for "make test-newest": org.codehaus.mojo:versions-maven-plugin
 DEBEZIUM=3.7.1.Final             # for "make compare" alone, which installs it
 DEBEZIUM_MONGODB=3.6.1.Final     # likewise: the newest version that has the connector for MongoDB

@@ -272,6 +272,6 @@ func (no *notifier) awaitEcho(ctx context.Context, pg *pgconn.PgConn, probe stri
 
 func randomName() string {
 	var b [8]byte
-	_, _ = rand.Read(b[:]) // never fails since Go 1.24
+	_, _ = rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])
 }

@@ -35,9 +35,6 @@ func TestModules_OutboxRequiresNothing(t *testing.T) {
 	if len(m.Require) != 0 || len(m.Replace) != 0 {
 		t.Errorf("outbox/go.mod requires %v: every application that writes events would have to", m.Require)
 	}
-	if m.Go != "1.24" {
-		t.Errorf("outbox/go.mod says go %s, promised is 1.24", m.Go)
-	}
 }
 
 // A requirement raises that module in every application, even if only our tests import it.
@@ -51,10 +48,10 @@ func TestModules_TheRootRequiresNoToolsOfTests(t *testing.T) {
 	}
 }
 
-func TestModules_OthersSayGo126(t *testing.T) {
+func TestModules_AllSayGo127(t *testing.T) {
 	for _, dir := range modules(t) {
-		if m := readMod(t, dir); !strings.HasSuffix(m.Module.Path, "/outbox") && m.Go != "1.26" && !strings.HasPrefix(m.Go, "1.26.") {
-			t.Errorf("%s says go %s, want 1.26", m.Module.Path, m.Go)
+		if m := readMod(t, dir); m.Go != "1.27.0" {
+			t.Errorf("%s says go %s, want 1.27.0", m.Module.Path, m.Go)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func newMiniature(t *testing.T) miniature {
 	}
 	mod := func(path string, requires ...string) string {
 		var text strings.Builder
-		text.WriteString("module " + root + path + "\n\ngo 1.26.0\n")
+		text.WriteString("module " + root + path + "\n\ngo 1.27.0\n")
 		for _, r := range requires {
 			text.WriteString("\nrequire " + root + r + " v0.0.0-20260101000000-0123456789ab\n")
 		}
@@ -37,7 +37,7 @@ func newMiniature(t *testing.T) miniature {
 	}
 	m.must("git init -q --initial-branch=topic")
 	for name, text := range map[string]string{
-		"go.work":                    "go 1.26.0\n\nuse (\n\t.\n\t./broker/aws\n\t./broker/pubsub\n\t./cmd/postrider\n\t./outbox\n)\n",
+		"go.work":                    "go 1.27.0\n\nuse (\n\t.\n\t./broker/aws\n\t./broker/pubsub\n\t./cmd/postrider\n\t./outbox\n)\n",
 		"outbox/go.mod":              mod("/outbox"),
 		"outbox/o.go":                "package outbox\nimport \"embed\"\n//go:embed migrations/*/*.sql\nvar Files embed.FS\n",
 		"outbox/migrations/a/1.sql":  "first",
