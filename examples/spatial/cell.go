@@ -27,7 +27,7 @@ func cellOf(key string) string {
 	if _, err := fmt.Sscanf(key, "@%g %g", &at.Lat, &at.Lng); err != nil {
 		return noCell
 	}
-	if cell := at.Cell(resolution); cell.IsValid() {
+	if cell, err := at.Cell(resolution); err == nil {
 		return cell.String()
 	}
 	return noCell

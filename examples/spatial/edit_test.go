@@ -58,11 +58,19 @@ func testOneTransaction(t *testing.T, w *world) {
 	}
 }
 
+func cellAt(lat, lng float64) string {
+	cell, err := h3.NewLatLng(lat, lng).Cell(8)
+	if err != nil {
+		panic(err)
+	}
+	return cell.String()
+}
+
 // cities names cells and shapes.
 var cities = strings.NewReplacer(
-	h3.NewLatLng(52.52, 13.405).Cell(8).String(), "Berlin", berlin, "Berlin",
-	h3.NewLatLng(48.8566, 2.3522).Cell(8).String(), "Paris", paris, "Paris",
-	h3.NewLatLng(41.9028, 12.4964).Cell(8).String(), "Rome", rome, "Rome",
+	cellAt(52.52, 13.405), "Berlin", berlin, "Berlin",
+	cellAt(48.8566, 2.3522), "Paris", paris, "Paris",
+	cellAt(41.9028, 12.4964), "Rome", rome, "Rome",
 )
 
 // expectEvents publishes, and compares each event: action, version, cell; shape, its version.

@@ -18,7 +18,11 @@ func centre(t *testing.T, key string) h3.LatLng {
 	if !cell.IsValid() || cell.Resolution() != 8 {
 		t.Errorf("key %q is no cell at resolution 8", key)
 	}
-	return cell.LatLng()
+	at, err := cell.LatLng()
+	if err != nil {
+		t.Errorf("key %q: %v", key, err)
+	}
+	return at
 }
 
 // near reports whether the centre of an event's cell is within a cell's size of its feature.
