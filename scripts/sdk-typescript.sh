@@ -19,8 +19,7 @@ digest() { cat "$@" | cksum | cut -d' ' -f1; }
 export CHECKPOINT_DISABLE=1 PRISMA_HIDE_UPDATE_MESSAGE=1 npm_config_update_notifier=false
 
 # Clones that share the cache may have different lock files, so each has a directory of its own.
-# The compiled SQLite module fits one version of Node.js.
-tools() { echo "$cache/sdk-typescript/$(digest "$sdk/package-lock.json" "$sdk/test/schema.prisma")-$(node -p process.versions.modules)"; }
+tools() { echo "$cache/sdk-typescript/$(digest "$sdk/package-lock.json" "$sdk/test/schema.prisma")"; }
 
 # Go and git do not follow the link, so they never see the packages.
 link() {
@@ -41,12 +40,6 @@ install() {
 	# npm's cache may list a package's versions without the locked one, if that is newer.
 	locked() { npm ci --ignore-scripts --include=dev --no-fund --no-audit "$@"; }
 	locked --prefer-offline --loglevel=silent || locked --loglevel=error
-
-	# With the local headers, node-gyp downloads nothing. Without optimization, it needs seconds.
-	headers=$(node -p 'path.resolve(process.execPath, "../..")')
-	[ -f "$headers/include/node/node.h" ] || die "the headers of Node.js are missing in $headers/include/node"
-	(cd node_modules/better-sqlite3 && CFLAGS='-O0 -w' CXXFLAGS='-O0 -w' npm_config_nodedir=$headers JOBS=max \
-		npm exec --offline -c 'node-gyp rebuild --release') >build.log 2>&1 || { cat build.log >&2; die "better-sqlite3 does not compile"; }
 
 	# Prisma downloads its schema engine unless it is given one. Generating does not use it.
 	for provider in postgresql mysql sqlite; do
@@ -103,8 +96,8 @@ package() {
 
 case ${1:-}:$# in
 deps:1)
-	found=$(node -p process.versions.node 2>/dev/null) || die "Node.js is missing; install version 20 or later"
-	[ "${found%%.*}" -ge 20 ] || die "Node.js $found is too old; install version 20 or later, and put it first in PATH"
+	found=$(node -p process.versions.node 2>/dev/null) || die "Node.js is missing; install version 26 or later"
+	[ "${found%%.*}" -ge 26 ] || die "Node.js $found is too old; install version 26 or later, and put it first in PATH"
 	dir=$(tools)
 	[ -d "$dir" ] || install "$dir"
 	build_once "$dir"

@@ -7,7 +7,8 @@ export default {
   test: {
     // The files share their databases, and one process loads each driver only once.
     pool: "forks",
-    poolOptions: { forks: { singleFork: true, isolate: false } },
+    maxWorkers: 1,
+    isolate: false,
     // This file needs a Redis server that it may kill.
     exclude: ["**/node_modules/**", ...(process.env.SDK_TEST_REDIS ? [] : ["test/bullmq.test.ts"])],
     cache: false,

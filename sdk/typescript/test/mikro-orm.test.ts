@@ -1,5 +1,6 @@
 // MikroORM delays its statements until a flush. drivers.test.ts has what it shares with other libraries.
 import { EntitySchema, MikroORM } from "@mikro-orm/postgresql";
+import Knex from "knex";
 import { Inbox, Outbox } from "postrider/mikro-orm";
 import { afterAll, beforeEach, expect, test } from "vitest";
 import { database } from "./drivers.js";
@@ -54,4 +55,15 @@ test("with flush: false, a write leaves the entities to the commit", async () =>
     await new Outbox({ flush: false }).write(tx, { ...event, key: "before" });
   });
   expect(await column("SELECT key FROM outbox ORDER BY id")).toEqual(["before", "hook"]);
+});
+
+// Two versions of MikroORM cannot share node_modules, so an object stands in for the EntityManager.
+test("the transaction can be one of Knex, as in MikroORM 6", async () => {
+  const knex = Knex({ client: "pg", connection: database("POSTGRES") });
+  await knex.transaction(async (tx) => {
+    const manager = { getTransactionContext: () => tx, getPlatform: () => ({}), flush: async () => {}, clear() {} };
+    await inbox.process(manager, "mail", { id: "1" }, () => outbox.write(manager, { ...event, key: "knex" }));
+  }).finally(() => knex.destroy());
+  expect(await column("SELECT key FROM outbox")).toEqual(["knex"]);
+  expect(await column("SELECT identity FROM inbox")).toEqual(["1"]);
 });

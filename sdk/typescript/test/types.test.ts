@@ -17,7 +17,7 @@ test.runIf(fullTier)("the guide's snippets, the example and types.ts compile aga
   expect(snippets.length).toBeGreaterThan(5);
   const paths = { postrider: [join(sdk, "dist/index.d.mts")], "postrider/*": [join(sdk, "dist/*.d.mts")] };
   writeFileSync(join(directory, "tsconfig.json"), JSON.stringify({
-    compilerOptions: { strict: true, noEmit: true, skipLibCheck: true, target: "es2022", lib: ["es2023"], module: "preserve", types: ["node"], paths },
+    compilerOptions: { strict: true, noEmit: true, skipLibCheck: true, target: "es2025", lib: ["es2025"], module: "preserve", types: ["node"], paths },
     files: [...snippets, ...["test/guide.d.ts", "test/types.ts", "examples/tickets.ts"].map((name) => join(sdk, name))],
   }));
   // Vitest fails a run whose worker is blocked for a minute, which a synchronous call can be.

@@ -58,7 +58,7 @@ for (const command of commands) {
   if (asDependencies) optionalDependencies[manifest.name] = version;
 }
 
-const published = { ...library, files: ["dist", "NOTICE"], scripts: undefined, devDependencies: undefined, optionalDependencies };
+const published = { ...library, files: ["dist", "NOTICE"], scripts: undefined, devDependencies: undefined, overrides: undefined, optionalDependencies };
 pack(`postrider-${version}.tgz`, published, (folder) => {
   for (const name of ["dist", "README.md"]) cpSync(join(sdk, name), join(folder, name), { recursive: true });
   rmSync(join(folder, "dist/.stamp"));
