@@ -32,7 +32,7 @@ const isInTransaction = (db: Database) => ("inTransaction" in db ? db.inTransact
 
 function requireTransaction(db: Database): void {
   const open = hasMethod(db, "prepare") ? isInTransaction(db) : undefined;
-  if (typeof open !== "boolean") throw refusalOf(db, false, "pass a database of better-sqlite3, or of node:sqlite from Node.js 22.16 on");
+  if (typeof open !== "boolean") throw refusalOf(db, false, "pass a database of better-sqlite3 or node:sqlite");
   if (!open) throw new NoTransactionError("call this after BEGIN or inside better-sqlite3's db.transaction, with no await before it");
 }
 

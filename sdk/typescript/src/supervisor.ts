@@ -65,11 +65,9 @@ export class Child {
   #frames: FrameWriter | undefined;
 
   constructor(private readonly command: Command) {
-    let report: (line: string) => void;
-    const reported = new Promise<string | undefined>((resolve) => {
-      report = (line) => resolve(line === "ready" ? undefined : line.replace(/^waiting: /, ""));
-    });
-    this.ended = this.#run((line) => report(line)).catch((error: NodeJS.ErrnoException) =>
+    const { promise: reported, resolve } = Promise.withResolvers<string | undefined>();
+    const report = (line: string) => resolve(line === "ready" ? undefined : line.replace(/^waiting: /, ""));
+    this.ended = this.#run(report).catch((error: NodeJS.ErrnoException) =>
       error.code === "ENOENT" ? `${command.binary} was not found (hint: ${installHint}, or set the option command)` : error.message);
     this.started = Promise.race([reported, this.ended]);
   }

@@ -204,8 +204,7 @@ describe.each(tiered(drivers, ({ name, server }) => usual.test(`${name} on ${ser
 
     test("an inbox entry does not commit before its handler ends", async () => {
       let call: unknown;
-      let finish = () => {};
-      const finished = new Promise<void>((resolve) => (finish = resolve));
+      const { promise: finished, resolve: finish } = Promise.withResolvers<void>();
       await expect(d.transaction((tx) => new Promise<void>((started) => {
         call = inbox().process(tx, "mail", { id: "1" }, () => (started(), finished));
       }))).rejects.toThrow("await process");

@@ -20,7 +20,7 @@ import * as forPostgres from "postrider/postgres";
 import * as forPrisma from "postrider/prisma";
 import * as forSequelize from "postrider/sequelize";
 import * as forTypeOrm from "postrider/typeorm";
-import { oldestNode, postrider, scratch, setting } from "./world.js";
+import { postrider, scratch, setting } from "./world.js";
 
 const load = createRequire(import.meta.url);
 
@@ -184,7 +184,7 @@ export const drivers = ([
   ["Prisma", "POSTGRES", withPrisma("postgresql", (url) => new PrismaPg({ connectionString: url }))],
   ["Prisma", "MARIADB", withPrisma("mysql", (url) => new PrismaMariaDb(url.includes("?") ? url : `${url}?connectTimeout=60000&acquireTimeout=120000`))],
   ["Prisma", "SQLITE", withPrisma("sqlite", (url) => new PrismaBetterSqlite3({ url }))],
-  ...(oldestNode ? [] : [["Prisma 8", "POSTGRES", withPrisma8] as const]),
+  ["Prisma 8", "POSTGRES", withPrisma8],
   ["Knex", "POSTGRES", withKnex("pg")],
   ["Knex", "MARIADB", withKnex("mysql2")],
   ["Knex", "SQLITE", withKnex("better-sqlite3")],

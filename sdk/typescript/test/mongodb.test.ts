@@ -26,11 +26,6 @@ const counts = async () => [await count("changes"), await count("outbox"), await
 const clear = () => Promise.all(["outbox", "inbox", "inbox_version", "changes"].map((name) => db.collection(name).deleteMany({})));
 beforeEach(async () => void (await clear()));
 
-function deferred() {
-  let resolve = () => {};
-  return { promise: new Promise<void>((done) => (resolve = done)), resolve };
-}
-
 async function mongooseWorld(mongoose: any) {
   const connection = await mongoose.createConnection(url).asPromise();
   return { library: forMongoose as any, source: connection, own: connection.getClient(), elsewhere: connection.useDb("unmigrated") };
@@ -251,7 +246,7 @@ describe.each(Object.entries(worlds))("MongoDB with %s", (_, { library, source, 
 
   test("a concurrent duplicate is retried, and its commit waits for a majority", async () => {
     const watched = new MongoClient(url, { monitorCommands: true, w: 1, readPreference: "secondaryPreferred" });
-    const [claimed, conflict] = [deferred(), deferred()];
+    const [claimed, conflict] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const commits: unknown[] = [];
     watched.on("commandFailed", conflict.resolve);
     watched.on("commandStarted", ({ commandName, command }) => commandName === "commitTransaction" && commits.push(command.writeConcern.w));

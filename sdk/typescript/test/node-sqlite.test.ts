@@ -1,5 +1,4 @@
-import { createRequire } from "node:module";
-import type { DatabaseSync } from "node:sqlite";
+import { DatabaseSync } from "node:sqlite";
 import { RetryLaterError, TransactionEndedError, UnsupportedClientError } from "postrider";
 import { Inbox, Outbox } from "postrider/node-sqlite";
 import { writtenEvents } from "postrider/testing";
@@ -7,12 +6,12 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { verdictOf } from "../src/failure.js";
 import { database } from "./drivers.js";
 import { checkInbox, checkRows, largeBatch } from "./shared.js";
-import { type Case, oldestNode, thrown } from "./world.js";
+import { type Case, thrown } from "./world.js";
 
-const connect = (options = {}): DatabaseSync => new (createRequire(import.meta.url)("node:sqlite").DatabaseSync)(database("SQLITE"), options);
+const connect = (options = {}) => new DatabaseSync(database("SQLITE"), options);
 const event = { topic: "orders", payload: { id: 17 } };
 
-describe.skipIf(oldestNode)("node:sqlite", () => {
+describe("node:sqlite", () => {
   let db: DatabaseSync;
   const written = () => writtenEvents((sql) => db.prepare(sql).all(), { dialect: "sqlite" });
 

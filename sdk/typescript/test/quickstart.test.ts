@@ -3,9 +3,9 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { launch, project } from "./processes.js";
-import { oldestNode, sdk } from "./world.js";
+import { sdk } from "./world.js";
 
-test.skipIf(oldestNode)("after the install, a handled event takes one file and two commands", async () => {
+test("after the install, a handled event takes one file and two commands", async () => {
   const section = readFileSync(join(sdk, "../../docs/guides/typescript.md"), "utf8").split(/^## /m)[1]!;
   const [install, file, commands, ...more] = Array.from(section.matchAll(/^```\w+\n([^]*?)\n```/gm), ([, code]) => code!);
   const [migrate, start, ...further] = commands!.split("\n").map((line) => line.split(" ") as [string, ...string[]]);

@@ -14,9 +14,6 @@ export function setting(name: string): string {
 /** Whether the variations run too. */
 export const fullTier = process.env.SDK_TEST_VARIATIONS === "all";
 
-/** Node.js 20, the oldest version that the library supports, has no node:sqlite and cannot run Prisma 8. */
-export const oldestNode = process.version.startsWith("v20.");
-
 /** Returns the usual cases, or all of them in the full tier. */
 export function tiered<T>(cases: readonly T[], usual: (each: T) => boolean): T[] {
   return cases.filter((each) => fullTier || usual(each));
