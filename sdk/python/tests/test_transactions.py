@@ -2,7 +2,6 @@
 
 import asyncio
 import sqlite3
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 
@@ -151,7 +150,6 @@ def test_pymysql_reports_a_write_after_a_swallowed_deadlock_in_autocommit(mariad
             outbox.write(conn, EVENT)
 
 
-@pytest.mark.skipif(sys.version_info < (3, 12), reason="the attribute autocommit is new in Python 3.12")
 def test_sqlite3_autocommit_attribute(sqlite):
     with closing(sqlite3.connect(sqlite.url, autocommit=True)) as conn, pytest.raises(NoTransactionError):
         outbox.write(conn, EVENT)

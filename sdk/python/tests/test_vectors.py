@@ -70,10 +70,7 @@ def texts(values):
 
 
 def time(value):
-    if value is None:
-        return None
-    whole, fraction, zone = re.fullmatch(r"(.{19})\.?(\d*)(.*)", value).groups()
-    return datetime.fromisoformat(f"{whole}.{fraction[:6]:0<6}{zone.replace('Z', '+00:00')}")
+    return None if value is None else datetime.fromisoformat(value)
 
 
 FIELDS = {

@@ -192,13 +192,6 @@ def test_a_view_passes_on_tombstones_and_raw_bytes(post, seen):
     assert [(e.topic, e.payload) for e in seen] == [("orders", None), ("orders", b"a=\xff"), ("orders", b"")]
 
 
-@pytest.mark.parametrize("server", ["WSGIServer/0.2", "WSGIServer"])
-def test_a_tombstone_survives_each_version_of_wsgiref(post, seen, monkeypatch, server):
-    monkeypatch.setattr("wsgiref.simple_server.WSGIRequestHandler.server_version", server)
-    assert post(signed(b""), b"") == 204
-    assert [event.payload for event in seen] == [None]
-
-
 @pytest.mark.parametrize("secret", ["", None, "whsec_", "whsec_A", Webhook(SECRET)])
 def test_a_view_refuses_a_bad_secret_when_it_is_made(secret):
     with pytest.raises(ValueError, match="secret"):

@@ -56,7 +56,7 @@ async def test_an_invalid_event_writes_nothing_and_leaves_the_transaction_usable
     assert db.ids() == ids
 
 
-class Topic(str, enum.Enum):
+class Topic(str, enum.Enum):  # noqa: UP042 (unlike with a StrEnum, str() gives the name)
     ORDERS = "orders"
 
 

@@ -1,7 +1,5 @@
 """Events and their ids."""
 
-from __future__ import annotations
-
 import json
 import os
 import threading

@@ -66,7 +66,6 @@ _LOOKALIKES = {
 _SMTP_CLOSING = 421
 _SQLITE_MESSAGES = re.compile("is locked|readonly database|disk I/O|disk is full|unable to open database")
 _CLASSES = {
-    "asyncio.TimeoutError",
     "dramatiq.BrokerConnectionError",
     "dramatiq.ConnectionError",  # its name in earlier versions
     "httpx.NetworkError",

@@ -15,7 +15,7 @@ _REQUIRED = {"specversion", "id", "source", "type"}
 _TRACE = ("traceparent", "tracestate")
 _ATTRIBUTES = {*_REQUIRED, *_TRACE, "subject", "time", "generation", "dataschemaversion", "subjectversion"}
 _MODE = "postrider-content-mode"
-_TIME = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:[.,](\d+))?(Z|[+-]\d\d:\d\d)", re.ASCII)
+_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:\d\d)", re.ASCII)
 _SPACE = r"[ \t\r\n]*"
 _OPEN, _COLON = re.compile(_SPACE + r"\{"), re.compile(f"{_SPACE}:({_SPACE})")
 _NAME, _END = re.compile(_SPACE + '(?=")'), re.compile(_SPACE + "([,}])")
@@ -178,11 +178,9 @@ def _number(text: str, bits: int) -> int:
 
 
 def _time(text: str) -> datetime | None:
-    if not (match := _TIME.fullmatch(text)):
+    if not _TIME.fullmatch(text):
         return None
-    # Before Python 3.11, fromisoformat takes neither "Z" nor any number of digits.
-    micros, zone = (match[2] or "")[:6].ljust(6, "0"), match[3].replace("Z", "+00:00")
     try:
-        return datetime.fromisoformat(f"{match[1]}.{micros}{zone}").astimezone(timezone.utc)
+        return datetime.fromisoformat(text).astimezone(timezone.utc)
     except (ValueError, OverflowError):
         return None

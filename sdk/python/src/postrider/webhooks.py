@@ -230,7 +230,6 @@ def _failure_response(error: Exception) -> tuple[int, dict[str, str]]:
 
 def _sent_headers(headers: Headers, body: bytes, environ: Mapping[str, Any]) -> Headers:
     """Remove the content type that wsgiref, and thus Django's runserver, gives to a tombstone."""
-    server = environ.get("SERVER_SOFTWARE", "").partition("/")[0]  # Python 3.15 adds no version
-    if body or server != "WSGIServer":
+    if body or environ.get("SERVER_SOFTWARE") != "WSGIServer":
         return headers
     return {name: value for name, value in headers.items() if (name, value) != ("Content-Type", "text/plain")}

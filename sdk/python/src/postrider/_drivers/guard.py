@@ -5,7 +5,6 @@ import logging
 import sys
 from collections.abc import Callable, Coroutine
 from functools import wraps
-from types import MethodType
 from typing import Any, TypeVar, cast
 
 from .._errors import TransactionEndedError
@@ -119,24 +118,6 @@ def _unfinished_of_session(tx: Any) -> set[object] | None:
     return SessionGuard.of(session).unfinished(session)
 
 
-class _FunctionProxy:
-    """Has the attributes of one function, and calls another. Python 3.10 cannot mark a coroutine function."""
-
-    def __init__(self, shown: Callable[..., Any], called: Callable[..., Any]) -> None:
-        self._shown, self._called = shown, called
-
-    def __getattribute__(self, name: str) -> Any:
-        if name in ("_shown", "_called", "__call__", "__get__"):
-            return object.__getattribute__(self, name)
-        return getattr(self._shown, name)  # also __class__, by which inspect recognizes a function
-
-    def __get__(self, instance: object, owner: type | None = None) -> Any:
-        return self if instance is None else MethodType(self, instance)
-
-    def __call__(self, *args: Any, **options: Any) -> Any:
-        return self._called(*args, **options)
-
-
 def awaited_before_commit(
     method: F, unfinished_of: Callable[[Any], set[object] | None] = _unfinished_of_session
 ) -> F:
@@ -160,12 +141,4 @@ def awaited_before_commit(
 
         return run()
 
-    # Mocks and frameworks must see a coroutine function.
-    if sys.version_info >= (3, 12):
-        inspect.markcoroutinefunction(call)
-    elif sys.version_info >= (3, 11):  # inspect reads this flag, but it does not affect a call
-        code = cast(Any, call).__code__
-        cast(Any, call).__code__ = code.replace(co_flags=code.co_flags | inspect.CO_COROUTINE)
-    else:
-        return cast(F, _FunctionProxy(method, call))
-    return cast(F, call)
+    return cast(F, inspect.markcoroutinefunction(call))  # mocks and frameworks must see a coroutine function
