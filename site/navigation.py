@@ -22,9 +22,9 @@ class Entry:
 
     title: str
     page: str | None = None
-    children: list["Entry"] = field(default_factory=list)
+    children: list[Entry] = field(default_factory=list)
 
-    def walk(self) -> Iterator["Entry"]:
+    def walk(self) -> Iterator[Entry]:
         yield self
         for child in self.children:
             yield from child.walk()

@@ -7,7 +7,7 @@ import os
 import signal
 import sys
 from contextlib import contextmanager
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from decimal import Decimal
 from pathlib import Path
 from subprocess import PIPE
@@ -67,7 +67,7 @@ def check_orders(process):
 
 
 def check_workflows():
-    value = [datetime(2030, 1, 2, tzinfo=timezone.utc), Decimal("1.10"), uuid4(), b"\xff"]
+    value = [datetime(2030, 1, 2, tzinfo=UTC), Decimal("1.10"), uuid4(), b"\xff"]
     workflows = [
         (echo.s(value).set(queue="mail", task_id="mine", countdown=0.1), [value, "mine", "mail"]),
         (add.s(1, 2) | add.s(3) | add.s(4), 10),

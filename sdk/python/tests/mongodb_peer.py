@@ -7,7 +7,7 @@ mongodb_peer.py consume URL CONSUMER  prints "applied" or "skipped" for each eve
 import json
 import sys
 from base64 import b64decode
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from pymongo import MongoClient
@@ -17,7 +17,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "src"))
 from postrider import Event, Received
 from postrider.mongodb import Inbox, Outbox
 
-EPOCH = datetime.fromtimestamp(0, timezone.utc)
+EPOCH = datetime.fromtimestamp(0, UTC)
 
 
 def event(payload_base64, available_ms, subject_version, **fields):

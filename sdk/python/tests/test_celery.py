@@ -6,7 +6,7 @@ import socket
 import subprocess
 import sys
 from contextlib import suppress
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 from uuid import uuid4
@@ -25,7 +25,7 @@ from postrider.celery import aenqueue, enqueue, forward
 from postrider.testing import AsyncFakeTransaction, FakeTransaction
 from processes import until
 
-LATER = datetime(2100, 1, 2, tzinfo=timezone.utc)
+LATER = datetime(2100, 1, 2, tzinfo=UTC)
 
 
 def add(a, b):
@@ -296,14 +296,14 @@ def test_an_eager_task_runs_once_and_is_listed(outbox_events, kind):
 
 
 def test_seconds_count_from_the_handover(app, stored):
-    app.now = lambda: datetime(2000, 1, 1, tzinfo=timezone.utc)
+    app.now = lambda: datetime(2000, 1, 1, tzinfo=UTC)
     events, _ = stored(app.add.s(1, 2).set(countdown=60, expires=120))
-    began = datetime.now(timezone.utc)
+    began = datetime.now(UTC)
     hand_over(app, events)
     (message,) = messages(app)
     for header, seconds in ("eta", 60), ("expires", 120):
         start = datetime.fromisoformat(message.headers[header]) - timedelta(seconds=seconds)
-        assert began <= start <= datetime.now(timezone.utc)
+        assert began <= start <= datetime.now(UTC)
 
 
 def test_a_scheduled_chord_keeps_its_order(app, shop):
@@ -315,9 +315,7 @@ def test_a_scheduled_chord_keeps_its_order(app, shop):
     with shop.conn:
         shop.sql("BEGIN IMMEDIATE")
         workflow = chord([app.add.s(n, n) for n in range(20)], app.total.s())
-        enqueue(
-            Outbox(), shop.conn, workflow, available_at=datetime.now(timezone.utc) + timedelta(seconds=0.3)
-        )
+        enqueue(Outbox(), shop.conn, workflow, available_at=datetime.now(UTC) + timedelta(seconds=0.3))
     written = shop.ids()
     with Relay(f"sqlite:{shop.url}", handle):
         until(lambda: not shop.ids())

@@ -6,7 +6,7 @@ import random
 import subprocess
 import threading
 from dataclasses import replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 
 import celery
@@ -220,10 +220,10 @@ def test_a_quorum_queue_delays_a_task_by_what_is_left(app, broker, store, waited
         "jobs", kombu.Exchange("jobs", "topic"), "a.1.0", queue_arguments={"x-queue-type": "quorum"}
     )
     app.conf.update(broker_url="amqp://127.0.0.1:1", task_queues=[queue], task_default_queue="jobs")
-    began = datetime.now(timezone.utc)
+    began = datetime.now(UTC)
     app.now = lambda: began - timedelta(seconds=waited)
     forward(app)(store(1, countdown=1000))
     *bits, rest = broker.got[0]["routing_key"].split(".", 28)
-    passed = (datetime.now(timezone.utc) - began).total_seconds()
+    passed = (datetime.now(UTC) - began).total_seconds()
     assert max(left - passed - 1, 1) <= int("".join(bits), 2) <= left
     assert rest == "a.1.0"

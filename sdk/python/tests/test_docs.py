@@ -8,7 +8,7 @@ import subprocess
 import sys
 import textwrap
 import unittest
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -251,7 +251,7 @@ def test_the_guides_consumers(guide, conn, postgres):
         guide["on_message"](conn, channel, Mock(), pika.BasicProperties(headers=ATTRIBUTES), body)
     assert channel.basic_ack.call_count == 2
 
-    secret, now = "whsec_" + "A" * 32, datetime.now(timezone.utc)
+    secret, now = "whsec_" + "A" * 32, datetime.now(UTC)
     headers = ATTRIBUTES | {"ce-id": "2", "webhook-id": "2", "webhook-timestamp": str(int(now.timestamp()))}
     assert guide["on_request"](conn, headers, body, secret) == 401
     headers["webhook-signature"] = Webhook(secret).sign("2", now, body)

@@ -4,7 +4,7 @@ import asyncio
 import enum
 import json
 from dataclasses import dataclass
-from datetime import date, datetime, time, timezone
+from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from ipaddress import ip_interface
 from types import MappingProxyType
@@ -37,7 +37,7 @@ class Order(pydantic.BaseModel):
     ("value", "text"),
     [
         (Decimal("12345678901234567890.10"), '"12345678901234567890.10"'),
-        (datetime(2030, 1, 2, 3, 4, 5, 6, timezone.utc), '"2030-01-02T03:04:05.000006+00:00"'),
+        (datetime(2030, 1, 2, 3, 4, 5, 6, UTC), '"2030-01-02T03:04:05.000006+00:00"'),
         ([date(2030, 1, 2), time(3, 4)], '["2030-01-02","03:04:00"]'),
         ([ObjectId("ab" * 12), Decimal128("12.50"), Int64(7)], f'["{"ab" * 12}","12.50",7]'),
         ([Binary.from_uuid(UUID(ID)), DatetimeMS(0)], f'["{ID}","1970-01-01T00:00:00"]'),

@@ -3,7 +3,7 @@
 import json
 import re
 from contextlib import nullcontext
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -150,7 +150,7 @@ def stored(row):
     if isinstance(row["headers"], str):
         row["headers"] = json.loads(row["headers"])
     if isinstance(row["available_at"], datetime):
-        row["available_at"] = row["available_at"].replace(tzinfo=timezone.utc)
+        row["available_at"] = row["available_at"].replace(tzinfo=UTC)
     return row
 
 
@@ -194,7 +194,7 @@ def decoders(message, receiver=None):
 @cases("wire")
 def test_wire(case, monkeypatch):
     if receiver := case.get("receiver"):
-        now = datetime.fromtimestamp(receiver["now"], timezone.utc)
+        now = datetime.fromtimestamp(receiver["now"], UTC)
         clock = SimpleNamespace(now=lambda tz: now, fromtimestamp=datetime.fromtimestamp)
         monkeypatch.setattr(standardwebhooks.webhooks, "datetime", clock)
     functions = list(decoders(case["message"], receiver))

@@ -2,7 +2,7 @@
 
 import asyncio
 from contextlib import asynccontextmanager, contextmanager, suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from functools import partial
 from http.client import HTTPConnection
 from threading import Thread
@@ -27,7 +27,7 @@ SECRET = "whsec_" + "A" * 32
 
 
 def signed(body, id="1", content_type="application/json"):
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     return ({"content-type": content_type} if body else {}) | {
         "ce-specversion": "1.0",
         "ce-id": id,

@@ -3,7 +3,7 @@
 import enum
 import json
 from contextlib import suppress
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 import pytest
 
@@ -12,7 +12,7 @@ from postrider import Event, Names, NoTransactionError, Outbox, RowsError, Valid
 
 outbox = Outbox()
 EVENT = Event("orders", b"{}")
-AT = datetime(2031, 1, 2, 3, 4, 5, tzinfo=timezone.utc)
+AT = datetime(2031, 1, 2, 3, 4, 5, tzinfo=UTC)
 
 
 @each()

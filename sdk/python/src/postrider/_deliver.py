@@ -2,7 +2,7 @@
 
 import inspect
 from dataclasses import replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import quote
 
@@ -38,7 +38,7 @@ def require_success(event: Event, response: Any) -> None:
 
 
 def _headers(e: Event, secret: str) -> dict[str, str]:
-    id, now = str(e.id), datetime.now(timezone.utc)
+    id, now = str(e.id), datetime.now(UTC)
     headers = {**(e.headers or {}), "postrider-topic": e.topic}
     if e.payload is not None:
         headers["content-type"] = e.content_type or JSON

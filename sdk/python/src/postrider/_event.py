@@ -24,7 +24,7 @@ try:
     from _json import encode_basestring, make_encoder
 
     _chunks = make_encoder(None, _encoder.default, encode_basestring, None, ":", ",", False, False, False)
-except (ImportError, TypeError):
+except ImportError, TypeError:
     _chunks = lambda value, _: _encoder.iterencode(value)  # noqa: E731
 
 

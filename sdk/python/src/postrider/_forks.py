@@ -13,7 +13,7 @@ from weakref import WeakSet
 no_fork = threading.RLock()
 """Hold this from opening a file until `close_in_forks` has it."""
 
-_files: "WeakSet[FileIO]" = WeakSet()
+_files: WeakSet[FileIO] = WeakSet()
 
 
 def close_in_forks(file: FileIO) -> None:

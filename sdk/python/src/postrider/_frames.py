@@ -59,7 +59,7 @@ def _head_of(text: bytearray) -> Head:
         for name, kind in _FIELDS[head["kind"]].items():
             if not isinstance(head[name], kind):
                 raise TypeError(name)
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         raise BrokenFrameError("its head is not the expected JSON") from None
     return head
 

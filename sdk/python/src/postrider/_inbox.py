@@ -158,7 +158,7 @@ class Inbox(BaseInbox):
 
     def _claim(
         self, driver: Driver | AsyncDriver, event: Received
-    ) -> Generator[tuple[str, Args] | bool, bool, None]:
+    ) -> Generator[tuple[str, Args] | bool, bool]:
         """Yield statements, and receive whether each changed a row. Finally yield whether to apply."""
 
         def statement(sql: str, *args: str | int) -> tuple[str, Args]:

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from functools import cache
 from itertools import chain
 from operator import itemgetter
@@ -206,6 +206,6 @@ def _cut(rows: list[Row], max_rows: int, max_size: int) -> Iterator[list[Row]]:
 
 def _time(at: datetime, dialect: Dialect) -> str | int:
     if dialect == "sqlite":
-        return (at - datetime.fromtimestamp(0, timezone.utc)) // timedelta(milliseconds=1)
-    text = at.astimezone(timezone.utc).strftime("%Y-%m-%d %H:%M:%S.%f")
+        return (at - datetime.fromtimestamp(0, UTC)) // timedelta(milliseconds=1)
+    text = at.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%S.%f")
     return text + "Z" if dialect == "postgres" else text

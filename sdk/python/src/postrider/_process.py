@@ -238,7 +238,7 @@ def _log_entry(line: str) -> tuple[int, str]:
     try:
         fields = json.loads(line)
         level, message = _LEVELS.get(fields.pop("level"), logging.ERROR), fields.pop("msg")
-    except (ValueError, KeyError, AttributeError, TypeError):
+    except ValueError, KeyError, AttributeError, TypeError:
         return {"note": logging.INFO, "warning": logging.WARNING}.get(line.split(":")[0], logging.ERROR), line
     fields.pop("time", None)
     return level, " ".join([message, *(f"{name}={value!r}" for name, value in fields.items())])

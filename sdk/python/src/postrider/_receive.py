@@ -68,7 +68,7 @@ def from_sqs(message: Mapping[str, Any], *, topic: str = "") -> Received:
         headers = {name: "" + value for name, value in (overflow | attributes).items()}  # only texts
         plain = {"": text.encode(), "empty": b"", "null": None}
         body = from_base64(text) if encoding == "base64" else plain[encoding]
-    except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
+    except ValueError, TypeError, KeyError, AttributeError, RecursionError:
         hint = '(hint: receive with MessageAttributeNames=["All"])'
         raise DecodeError(f"the message is not in Postrider's layout for SQS {hint}") from None
     content_type = headers.pop("content-type", "")

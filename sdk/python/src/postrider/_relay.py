@@ -171,14 +171,14 @@ class Relay:
         elif run:
             run.close()
 
-    def __enter__(self) -> "Relay":
+    def __enter__(self) -> Relay:
         self.start()
         return self
 
     def __exit__(self, *_: object) -> None:
         self.stop()
 
-    async def __aenter__(self) -> "Relay":
+    async def __aenter__(self) -> Relay:
         starting = asyncio.ensure_future(asyncio.to_thread(self._start, asyncio.get_running_loop()))
         try:
             await asyncio.shield(starting)
@@ -192,7 +192,7 @@ class Relay:
     async def __aexit__(self, *_: object) -> None:
         await asyncio.to_thread(self.stop)
 
-    def _current(self) -> "_Run | None":
+    def _current(self) -> _Run | None:
         run = self._run
         return run if run and run.owner == os.getpid() and not run.closed else None
 
@@ -210,7 +210,7 @@ class Relay:
         flags: list[str],
         spawn: Callable[[Command, float], _Child],
         on_stop: Callable[[], None] = lambda: None,
-    ) -> "tuple[_Run, _Child]":
+    ) -> tuple[_Run, _Child]:
         if self._current():
             raise RelayError("the relay is already running")
         run = self._run = _Run()

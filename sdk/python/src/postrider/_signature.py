@@ -24,7 +24,7 @@ def verifiers(secret: str | bytes | None, unsigned: bool) -> list[Any]:
         raise ModuleNotFoundError(f"{error} (hint: install the package standardwebhooks)") from error
     try:
         return [Webhook(one) for one in secrets]
-    except (ValueError, EmptyWebhookSecretError):
+    except ValueError, EmptyWebhookSecretError:
         raise ValueError('the secret is not "whsec_" and base64 (hint: copy that of the relay)') from None
 
 

@@ -3,7 +3,7 @@
 import json
 import re
 from collections.abc import Mapping
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from uuid import UUID
 
 from ._errors import ValidationError
@@ -45,8 +45,8 @@ _SURROGATE = re.compile(r"[\ud800-\udfff]")
 _UUID = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _NONE = re.compile(r"(?<![A-Za-z0-9])None(?![A-Za-z0-9])")
 _UNSAVED = "(hint: flush or save a new object before you read its id)"
-_EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
-_END = datetime.max.replace(tzinfo=timezone.utc)
+_EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+_END = datetime.max.replace(tzinfo=UTC)
 
 
 def check(e: Event, index: int, max_payload: int, max_headers: int) -> None:

@@ -5,7 +5,7 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 from ._errors import DecodeError
@@ -127,7 +127,7 @@ def _structured(headers: dict[str, str], body: bytes, topic: str) -> Received:
                     known[name.lower()] = text
                 else:
                     own["ce-" + name] = text
-    except (ValueError, TypeError, RecursionError):
+    except ValueError, TypeError, RecursionError:
         raise DecodeError(f"the body of {len(body)} bytes is not a CloudEvents envelope") from None
     return _event(known, own, content_type, payload, topic)
 
@@ -181,6 +181,6 @@ def _time(text: str) -> datetime | None:
     if not _TIME.fullmatch(text):
         return None
     try:
-        return datetime.fromisoformat(text).astimezone(timezone.utc)
-    except (ValueError, OverflowError):
+        return datetime.fromisoformat(text).astimezone(UTC)
+    except ValueError, OverflowError:
         return None

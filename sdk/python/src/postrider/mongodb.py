@@ -6,7 +6,7 @@ codec options cannot alter a document.
 
 import json
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from hashlib import sha256
 from typing import Any, Literal, TypeVar
 
@@ -96,7 +96,7 @@ class Outbox:
         return self._writer._rows("sqlite", events)  # these have plain texts, and times in milliseconds
 
     def _insert(self, rows: list[_outbox.Row]) -> Steps[list[str]]:
-        now = datetime.now(timezone.utc)
+        now = datetime.now(UTC)
         for part in _outbox._cut(rows, *_LIMITS):
             documents = [_document(row, now) for row in part]
             reply = yield {"insert": self.names.table, "documents": documents, "ordered": True}

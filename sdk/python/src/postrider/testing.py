@@ -30,7 +30,7 @@ __all__ = [
 class Events(list[Event]):
     """Events in the order in which they were written, with their ids and trace headers."""
 
-    def matching(self, **fields: Any) -> "Events":
+    def matching(self, **fields: Any) -> Events:
         """Select by fields of Event. `json` is compared with the parsed payload."""
         if unknown := fields.keys() - {"json", *Event.__dataclass_fields__}:
             raise TypeError(f"an event has no field {min(unknown)!r}")
@@ -127,7 +127,7 @@ class OutboxEvents:
     def __init__(self) -> None:
         self._seen: dict[Names, dict[str, Event]] = {}
 
-    def __enter__(self) -> "OutboxEvents":
+    def __enter__(self) -> OutboxEvents:
         make_rows = Outbox._rows
 
         def record(outbox: Outbox, dialect: Dialect, events: Sequence[Event]) -> list[Row]:

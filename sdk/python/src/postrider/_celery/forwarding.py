@@ -2,7 +2,7 @@
 
 import threading
 from collections.abc import Sequence
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from traceback import walk_tb
 from typing import Any
 
@@ -202,14 +202,14 @@ def _result(stored: Any, app: Any) -> Any:
 def _restart_clocks(headers: Data, call: Data) -> None:
     for option, header in ("countdown", "eta"), ("expires", "expires"):
         if headers.get(header) and isinstance(seconds := call.get(option), int | float) and seconds:
-            headers[header] = (datetime.now(timezone.utc) + timedelta(seconds=seconds)).isoformat()
+            headers[header] = (datetime.now(UTC) + timedelta(seconds=seconds)).isoformat()
 
 
 def _shorten_delay(options: Data) -> None:
     """Ask RabbitMQ to delay a task for a quorum queue only by what is left. Celery never asks for 0 s."""
     eta, bits = options["headers"].get("eta"), DELAY.match(options.get("routing_key") or "")
     if eta and bits:
-        left = maybe_make_aware(maybe_iso8601(eta)) - datetime.now(timezone.utc)
+        left = maybe_make_aware(maybe_iso8601(eta)) - datetime.now(UTC)
         seconds = min(max(int(left.total_seconds()), 1), int(bits[0].replace(".", ""), 2))
         options["routing_key"] = DELAY.sub(".".join(f"{seconds:028b}") + ".", options["routing_key"])
 

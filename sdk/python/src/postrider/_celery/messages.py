@@ -81,7 +81,7 @@ def call_options(options: Mapping[str, Any]) -> Data:
             continue
         try:
             kept[name] = value if isinstance(value, str | int | float) else decode(encode(_name(value)))
-        except (TypeError, ValueError):  # such as a retry policy with exception classes
+        except TypeError, ValueError:  # such as a retry policy with exception classes
             continue
     return kept
 

@@ -33,7 +33,7 @@ class Options:
 
 _DEFAULTS = Options()
 _by_name: dict[str | None, Options] = {}
-installed: "WeakSet[Any]" = WeakSet()
+installed: WeakSet[Any] = WeakSet()
 
 
 def record(app: Any, options: Options) -> None:

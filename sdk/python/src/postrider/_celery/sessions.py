@@ -107,11 +107,11 @@ class SessionTasks:
         self._listeners = ExitStack()
 
     @staticmethod
-    def of(session: Any) -> "SessionTasks | None":
+    def of(session: Any) -> SessionTasks | None:
         return getattr(session, "_postrider_tasks", None)
 
     @classmethod
-    def enter(cls, session: Any) -> "SessionTasks":
+    def enter(cls, session: Any) -> SessionTasks:
         listen_to_sessions()
         tasks = session._postrider_tasks = cls.of(session) or cls(session)
         tasks._blocks += 1

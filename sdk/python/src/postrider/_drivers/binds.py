@@ -87,7 +87,7 @@ class BindCheck:
         self._note(changed_states(session))
 
     @classmethod
-    def of(cls, session: Any, bind: Any) -> "BindCheck | None":
+    def of(cls, session: Any, bind: Any) -> BindCheck | None:
         """Return the check of the current transaction, or None if all its changes commit together."""
         if session.twophase or not _routes(session):
             return None

@@ -41,7 +41,7 @@ class SessionGuard:
         self._connection: Any = None
 
     @classmethod
-    def of(cls, session: Any) -> "SessionGuard":
+    def of(cls, session: Any) -> SessionGuard:
         guard: SessionGuard | None = getattr(session, "_postrider_guard", None)
         if guard is None:
             from sqlalchemy import event

@@ -50,7 +50,7 @@ class Transaction:
         self.turn = asyncio.Lock()  # concurrent calls would use several connections, and lose their order
 
     @classmethod
-    def of(cls, session: Any) -> "Transaction":
+    def of(cls, session: Any) -> Transaction:
         """Return the session's latest transaction."""
         known: Transaction | None = getattr(session, _GUARD, None)
         if known is None:
