@@ -5,12 +5,11 @@ import re
 import sys
 from collections.abc import Callable
 from fnmatch import fnmatchcase
-from typing import Any, TypeVar
+from typing import Any
 
 from ._errors import Error
 
 _Handler = Callable[..., object]
-_H = TypeVar("_H", bound=_Handler)
 
 
 class UnknownTypeError(Error):
@@ -34,11 +33,11 @@ class Handlers:
         self.__module__ = sys._getframe(1).f_globals.get("__name__", "")
         self.__qualname__ = "Handlers"
 
-    def on(self, event_type: str) -> Callable[[_H], _H]:
+    def on[H: _Handler](self, event_type: str) -> Callable[[H], H]:
         """Return a decorator that registers a function for a type or a pattern."""
         self._require_new(event_type)
 
-        def register(handler: _H) -> _H:
+        def register(handler: H) -> H:
             if not callable(handler):
                 raise TypeError(f"the handler of event type {event_type!r} is not a function")
             if any(self._entries.values()) and is_asynchronous(handler) != self._asynchronous:

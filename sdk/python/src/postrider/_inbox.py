@@ -4,7 +4,7 @@ import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Generator
 from copy import copy
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
 from ._drivers import AsyncTransaction, Transaction, adapt, adapt_async
 from ._drivers.base import Args, AsyncDriver, Driver, exclusive
@@ -14,9 +14,6 @@ from ._names import Names, render
 from ._tasks import note_processed
 from ._validate import text_problem
 from ._wire import Received
-
-T = TypeVar("T", bound=Transaction)
-A = TypeVar("A", bound=AsyncTransaction)
 
 # The claim comes before the handler, so a concurrent duplicate waits at the primary key.
 _CLAIM = "INSERT INTO {{inbox}} (consumer, identity) VALUES (?, ?)"
@@ -85,7 +82,9 @@ class Inbox(BaseInbox):
     `ids_per_source` is for other producers than Postrider, whose ids are unique only within a source.
     """
 
-    def process(self, tx: T, event: Received, handler: Callable[[T, Received], object]) -> bool:
+    def process[T: Transaction](
+        self, tx: T, event: Received, handler: Callable[[T, Received], object]
+    ) -> bool:
         """Call `handler(tx, event)` and return True, or return False for a duplicate or stale event.
 
         Commit afterwards, and only then acknowledge the message. If the handler raises, its
@@ -111,7 +110,7 @@ class Inbox(BaseInbox):
         return step
 
     @awaited_before_commit
-    async def aprocess(
+    async def aprocess[A: AsyncTransaction](
         self, tx: A, event: Received, handler: Callable[[A, Received], Awaitable[object]]
     ) -> bool:
         """Like `process`, for an asynchronous connection or session and an asynchronous handler."""

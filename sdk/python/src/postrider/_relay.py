@@ -15,7 +15,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from datetime import timedelta
 from functools import partial
-from typing import Literal, TypeVar
+from typing import Literal
 
 from ._calls import Calls
 from ._drain import DrainReport, Pass
@@ -31,7 +31,6 @@ from ._tasks import is_forwarder
 from ._wire import Received
 
 Handler = Callable[[Received], object]
-_Child = TypeVar("_Child", Supervisor, Pass)
 
 _DEFAULT_CONCURRENCY = 8  # the pools of SQLAlchemy and asyncpg have 15 and 10 connections
 PSYCOPG_POOL_SIZE = 4  # by default
@@ -204,13 +203,13 @@ class Relay:
     ) -> None:
         self._open(loop, ["--report-start"], partial(Supervisor, in_server=in_server), on_stop)
 
-    def _open(
+    def _open[Child: (Supervisor, Pass)](
         self,
         loop: asyncio.AbstractEventLoop | None,
         flags: list[str],
-        spawn: Callable[[Command, float], _Child],
+        spawn: Callable[[Command, float], Child],
         on_stop: Callable[[], None] = lambda: None,
-    ) -> tuple[_Run, _Child]:
+    ) -> tuple[_Run, Child]:
         if self._current():
             raise RelayError("the relay is already running")
         run = self._run = _Run()

@@ -8,7 +8,7 @@ import json
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from datetime import UTC, datetime
 from hashlib import sha256
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
 from bson import Binary, DatetimeMS, Int64, Timestamp
 from pymongo import ReadPreference, WriteConcern
@@ -30,15 +30,13 @@ from ._wire import Received
 
 __all__ = ["Inbox", "Outbox"]
 
-_F = TypeVar("_F", bound=Callable[..., Coroutine[Any, Any, Any]])
-
 # The most events, and the most bytes or characters, in one command. A command may have 16 MiB.
 _LIMITS = 3_000, 3 << 20
 _LARGEST_PAYLOAD = 15 << 20  # so may a document
 _OWN_TRANSACTION = {"write_concern": WriteConcern("majority"), "read_preference": ReadPreference.PRIMARY}
 
 
-def _awaited_before_commit(method: _F) -> _F:
+def _awaited_before_commit[F: Callable[..., Coroutine[Any, Any, Any]]](method: F) -> F:
     return awaited_before_commit(method, unfinished_of)
 
 

@@ -14,7 +14,7 @@ import math
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from ._commit import aapply_and_commit, apply_and_commit
 from ._errors import DecodeError, NeverRetryError, SignatureError
@@ -29,7 +29,6 @@ from ._wire import Received
 __all__ = ["django_view", "fastapi_view", "flask_view"]
 
 _Handler = Callable[[Any, Received], Any]
-_View = TypeVar("_View", bound=Callable[..., Any])
 
 _LONGEST_DELAY = 3600  # seconds; a relay waits no longer
 
@@ -156,7 +155,7 @@ class _Receiver:
         if isinstance(self.inbox, CommittingInbox) != (self.transaction is None):
             raise TypeError("pass transaction= with an inbox for SQL, and leave it out for MongoDB")
 
-    def named(self, view: _View) -> _View:
+    def named[View: Callable[..., Any]](self, view: View) -> View:
         """Frameworks name a route after its function, and Flask requires distinct names."""
         view.__name__ = getattr(self.handler, "__name__", view.__name__)
         return view

@@ -5,12 +5,10 @@ import logging
 import sys
 from collections.abc import Callable, Coroutine
 from functools import wraps
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from .._errors import TransactionEndedError
 from .._warn import warn
-
-F = TypeVar("F", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 _DISCARDED = (
     "an event was discarded, because its transaction was never committed "
@@ -118,7 +116,7 @@ def _unfinished_of_session(tx: Any) -> set[object] | None:
     return SessionGuard.of(session).unfinished(session)
 
 
-def awaited_before_commit(
+def awaited_before_commit[F: Callable[..., Coroutine[Any, Any, Any]]](
     method: F, unfinished_of: Callable[[Any], set[object] | None] = _unfinished_of_session
 ) -> F:
     """Keep a session from committing between the call of a method and the end of its coroutine.

@@ -13,7 +13,7 @@ Two habits of PyMongo would otherwise separate an event from its change:
 import asyncio
 from collections.abc import Generator, Iterator, Mapping
 from contextlib import contextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from pymongo import ReadPreference
 from pymongo.asynchronous.client_session import AsyncClientSession
@@ -25,10 +25,9 @@ from pymongo.errors import OperationFailure, PyMongoError, WriteError
 from .._errors import Error, NoTransactionError, TransactionEndedError
 from .base import ENDED, not_open
 
-T = TypeVar("T")
 Command = dict[str, Any]
 # Yields commands, receives their replies, and returns a result. Drivers of either kind can run it.
-Steps = Generator[Command, Mapping[str, Any], T]
+type Steps[T] = Generator[Command, Mapping[str, Any], T]
 
 _GUARD = "_postrider_transaction"
 _ENDED_EARLY = "the transaction ended during the call (hint: await each call before the next)"
@@ -177,7 +176,7 @@ class Collections:
             raise not_open("pass the session inside the callback of session.with_transaction")
         return Transaction.of(session)
 
-    def run(self, tx: Transaction, steps: Steps[T]) -> T:
+    def run[T](self, tx: Transaction, steps: Steps[T]) -> T:
         self._require_same_client(tx)
         if not self._exist:
             with self._database.client.start_session() as apart:
@@ -191,7 +190,7 @@ class Collections:
             result: T = end.value
             return result
 
-    async def arun(self, tx: Transaction, steps: Steps[T]) -> T:
+    async def arun[T](self, tx: Transaction, steps: Steps[T]) -> T:
         self._require_same_client(tx)
         async with tx.turn:
             if not self._exist:
