@@ -3,7 +3,7 @@
 import pickle
 import time
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime
+from datetime import UTC, datetime
 from uuid import RFC_4122, UUID
 
 import pytest
@@ -88,3 +88,9 @@ def test_the_current_opentelemetry_span_is_carried(outbox_events):
 def test_a_webhook_needs_either_a_secret_or_the_explicit_lack_of_one(options):
     with pytest.raises(ValueError, match="either a secret"):
         from_webhook({}, b"", **options)
+
+
+@pytest.mark.parametrize(("hour", "created"), [(23, datetime(2026, 1, 2, 23, tzinfo=UTC)), (24, None)])
+def test_the_hour_of_a_received_time_ends_at_23(hour, created):
+    headers = {"ce-specversion": "1.0", "ce-id": "1", "ce-time": f"2026-01-02T{hour}:00:00Z"}
+    assert from_webhook(headers, b"", unsigned=True).created == created

@@ -15,7 +15,8 @@ _REQUIRED = {"specversion", "id", "source", "type"}
 _TRACE = ("traceparent", "tracestate")
 _ATTRIBUTES = {*_REQUIRED, *_TRACE, "subject", "time", "generation", "dataschemaversion", "subjectversion"}
 _MODE = "postrider-content-mode"
-_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:\d\d)", re.ASCII)
+# fromisoformat takes more than RFC 3339 does, such as the hour 24.
+_TIME = re.compile(r"\d{4}-\d\d-\d\dT([01]\d|2[0-3]):\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:\d\d)", re.ASCII)
 _SPACE = r"[ \t\r\n]*"
 _OPEN, _COLON = re.compile(_SPACE + r"\{"), re.compile(f"{_SPACE}:({_SPACE})")
 _NAME, _END = re.compile(_SPACE + '(?=")'), re.compile(_SPACE + "([,}])")
