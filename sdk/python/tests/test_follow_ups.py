@@ -2,6 +2,7 @@
 
 import sqlite3
 from contextlib import closing, contextmanager
+from typing import TYPE_CHECKING
 
 import flask
 import pytest
@@ -9,6 +10,11 @@ import pytest
 from postrider import Event, Handlers, Inbox, Outbox
 from postrider.testing import Events, received, record_events
 from postrider.webhooks import flask_view
+
+if TYPE_CHECKING:
+    from sqlite3 import Connection
+
+    from werkzeug.test import TestResponse
 
 PLACED = Event.json("orders", {"id": 17}, key="17", type="order.placed")
 
@@ -43,6 +49,22 @@ def test_a_follow_up_is_written_once_however_often_its_cause_is_applied(transact
             assert inbox.process(tx, cause, bill)
             tx.execute("DELETE FROM inbox WHERE consumer = 'billing'")
         assert tx.execute("SELECT topic FROM outbox ORDER BY id").fetchall() == [("invoice",), ("receipt",)]
+
+
+def test_annotations_may_name_types_that_only_a_type_checker_imports(transaction):
+    table, seen, app = Handlers(), [], flask.Flask("shop")
+
+    @table.on("order.*")
+    def handle(tx: Connection, event):
+        seen.append(event.key)
+
+    class Client:
+        def post(self, path, **options) -> TestResponse:
+            return app.test_client().post(path, **options)
+
+    app.post("/")(flask_view(Inbox("billing"), table, transaction=transaction, unsigned=True))
+    Events([PLACED]).deliver(Client(), "/")
+    assert seen == ["17"]
 
 
 def test_a_view_takes_a_table_of_handlers(transaction):

@@ -1,6 +1,7 @@
 """Posts an event through a web framework's test client, as "postrider consume" would send it."""
 
 import inspect
+from annotationlib import Format
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
@@ -18,7 +19,8 @@ def post(client: Any, path: str, event: Event, secret: str) -> Any:
     if hasattr(client, "generic"):  # Django's post would encode the body again
         content_type = headers.pop("content-type") if body else None
         return client.generic("POST", path, body, content_type, headers=headers)
-    argument = "content" if "content" in inspect.signature(client.post).parameters else "data"
+    parameters = inspect.signature(client.post, annotation_format=Format.FORWARDREF).parameters
+    argument = "content" if "content" in parameters else "data"
     return client.post(path, headers=headers, **{argument: body})
 
 

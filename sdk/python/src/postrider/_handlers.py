@@ -3,6 +3,7 @@
 import inspect
 import re
 import sys
+from annotationlib import Format
 from collections.abc import Callable
 from fnmatch import fnmatchcase
 from typing import Any
@@ -99,7 +100,7 @@ def require_transaction_argument(handler: object) -> None:
     for event_type, function in handler._entries.items() if isinstance(handler, Handlers) else ():
         try:
             if function:
-                inspect.signature(function).bind(None, None)
+                inspect.signature(function, annotation_format=Format.FORWARDREF).bind(None, None)
         except TypeError:
             raise TypeError(
                 f"the handler of event type {event_type!r} must take the transaction and the event "
