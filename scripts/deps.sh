@@ -78,8 +78,7 @@ need() {
 		python) need venv; library python ;;
 		java) need maven; library java ;;
 		node) forge nodejs "$NODE" nodejs; [ -z "$conda" ] || cached nodejs/path linked link_node ;;
-		g++) debian c++ g++ ;; # for better-sqlite3
-		typescript) need node g++; library typescript ;;
+		typescript) need node; library typescript ;;
 		browser) debian chromium chromium fonts-liberation; npm_tools browser admin/testdata/browser ;;
 		writers)
 			need venv maven

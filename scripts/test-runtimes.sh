@@ -15,7 +15,7 @@ libraries=${*:-java python typescript}
 for library in $libraries; do [ -f "scripts/sdk-$library.sh" ] || die "unknown library $library; use python, typescript or java"; done
 conda=$(command -v micromamba || command -v mamba || command -v conda) || die "the runtimes come from conda-forge; install micromamba"
 
-scripts/deps.sh cc postgres mariadb mongodb maven g++
+scripts/deps.sh cc postgres mariadb mongodb maven
 checkout=$PWD usual=$cache cache=$cache/runtimes
 mkdir -p "$cache"
 for server in postgres mongodb; do ln -sfn "$usual/$server" "$cache/$server"; done

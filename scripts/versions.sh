@@ -21,11 +21,11 @@ POMCHECKER=1.14.0                # org.kordamp.maven; it checks the POMs for Mav
 MAVEN=3.9.16                     # conda-forge; pomchecker refuses Debian's version
 KAFKA=4.4.0                      # org.apache.kafka:kafka_2.13, run in KRaft mode
 ARTEMIS=2.57.0                   # org.apache.artemis, for the AMQP 1.0 tests
-MOTO=5.2.5                       # emulates SNS, SQS, Kinesis and EventBridge
+MOTO=5.2.7                       # emulates SNS, SQS, Kinesis and EventBridge
 CLOUDEVENTS=2.2.0                # the official SDK for Python, which reads the brokers' messages
 APICURIO=2.3.1.Final             # io.apicurio:apicurio-registry-app, a schema registry with Confluent's API
 CONFLUENT_KAFKA=2.16.2           # Confluent's client for Python, which reads and writes Avro records
-PSYCOPG=3.3.10                   # drivers of examples/writers; TypeScript's are in its package.json, Rust's in its Cargo.lock
+PSYCOPG=3.3.11                   # drivers of examples/writers; TypeScript's are in its package.json, Rust's in its Cargo.lock
 PGJDBC=42.7.8
 POWERSHELL=7.6.6                 # conda-forge; for "make test-platforms" alone
 WINE_RUNTIMES="python=3.15 nodejs=26 openjdk=25" # likewise: conda-forge's builds for Windows
