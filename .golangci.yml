@@ -58,7 +58,7 @@ linters:
     govet:
       enable: [nilness, unusedwrite]
     modernize:
-      disable: [fmtappendf] # fmt.Append is no clearer than a conversion
+      disable: [embedlit] # naming an embedded field is often clearer
     nolintlint:
       require-explanation: true
       require-specific: true

@@ -41,9 +41,7 @@ func TestNewID_IsUniqueAcrossGoroutines(t *testing.T) {
 	seen := make(map[ID]bool, goroutines*each)
 	var wg sync.WaitGroup
 	for range goroutines {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			ids := make([]ID, each)
 			for i := range ids {
 				ids[i] = NewID()
@@ -53,7 +51,7 @@ func TestNewID_IsUniqueAcrossGoroutines(t *testing.T) {
 			for _, id := range ids {
 				seen[id] = true
 			}
-		}()
+		})
 	}
 	wg.Wait()
 	if len(seen) != goroutines*each {

@@ -20,9 +20,9 @@ type Tables[D any] struct {
 }
 
 // Holder gives such a value to the type that embeds it, and adds nothing to that type's public API.
-type Holder[D any] struct{ held *Tables[D] } //nolint:unused // the linter misses its use through an interface
+type Holder[D any] struct{ held *Tables[D] }
 
-func (h *Holder[D]) serviceTables() **Tables[D] { return &h.held } //nolint:unused // the linter misses its use through an interface
+func (h *Holder[D]) serviceTables() **Tables[D] { return &h.held }
 
 type holder[D any] interface{ serviceTables() **Tables[D] }
 

@@ -105,9 +105,9 @@ func (t *Table[H]) UsesTx() bool {
 }
 
 // Holder gives a table to the type that embeds it, and adds nothing to that type's public API.
-type Holder[H any] struct{ held Table[H] } //nolint:unused // the linter misses its use through typetable.Of
+type Holder[H any] struct{ held Table[H] }
 
-func (h *Holder[H]) table() *Table[H] { return &h.held } //nolint:unused // the linter misses its use through typetable.Of
+func (h *Holder[H]) table() *Table[H] { return &h.held }
 
 // Of returns the table of a type that embeds a [Holder].
 func Of[H any](holder interface{ table() *Table[H] }) *Table[H] { return holder.table() }

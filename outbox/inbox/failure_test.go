@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/postrider/postrider/outbox"
@@ -58,6 +59,6 @@ func failAfter(t *testing.T, counts []int64, process func(outbox.Tx) error) {
 		t.Fatalf("the statement after the row counts %v failed, and the error is %v", counts, err)
 	}
 	for rows := range int64(2) {
-		failAfter(t, append(counts[:len(counts):len(counts)], rows), process)
+		failAfter(t, append(slices.Clip(counts), rows), process)
 	}
 }

@@ -56,17 +56,17 @@ func decodeStruct(value any, target reflect.Value, path string, problems *Proble
 		if isBlank(item) && f.blankIsDefault(item, slot.Kind()) {
 			continue
 		}
-		if d, ok := target.Addr().Interface().(*Database); ok {
+		if d, ok := reflect.TypeAssert[*Database](target.Addr()); ok {
 			d.lingerSet, d.readSet = d.lingerSet || f.name == "linger", d.readSet || f.name == "read"
 		}
-		if r, ok := target.Addr().Interface().(*Relay); ok && f.name == "publish_timeout" {
+		if r, ok := reflect.TypeAssert[*Relay](target.Addr()); ok && f.name == "publish_timeout" {
 			r.publishTimeoutSet = true
 		}
-		if section, ok := target.Addr().Interface().(interface{ noteGiven(field string) }); ok {
+		if section, ok := reflect.TypeAssert[interface{ noteGiven(field string) }](target.Addr()); ok {
 			section.noteGiven(f.name)
 		}
 		before := len(problems.List)
-		switch section, branches := target.Addr().Interface().(branching); {
+		switch section, branches := reflect.TypeAssert[branching](target.Addr()); {
 		case branches && f.name == "branches": // the last field, so the section is complete
 			decodeSlice(item, slot, at, problems, section.newBranch())
 		case slot.Kind() == reflect.Struct:

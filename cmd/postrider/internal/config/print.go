@@ -72,14 +72,14 @@ func treeOf(v reflect.Value) any {
 				tree[f.name] = treeOf(slot)
 			}
 		}
-		if d, ok := v.Interface().(Database); ok && !d.lingerSet { // a value would override the read budget
+		if d, ok := reflect.TypeAssert[Database](v); ok && !d.lingerSet { // a value would override the read budget
 			delete(tree, "linger")
 		}
-		if c, ok := v.Interface().(Config); ok && !c.Relay.publishTimeoutSet && c.mayHaveWebhook() { // a value would shorten its timeout
+		if c, ok := reflect.TypeAssert[Config](v); ok && !c.Relay.publishTimeoutSet && c.mayHaveWebhook() { // a value would shorten its timeout
 			relay, _ := tree["relay"].(map[string]any)
 			delete(relay, "publish_timeout")
 		}
-		if r, ok := v.Interface().(Route); ok && !r.sends() { // each branch shows what it has inherited
+		if r, ok := reflect.TypeAssert[Route](v); ok && !r.sends() { // each branch shows what it has inherited
 			delete(tree, "max_attempts")
 			delete(tree, "expire_after")
 		}

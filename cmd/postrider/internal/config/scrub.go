@@ -70,8 +70,8 @@ func withOneHost(text string) string { return hostList.ReplaceAllString(text, "$
 // is just when drivers quote it.
 func (s *Scrubber) addUserinfo(text string) {
 	_, rest, _ := strings.Cut(text, "://")
-	if at := strings.LastIndex(rest, "@"); at >= 0 {
-		_, password, _ := strings.Cut(rest[:at], ":")
+	if before, _, ok := strings.CutLast(rest, "@"); ok {
+		_, password, _ := strings.Cut(before, ":")
 		s.Add(password)
 	}
 }

@@ -68,15 +68,15 @@ func TestTLS_ADatabaseWithACertificateIsVerified(t *testing.T) {
 	bare := func(url string) string { return strings.Split(url, "?")[0] }
 	secured, plain, mysql := bare(pg.Database(t)), bare(testenv.Postgres(t).Database(t)), bare(maria.Database(t))
 	for url, refusal := range map[string]string{
-		secured + "?sslrootcert=" + pg.CAFile():                                            "",
-		secured + "?sslrootcert=" + foreign:                                                "certificate",
-		secured + "?ssl=true":                                                              "certificate",
-		secured + "?sslmode=require":                                                       "",
-		plain + "?sslrootcert=" + foreign:                                                  "TLS",
-		plain + "?sslmode=prefer&sslrootcert=" + foreign:                                   "",
-		mysql + "?ssl-ca=" + maria.CAFile():                                                "",
-		mysql + "?ssl-ca=" + foreign:                                                       "certificate",
-		mysql + "?ssl-cert=" + cert + "&ssl-key=" + key:                                    "certificate",
+		secured + "?sslrootcert=" + pg.CAFile():          "",
+		secured + "?sslrootcert=" + foreign:              "certificate",
+		secured + "?ssl=true":                            "certificate",
+		secured + "?sslmode=require":                     "",
+		plain + "?sslrootcert=" + foreign:                "TLS",
+		plain + "?sslmode=prefer&sslrootcert=" + foreign: "",
+		mysql + "?ssl-ca=" + maria.CAFile():              "",
+		mysql + "?ssl-ca=" + foreign:                     "certificate",
+		mysql + "?ssl-cert=" + cert + "&ssl-key=" + key:  "certificate",
 		"mongodb://" + testenv.UnusedAddr(t) + "/shop?tlsCAFile=" + foreign + "&tls=false": "TLS",
 	} {
 		command, store := connectTo(t, url)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -22,7 +23,7 @@ type runningWatch struct {
 
 func startWatch(t *testing.T, env []string, args ...string) runningWatch {
 	t.Helper()
-	r := clitest.StartCommand(t, env, append(args[:len(args):len(args)], "--watch")...)
+	r := clitest.StartCommand(t, env, append(slices.Clip(args), "--watch")...)
 	r.WaitFor(t, "health checks and metrics")
 	return runningWatch{r, regexp.MustCompile(`http://127[0-9.:]+`).FindString(r.Errors.String())}
 }

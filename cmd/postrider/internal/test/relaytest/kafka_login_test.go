@@ -140,11 +140,11 @@ func TestKafkaLogin_Mistakes(t *testing.T) {
 	t.Parallel()
 	const bearer = "sasl=OAUTHBEARER&"
 	for query, want := range map[string]string{
-		"client_id=a":                              `"client_id": needs sasl OAUTHBEARER`,
-		bearer + "aws_profile=a":                   `"aws_profile": needs sasl AWS_MSK_IAM`,
-		bearer:                                     "needs token_file, or token_url",
-		bearer + "token_file=f&client_id=a":        "cannot be combined with client_id",
-		bearer + "client_id=a":                     "token_url: missing",
+		"client_id=a":                       `"client_id": needs sasl OAUTHBEARER`,
+		bearer + "aws_profile=a":            `"aws_profile": needs sasl AWS_MSK_IAM`,
+		bearer:                              "needs token_file, or token_url",
+		bearer + "token_file=f&client_id=a": "cannot be combined with client_id",
+		bearer + "client_id=a":              "token_url: missing",
 		bearer + "client_secret=" + clitest.Canary: "client_id: missing",
 		bearer + "scope=a":                         "exactly one",
 		bearer + "client_secret_file=absent":       "client_secret_file: open absent",
