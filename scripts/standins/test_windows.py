@@ -89,7 +89,7 @@ class UnderWine(unittest.TestCase):
         jars = CACHE / "sdk-java/repository/org"
         optional = [str(jar) for group in ("jspecify", "mongodb") for jar in (jars / group).rglob("*.jar")]
         paths = ["-cp", ":".join(optional), "-sourcepath", f"{ROOT}/sdk/java/postrider/src/main/java"]
-        run("javac", "--release=17", *paths, "-d", ".", "FirstEvent.java", cwd=self.folder)
+        run("javac", "--release=25", *paths, "-d", ".", "FirstEvent.java", cwd=self.folder)
         resources = f".;{windows_path(max((jars / 'xerial/sqlite-jdbc').rglob('*.jar')))}"
 
         java, temporary = RUNTIMES / "openjdk/Library/lib/jvm/bin/java.exe", new_folder()

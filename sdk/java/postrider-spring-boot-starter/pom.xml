@@ -14,7 +14,8 @@
 
   <properties>
     <spring-boot.version>3.5.16</spring-boot.version>
-    <jackson3.version>3.1.8</jackson3.version>
+    <!-- Spring Boot 3.5 does not manage Jackson 3, so this is the version of Spring Boot 4. -->
+    <jackson3.version>3.1.9</jackson3.version>
     <!-- The tests need databases and both versions of Spring Boot, so internal/test/sdkjava runs them. -->
     <skipTests>true</skipTests>
   </properties>
@@ -76,7 +77,6 @@
     <dependency>
       <groupId>org.liquibase</groupId>
       <artifactId>liquibase-core</artifactId>
-      <version>4.33.0</version>
       <scope>provided</scope>
     </dependency>
     <dependency>
@@ -117,13 +117,6 @@
     <dependency>
       <groupId>org.springframework.boot</groupId>
       <artifactId>spring-boot-starter-jooq</artifactId>
-      <scope>test</scope>
-    </dependency>
-    <!-- Later versions of jOOQ need Java 21. -->
-    <dependency>
-      <groupId>org.jooq</groupId>
-      <artifactId>jooq</artifactId>
-      <version>3.19.40</version>
       <scope>test</scope>
     </dependency>
     <dependency>
@@ -168,7 +161,7 @@
     <profile>
       <id>boot4</id>
       <properties>
-        <spring-boot.version>4.2.0</spring-boot.version>
+        <spring-boot.version>4.2.1</spring-boot.version>
       </properties>
       <dependencies>
         <dependency>

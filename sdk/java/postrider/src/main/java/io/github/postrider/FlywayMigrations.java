@@ -74,7 +74,7 @@ public final class FlywayMigrations {
         .baselineOnMigrate(true)
         .baselineVersion("0");
     if (names.equals(Names.DEFAULT)) {
-      return flyway.locations("classpath:db/postrider/flyway/" + Migrations.vendors(dialect).get(0))
+      return flyway.locations("classpath:db/postrider/flyway/" + Migrations.vendors(dialect).getFirst())
           .placeholderReplacement(false)
           .table(HISTORY);
     }

@@ -83,7 +83,7 @@ final class Insert {
 
   private void execute(Connection connection, List<Row> rows) throws SQLException {
     // A batch names all columns, which keeps the number of different statements small.
-    Column last = rows.size() == 1 ? rows.get(0).last() : Column.AVAILABLE_AT;
+    Column last = rows.size() == 1 ? rows.getFirst().last() : Column.AVAILABLE_AT;
     Template template = requireNonNull(templates.get(last));
     String sql = template.firstRow().concat(template.nextRow().repeat(rows.size() - 1));
     try (PreparedStatement statement = connection.prepareStatement(sql)) {

@@ -44,7 +44,7 @@ public final class Messages {
     if (headers != null) {
       headers.forEach((name, values) -> {
         if (!name.startsWith("Nats-") && !values.isEmpty()) {
-          first.put(name, values.get(0));
+          first.put(name, values.getFirst());
         }
       });
     }

@@ -118,7 +118,7 @@ final class MigrationGenerator {
       } else if (marked || !(line.isBlank() || line.strip().startsWith("--"))) {
         lines.add(line);
       }
-      String last = lines.isEmpty() ? "" : lines.get(lines.size() - 1).split(" --", 2)[0].stripTrailing();
+      String last = lines.isEmpty() ? "" : lines.getLast().split(" --", 2)[0].stripTrailing();
       if (!marked && last.endsWith(";")) {
         lines.set(lines.size() - 1, last.substring(0, last.length() - 1));
         statements.add(String.join("\n", lines));
@@ -126,7 +126,7 @@ final class MigrationGenerator {
       }
     }
     if (!lines.isEmpty()) {
-      throw new IllegalArgumentException("this statement has no end: " + lines.get(0));
+      throw new IllegalArgumentException("this statement has no end: " + lines.getFirst());
     }
     return statements;
   }

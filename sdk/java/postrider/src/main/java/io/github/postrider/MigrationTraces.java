@@ -55,6 +55,6 @@ final class MigrationTraces {
 
   private static Optional<String> last(Pattern start, List<String> statements) {
     return statements.stream().map(start::matcher).filter(Matcher::lookingAt).map(match -> match.group(1))
-        .reduce((unused, later) -> later);
+        .reduce((_, later) -> later);
   }
 }

@@ -82,14 +82,13 @@ final class MongoCollections {
           "the session belongs to another MongoClient (hint: start it on the client of Postrider's database)",
           failure);
     }
-    WriteError error = null;
-    if (failure instanceof MongoWriteException single) {
-      error = single.getError();
-    } else if (failure instanceof MongoBulkWriteException bulk && !bulk.getWriteErrors().isEmpty()) {
-      error = bulk.getWriteErrors().get(0);
-    } else if (failure instanceof MongoCommandException command && QUOTING.contains(command.getCode())) {
-      error = new WriteError(command.getCode(), command.getErrorMessage(), new BsonDocument());
-    }
+    WriteError error = switch (failure) {
+      case MongoWriteException single -> single.getError();
+      case MongoBulkWriteException bulk when !bulk.getWriteErrors().isEmpty() -> bulk.getWriteErrors().getFirst();
+      case MongoCommandException command when QUOTING.contains(command.getCode()) ->
+          new WriteError(command.getCode(), command.getErrorMessage(), new BsonDocument());
+      default -> null;
+    };
     if (error == null) {
       return failure;
     }

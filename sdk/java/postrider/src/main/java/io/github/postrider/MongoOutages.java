@@ -29,7 +29,7 @@ final class MongoOutages {
 
   private static int codeOf(Throwable failure) {
     if (failure instanceof MongoBulkWriteException bulk && !bulk.getWriteErrors().isEmpty()) {
-      return bulk.getWriteErrors().get(0).getCode();
+      return bulk.getWriteErrors().getFirst().getCode();
     }
     return failure instanceof MongoException mongo ? mongo.getCode() : 0;
   }

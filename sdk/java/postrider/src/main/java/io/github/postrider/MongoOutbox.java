@@ -44,7 +44,7 @@ public final class MongoOutbox {
 
   /** Writes one event and returns its id. See {@link #write(ClientSession, List)}. */
   public UUID write(ClientSession session, Event event) {
-    return write(session, List.of(event)).get(0);
+    return write(session, List.of(event)).getFirst();
   }
 
   /**

@@ -47,7 +47,7 @@ public final class Outbox {
 
   /** Writes one event and returns its id. See {@link #write(Connection, List)}. */
   public UUID write(Connection connection, Event event) throws SQLException {
-    return write(connection, List.of(event)).get(0);
+    return write(connection, List.of(event)).getFirst();
   }
 
   /**

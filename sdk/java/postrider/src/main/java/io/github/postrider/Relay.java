@@ -75,9 +75,7 @@ public final class Relay implements AutoCloseable {
   @Override
   public void close() {
     if (calls != null && calls.isInHandler()) {
-      var closing = new Thread(this::stop, "postrider-close");
-      closing.setDaemon(false);
-      closing.start();
+      Thread.ofPlatform().name("postrider-close").daemon(false).start(this::stop);
     } else {
       stop();
     }
@@ -158,9 +156,7 @@ public final class Relay implements AutoCloseable {
   }
 
   static Thread daemon(String name, Runnable task) {
-    var thread = new Thread(task, name);
-    thread.setDaemon(true);
-    return thread;
+    return Thread.ofPlatform().name(name).daemon().unstarted(task);
   }
 
   /** The settings of a relay. It ignores the environment's variables that begin with POSTRIDER_. */

@@ -72,10 +72,10 @@ final class RelayCalls implements AutoCloseable {
   /** Begins a call for each event in a relay's output, and passes on the lines that the relay prints. */
   void serve(InputStream output, Consumer<String> print) throws IOException {
     for (var frame = RelayFrames.read(output); frame != null; frame = RelayFrames.read(output)) {
-      if (frame instanceof RelayFrames.Call call) {
-        begin(call);
-      } else if (frame instanceof RelayFrames.Output printed) {
-        printed.text().lines().forEach(print);
+      switch (frame) {
+        case RelayFrames.Call call -> begin(call);
+        case RelayFrames.Output(String text) -> text.lines().forEach(print);
+        case RelayFrames.Timeout _ -> {} // The call runs on, and its outcome is still sent.
       }
     }
   }

@@ -68,7 +68,7 @@ final class RelayProcess {
       readOutput = () -> serve(calls);
     }
     end = CompletableFuture.allOf(inThread(readOutput), inThread(() -> read(process.getErrorStream(), this::log)))
-        .thenApply(unused -> describeExit());
+        .thenApply(_ -> describeExit());
   }
 
   /** Returns when the relay has opened a database or waits out its outage, and otherwise throws with the relay's reason. */

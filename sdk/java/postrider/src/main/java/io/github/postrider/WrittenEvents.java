@@ -53,17 +53,17 @@ public class WrittenEvents {
 
   /** Asserts that an event has this topic, and returns the first. */
   public Event assertWritten(String topic) {
-    return expect(true, "of topic " + topic, event -> event.topic().equals(topic)).get(0);
+    return expect(true, "of topic " + topic, event -> event.topic().equals(topic)).getFirst();
   }
 
   /** Asserts that an event has this topic, key and type, and returns the first. */
   public Event assertWritten(String topic, Object key, String type) {
-    return expect(true, topic, key, type).get(0);
+    return expect(true, topic, key, type).getFirst();
   }
 
   /** Asserts that an event meets the condition, and returns the first. */
   public Event assertWritten(Predicate<Event> condition) {
-    return expect(true, "for the condition", condition).get(0);
+    return expect(true, "for the condition", condition).getFirst();
   }
 
   /** Asserts that no event has this topic. */

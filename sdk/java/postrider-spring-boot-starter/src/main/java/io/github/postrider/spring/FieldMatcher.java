@@ -55,7 +55,7 @@ final class FieldMatcher {
 
   /** Takes the fields by their index in the array. If their class is in another module, nothing matches. */
   static Function<Object, Snapshot> of(Map<Integer, Field> fields) {
-    return Objects.requireNonNull(CACHE.computeIfAbsent(fields, unused ->
+    return Objects.requireNonNull(CACHE.computeIfAbsent(fields, _ ->
         fields.values().stream().map(Field::getDeclaringClass).distinct().map(owner -> load(owner, fields))
             .reduce((first, second) -> object -> first.apply(object).and(second.apply(object)))
             .orElse(object -> ALWAYS)));

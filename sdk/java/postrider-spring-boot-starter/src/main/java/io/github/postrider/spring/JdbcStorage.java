@@ -56,7 +56,7 @@ final class JdbcStorage implements Storage {
           OpenTransaction transaction, Received event, SpringInbox.Handler<X> handler) throws X {
         try {
           Connection connection = tables.prepare(transaction.connection());
-          return inbox.<X>process(connection, event, (unused, claimed) -> handler.handle(claimed));
+          return inbox.<X>process(connection, event, (_, claimed) -> handler.handle(claimed));
         } catch (SQLException e) {
           throw SqlErrors.translate("apply event " + event.id(), e);
         }

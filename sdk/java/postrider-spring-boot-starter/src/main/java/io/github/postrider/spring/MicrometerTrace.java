@@ -31,7 +31,7 @@ final class MicrometerTrace implements Consumer<Map<String, String>> {
     String traceId = "0".repeat(32 - context.traceId().length()) + context.traceId();
     String flags = Boolean.TRUE.equals(context.sampled()) ? "01" : "00";
     headers.put("traceparent", String.join("-", "00", traceId, context.spanId(), flags));
-    propagator.inject(context, headers, (unused, name, value) -> {
+    propagator.inject(context, headers, (_, name, value) -> {
       if (name.equals("tracestate")) {
         headers.put(name, value);
       }

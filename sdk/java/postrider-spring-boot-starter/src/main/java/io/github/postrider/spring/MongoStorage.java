@@ -75,7 +75,7 @@ final class MongoStorage implements Storage {
           OpenTransaction transaction, Received event, SpringInbox.Handler<X> handler) throws X {
         ClientSession session = session();
         try {
-          return inboxes.apply(session).<X>process(session, event, (unused, claimed) -> handler.handle(claimed));
+          return inboxes.apply(session).<X>process(session, event, (_, claimed) -> handler.handle(claimed));
         } catch (MongoException e) {
           throw translate(e);
         }
@@ -120,7 +120,7 @@ final class MongoStorage implements Storage {
     return session -> {
       MongoDatabase database = factory.getMongoDatabase();
       List<Object> key = List.of(session.getOriginator(), database.getName());
-      return created.computeIfAbsent(key, unused -> create.apply(database));
+      return created.computeIfAbsent(key, _ -> create.apply(database));
     };
   }
 

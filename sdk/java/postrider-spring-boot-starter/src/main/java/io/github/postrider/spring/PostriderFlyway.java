@@ -32,6 +32,7 @@ public final class PostriderFlyway {
     return (Callback) Proxy.newProxyInstance(Callback.class.getClassLoader(), types, handler);
   }
 
+  @SuppressWarnings("ReferenceEquality") // The proxy's own equals would call this method again.
   private static @Nullable Object invoke(Names names, Object proxy, Method method, Object[] arguments) throws Throwable {
     return switch (method.getName()) {
       // Validation is the only event before Flyway checks that a new schema is empty.

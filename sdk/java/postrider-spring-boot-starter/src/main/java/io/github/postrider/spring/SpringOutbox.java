@@ -43,7 +43,7 @@ public class SpringOutbox {
 
   /** Writes an event and returns its id. */
   public UUID write(Event event) {
-    return insert(() -> List.of(event)).get(0);
+    return insert(() -> List.of(event)).getFirst();
   }
 
   /** Writes events in order and returns their ids. */
@@ -52,7 +52,7 @@ public class SpringOutbox {
   }
 
   UUID writeObject(Supplier<Event.Builder> event, Object payload) {
-    return insert(() -> List.of(withPayload(event.get(), payload))).get(0);
+    return insert(() -> List.of(withPayload(event.get(), payload))).getFirst();
   }
 
   Callable<List<Event>> reader() {

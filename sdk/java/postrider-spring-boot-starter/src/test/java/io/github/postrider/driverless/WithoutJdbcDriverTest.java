@@ -19,7 +19,7 @@ class WithoutJdbcDriverTest {
     try (var shop = MongoShop.application().run()) {
       Event event = Event.builder("orders").key("driverless").payload("{}").build();
       shop.getBean(TransactionTemplate.class)
-          .executeWithoutResult(unused -> shop.getBean(SpringOutbox.class).write(event));
+          .executeWithoutResult(_ -> shop.getBean(SpringOutbox.class).write(event));
       assertThat(MongoTesting.written(shop.getBean(MongoTemplate.class).getDb(), Names.DEFAULT))
           .map(Event::key)
           .containsExactly("driverless");

@@ -48,7 +48,7 @@ public class OrderService {
   @Transactional
   public boolean raiseVersion() {
     List<Event> events =
-        jdbc.query(RAISE, (row, unused) ->
+        jdbc.query(RAISE, (row, _) ->
             Event.builder(topic)
                 .key(row.getString("id"))
                 .payload("{\"version\": " + row.getInt("version") + "}")

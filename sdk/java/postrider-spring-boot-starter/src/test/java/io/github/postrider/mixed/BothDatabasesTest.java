@@ -59,6 +59,6 @@ class BothDatabasesTest {
 
   private static void write(PlatformTransactionManager manager, SpringOutbox outbox, String key) {
     Event event = Event.builder("orders").key(key).payload("{}").build();
-    new TransactionTemplate(manager).executeWithoutResult(unused -> outbox.write(event));
+    new TransactionTemplate(manager).executeWithoutResult(_ -> outbox.write(event));
   }
 }

@@ -100,7 +100,7 @@ class MongoShopTest {
     var id = new ObjectId();
     String total = "12345678901234567890.50";
     TestOutbox events = TestOutbox.watch(outbox);
-    new TransactionTemplate(SHOP.getBean(MongoTransactionManager.class)).executeWithoutResult(unused ->
+    new TransactionTemplate(SHOP.getBean(MongoTransactionManager.class)).executeWithoutResult(_ ->
         outbox.write("orders", id, "paid", new Document("id", id).append("total", Decimal128.parse(total))));
     assertThat(events.assertWritten("orders", id.toHexString(), "paid").text())
         .isEqualTo("{\"id\":\"%s\",\"total\":%s}", id, total);
@@ -217,10 +217,10 @@ class MongoShopTest {
       context.registerBean("other", MongoTransactionManager.class, () -> new MongoTransactionManager(other));
       context.refresh();
       var transaction = new TransactionTemplate(context.getBean(PlatformTransactionManager.class));
-      assertThatThrownBy(() -> transaction.executeWithoutResult(unused -> outbox.write(ORDER)))
+      assertThatThrownBy(() -> transaction.executeWithoutResult(_ -> outbox.write(ORDER)))
           .hasMessageContaining("\"other\" is on another MongoDatabaseFactory");
       assertThatThrownBy(() ->
-          transaction.executeWithoutResult(unused -> context.getBean(SpringOutbox.class).write(ORDER)))
+          transaction.executeWithoutResult(_ -> context.getBean(SpringOutbox.class).write(ORDER)))
           .hasMessageContaining("postrider migrate up");
     }
     assertCounts(0, 0, 0);
@@ -309,7 +309,7 @@ class MongoShopTest {
   private void with(int propagation, Runnable work) {
     var template = new TransactionTemplate(SHOP.getBean(PlatformTransactionManager.class));
     template.setPropagationBehavior(propagation);
-    template.executeWithoutResult(unused -> work.run());
+    template.executeWithoutResult(_ -> work.run());
   }
 
   private void change() {

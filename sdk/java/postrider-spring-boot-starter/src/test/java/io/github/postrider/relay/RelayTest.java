@@ -207,7 +207,7 @@ class RelayTest {
   private static UUID write(ConfigurableApplicationContext context, String topic, String payload) {
     Event event = Event.builder(topic).key(17).payload(payload).build();
     return context.getBean(TransactionTemplate.class)
-        .execute(unused -> context.getBean(SpringOutbox.class).write(event));
+        .execute(_ -> context.getBean(SpringOutbox.class).write(event));
   }
 
   private static int undelivered(ConfigurableApplicationContext context) {

@@ -84,7 +84,7 @@ class SchemaTest {
 
   private static void assertHandled(ConfigurableApplicationContext context) throws InterruptedException {
     Event event = Event.builder("orders").payload("{}").build();
-    UUID id = context.getBean(TransactionTemplate.class).execute(unused -> context.getBean(SpringOutbox.class).write(event));
+    UUID id = context.getBean(TransactionTemplate.class).execute(_ -> context.getBean(SpringOutbox.class).write(event));
     assertThat(context.getBean(RelayTest.Recorder.class).events.take().id()).isEqualTo(id.toString());
   }
 

@@ -54,9 +54,9 @@ class CaughtFailureTest {
     SpringInbox inbox = shop.bean(Postrider.class).inbox("billing");
     Received event = Testing.received(Shop.event("aborted"));
     Runnable abort = () -> loseDeadlock(shop);
-    assertThatThrownBy(() -> inbox.process(event, unused -> beforeCommit(shop, abort)))
+    assertThatThrownBy(() -> inbox.process(event, _ -> beforeCommit(shop, abort)))
         .hasMessageContaining("ended before its commit");
-    assertThat(inbox.process(event, unused -> {})).isTrue();
+    assertThat(inbox.process(event, _ -> {})).isTrue();
   }
 
   @ParameterizedTest

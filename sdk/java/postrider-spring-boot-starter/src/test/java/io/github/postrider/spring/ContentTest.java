@@ -55,7 +55,7 @@ class ContentTest {
   @Test
   void usesTheApplicationsSerializerAndLimit() {
     context.set("postrider.max-payload", "2B");
-    PayloadSerializer threeBytes = unused -> new byte[3];
+    PayloadSerializer threeBytes = _ -> new byte[3];
     assertThatThrownBy(() -> write(outboxWith(threeBytes))).isInstanceOf(ValidationException.class);
   }
 

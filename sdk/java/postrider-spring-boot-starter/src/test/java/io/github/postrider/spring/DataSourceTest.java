@@ -148,7 +148,7 @@ class DataSourceTest {
   void refusesAManagerThatIsNotABean() {
     var template = new TransactionTemplate(new JdbcTransactionManager(second));
     assertThatThrownBy(
-        () -> template.executeWithoutResult(unused -> Shop.JDBC.outbox().write(Shop.event(key))))
+        () -> template.executeWithoutResult(_ -> Shop.JDBC.outbox().write(Shop.event(key))))
         .hasMessageContaining("not a Spring bean");
   }
 

@@ -53,18 +53,18 @@ class InboxTest {
     SpringInbox inbox = shop.bean(Postrider.class).inbox("billing");
     Received event = Testing.received(Shop.event("swallowed"));
     SpringInbox.Handler<RuntimeException> swallowing =
-        unused -> assertThatThrownBy(() -> shop.jdbc().execute("DELETE FROM missing")).isNotNull();
+        _ -> assertThatThrownBy(() -> shop.jdbc().execute("DELETE FROM missing")).isNotNull();
 
     // The error aborts the transaction on PostgreSQL, but not on MySQL.
     boolean failed = catchThrowable(() -> inbox.process(event, swallowing)) != null;
     assertThat(failed).isEqualTo(shop.url().startsWith("jdbc:postgresql:"));
-    assertThat(inbox.process(event, unused -> {})).isEqualTo(failed);
+    assertThat(inbox.process(event, _ -> {})).isEqualTo(failed);
   }
 
   @Test
   void refusesAReadOnlyTransaction() {
     SpringInbox inbox = Shop.JDBC.bean(Postrider.class).inbox("billing");
-    Runnable process = () -> inbox.process(Testing.received(Shop.event("read")), unused -> {});
+    Runnable process = () -> inbox.process(Testing.received(Shop.event("read")), _ -> {});
     assertThatThrownBy(() -> Shop.JDBC.service().readOnly(process))
         .isInstanceOf(NoTransactionException.class);
   }
@@ -75,7 +75,7 @@ class InboxTest {
         Shop.JDBC.bean(Postrider.class)
             .inbox("stock", options -> options.versions(Inbox.Versions.SKIP_STALE));
     Event.Builder event = Shop.event("versioned").toBuilder();
-    assertThat(inbox.process(Testing.received(event.subjectVersion(2).build()), unused -> {})).isTrue();
-    assertThat(inbox.process(Testing.received(event.subjectVersion(1).build()), unused -> {})).isFalse();
+    assertThat(inbox.process(Testing.received(event.subjectVersion(2).build()), _ -> {})).isTrue();
+    assertThat(inbox.process(Testing.received(event.subjectVersion(1).build()), _ -> {})).isFalse();
   }
 }

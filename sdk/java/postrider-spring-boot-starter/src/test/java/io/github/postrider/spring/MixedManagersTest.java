@@ -56,9 +56,9 @@ class MixedManagersTest {
   void anInnerManagerCannotCommitTheClaim() {
     SpringInbox inbox = shop.bean(Postrider.class).inbox("billing");
     Received event = Testing.received(Shop.event(id));
-    assertThatThrownBy(() -> inbox.process(event, unused -> underJdbc(() -> {})))
+    assertThatThrownBy(() -> inbox.process(event, _ -> underJdbc(() -> {})))
         .hasMessageContaining("use one connection");
-    assertThat(inbox.process(event, unused -> {})).isTrue();
+    assertThat(inbox.process(event, _ -> {})).isTrue();
   }
 
   @Test

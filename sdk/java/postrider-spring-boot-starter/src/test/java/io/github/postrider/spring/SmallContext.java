@@ -24,7 +24,7 @@ final class SmallContext extends AnnotationConfigApplicationContext {
 
   void inTransaction(String manager, Runnable work) {
     new TransactionTemplate(getBean(manager, PlatformTransactionManager.class))
-        .executeWithoutResult(unused -> work.run());
+        .executeWithoutResult(_ -> work.run());
   }
 
   SpringOutbox outbox() {

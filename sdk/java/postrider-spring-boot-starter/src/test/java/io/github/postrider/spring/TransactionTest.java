@@ -49,8 +49,8 @@ class TransactionTest {
   @Test
   void joinsATransactionThatJooqBegins() {
     DSLContext jooq = Shop.JDBC.bean(DSLContext.class);
-    failAfter(work -> jooq.transaction(unused -> work.run()), () -> write(Shop.JDBC));
-    jooq.transaction(unused -> write(Shop.JDBC));
+    failAfter(work -> jooq.transaction(_ -> work.run()), () -> write(Shop.JDBC));
+    jooq.transaction(_ -> write(Shop.JDBC));
     assertThat(Shop.JDBC.events(key)).hasSize(1);
   }
 
@@ -129,7 +129,7 @@ class TransactionTest {
     String id = shop.newOrder();
     Outbox missing = Outbox.builder().names(new Names("", "missing", "", "")).build();
     var outbox =
-        new SpringOutbox(shop.bean(PlatformTransactionManager.class), missing, unused -> new byte[0]);
+        new SpringOutbox(shop.bean(PlatformTransactionManager.class), missing, _ -> new byte[0]);
     Runnable pay = () -> {
       access.pay(id);
       assertThatThrownBy(() -> outbox.write(Shop.event(id))).isInstanceOf(DataAccessException.class);

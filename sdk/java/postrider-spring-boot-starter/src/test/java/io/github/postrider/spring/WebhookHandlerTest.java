@@ -51,7 +51,7 @@ class WebhookHandlerTest {
       var signed = new WebhookHandler(Webhook.signed(SECRET), inbox, event -> HANDLER.get().handle(event));
       return RouterFunctions.route()
           .POST("/events", signed.withTopic("orders").withMaxBody(64))
-          .POST("/unsigned", new WebhookHandler(Webhook.unsigned(), inbox, unused -> {}))
+          .POST("/unsigned", new WebhookHandler(Webhook.unsigned(), inbox, _ -> {}))
           .POST("/drained", request -> {
             request.servletRequest().getInputStream().readAllBytes();
             return signed.handle(request);
@@ -115,14 +115,14 @@ class WebhookHandlerTest {
 
   @Test
   void answers500UntilTheCommitSucceeds() throws Exception {
-    HANDLER.set(unused -> {
+    HANDLER.set(_ -> {
       Access.JPA.pay(id);
       throw new IOException("planned");
     });
     assertThat(post(event)).isEqualTo(500);
-    HANDLER.set(unused -> Shop.JPA.entity(id).state = "longer than the column, so the commit fails");
+    HANDLER.set(_ -> Shop.JPA.entity(id).state = "longer than the column, so the commit fails");
     assertThat(post(event)).isEqualTo(500);
-    HANDLER.set(unused -> TransactionTest.failAfter(Shop.JPA.service()::required, () -> Access.JPA.pay(id)));
+    HANDLER.set(_ -> TransactionTest.failAfter(Shop.JPA.service()::required, () -> Access.JPA.pay(id)));
     assertThat(post(event)).isEqualTo(500);
     assertThat(Shop.JPA.state(id)).isEqualTo("new");
 
@@ -140,12 +140,12 @@ class WebhookHandlerTest {
       String end = postgres ? "SELECT pg_terminate_backend(" + own + ", 60000)" : "KILL " + own;
       CompletableFuture.runAsync(() -> jdbc.execute(end)).join();
     };
-    HANDLER.set(unused -> {
+    HANDLER.set(_ -> {
       disconnect.run();
       Access.JPA.pay(id);
     });
     assertThat(post(event)).isEqualTo(503);
-    HANDLER.set(unused -> Shop.JPA.context().publishEvent(new ShopApplication.BeforeCommit(disconnect)));
+    HANDLER.set(_ -> Shop.JPA.context().publishEvent(new ShopApplication.BeforeCommit(disconnect)));
     assertThat(post(event)).isEqualTo(503);
 
     recordAndPay();
@@ -155,13 +155,13 @@ class WebhookHandlerTest {
 
   @Test
   void theApplicationChoosesWhetherToRetry() throws Exception {
-    HANDLER.set(unused -> {
+    HANDLER.set(_ -> {
       throw new RetryLaterException("the bank is closed", Duration.ofSeconds(30));
     });
     var later = send("/events", Testing.webhookHeaders(event, SECRET), event.payload());
     assertThat(later.statusCode()).isEqualTo(503);
     assertThat(later.headers().firstValue("Retry-After")).contains("30");
-    HANDLER.set(unused -> {
+    HANDLER.set(_ -> {
       Access.JPA.pay(id);
       throw new NeverRetryException("no such currency");
     });
