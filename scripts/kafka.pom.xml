@@ -14,7 +14,7 @@
     <dependency><!-- without it the server says nothing, not even why it does not start -->
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
+      <version>1.7.36</version><!-- it must match Kafka's slf4j-api -->
     </dependency>
   </dependencies>
 </project>

@@ -4,7 +4,7 @@
   <parent><!-- fixes the versions that are not given below -->
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>4.0.0</version>
+    <version>4.2.1</version>
     <relativePath/>
   </parent>
   <groupId>postrider</groupId>
@@ -19,7 +19,7 @@
     <dependency>
       <groupId>org.springframework.modulith</groupId>
       <artifactId>spring-modulith-starter-jdbc</artifactId>
-      <version>2.0.0</version>
+      <version>2.1.1</version>
     </dependency>
     <dependency>
       <groupId>org.postgresql</groupId>
