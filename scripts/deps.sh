@@ -113,14 +113,14 @@ need() {
 			;;
 		rehearsal)
 			need packaging publishing
-			forge maven "$MAVEN" rehearsal/maven; npm_tools rehearsal/npm scripts/rehearsal
+			npm_tools rehearsal/npm scripts/rehearsal
 			cached rehearsal/python "$(digest scripts/rehearsal/requirements.txt)" from_pypi -r scripts/rehearsal/requirements.txt
 			;;
 		site) need venv; cached site "$(digest site/requirements.txt)" from_pypi --only-binary :all: -r site/requirements.txt ;;
 		actionlint) forge actionlint "$ACTIONLINT" ;;
 		golangci) cached tools/golangci-lint "$GOLANGCI" go_install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$GOLANGCI" ;;
 		lint) need python typescript java rust actionlint golangci; npm_tools weblint admin/testdata/lint ;;
-		maven) debian javac default-jdk-headless; debian mvn maven ;;
+		maven) { have javac && have mvn; } || die "Java or Maven is missing; install Java 25 and Maven 3.10 first" ;; # Debian's are too old
 		venv) python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv" ;;
 		*) die "unknown need \"$name\"" ;;
 		esac

@@ -15,8 +15,8 @@ tools=$cache/rehearsal
 [ -d "$tools/python" ] || { echo 'rehearsal: its tools are missing; run "scripts/deps.sh rehearsal"' >&2; exit 1; }
 PATH=$tools/python/bin:$tools/npm/node_modules/.bin:$cache/tools/crane/bin:$cache/tools/kubernetes-helm/bin:$PATH
 export NPM_CONFIG_UPDATE_NOTIFIER=false NPM_CONFIG_AUDIT=false NO_COLOR=1 MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}"
-# The new projects have their own Maven, whose repository keeps only the artifacts of others.
-export POMCHECKER REHEARSAL_MAVEN="$tools/maven/bin/mvn" REHEARSAL_REPOSITORY="$tools/repository"
+# The new projects have their own Maven repository, which keeps only the artifacts of others.
+export POMCHECKER REHEARSAL_REPOSITORY="$tools/repository"
 rm -rf "$REHEARSAL_REPOSITORY/io/github/postrider"
 [ "${1:-}" != rules ] || exec python3 -B -u scripts/rehearsal/rules.py
 exec python3 -B -u scripts/rehearsal/main.py "${version#v}" $platforms

@@ -27,6 +27,9 @@ jobs:
         with:
           go-version: "1.27"
           cache: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
       - id: pages
         uses: actions/configure-pages@v6
       - run: make site

@@ -27,7 +27,7 @@ jobs:
     timeout-minutes: 60
     # scripts/deps.sh installs Debian 12's packages. The init process reaps the servers that tests kill.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --shm-size 2g
     steps:
       - uses: actions/checkout@v5
@@ -55,6 +55,11 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+      - name: Install Python, Java and Maven, because Debian's are too old
+        run: |
+          micromamba create -q -y -p /opt/languages -c conda-forge python=3.15 openjdk=25 maven
+          for program in python3 java javac jar mvn; do ln -s "/opt/languages/bin/$program" /usr/local/bin; done
+          echo JAVA_HOME=/opt/languages/lib/jvm >>"$GITHUB_ENV"
       - run: rustup component add clippy rustfmt
       - if: ${{ !inputs.pinned }}
         run: .ci/run --pull-request

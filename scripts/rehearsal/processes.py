@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-MAVEN = [os.environ["REHEARSAL_MAVEN"], "-B", "-Dmaven.repo.local=" + os.environ["REHEARSAL_REPOSITORY"]]
+MAVEN = ["mvn", "-B", "-Dmaven.repo.local=" + os.environ["REHEARSAL_REPOSITORY"]]
 PATIENCE = 900  # seconds
 
 
