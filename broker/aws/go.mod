@@ -14,7 +14,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.2
 	github.com/aws/smithy-go v1.31.2
 	github.com/postrider/postrider v0.0.0-20270106061025-3efa047530d8
-	github.com/postrider/postrider/outbox v0.0.0-20270105094048-4c1b861cd5f0
+	github.com/postrider/postrider/outbox v0.0.0-20270108090336-2b285497f899
 )
 
 require (

@@ -25,7 +25,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20270106061025-3efa047530d8
 	github.com/postrider/postrider/broker/aws v0.0.0-20270106061103-9af3ed7ab3c4
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270106061103-9af3ed7ab3c4
-	github.com/postrider/postrider/outbox v0.0.0-20270105094048-4c1b861cd5f0
+	github.com/postrider/postrider/outbox v0.0.0-20270108090336-2b285497f899
 	github.com/pressly/goose/v3 v3.30.2
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.75.0
