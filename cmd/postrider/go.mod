@@ -22,7 +22,7 @@ require (
 	github.com/magiconair/properties v1.19.0
 	github.com/nats-io/nats-server/v2 v2.15.4
 	github.com/nats-io/nats.go v1.56.0
-	github.com/postrider/postrider v0.0.0-20270106061025-3efa047530d8
+	github.com/postrider/postrider v0.0.0-20270108090343-b76fd1af5333
 	github.com/postrider/postrider/broker/aws v0.0.0-20270106061103-9af3ed7ab3c4
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270106061103-9af3ed7ab3c4
 	github.com/postrider/postrider/outbox v0.0.0-20270108090336-2b285497f899
