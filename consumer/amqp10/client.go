@@ -77,7 +77,7 @@ func (c *Client) Close(context.Context) error {
 	c.closed = true
 	if c.source != nil {
 		c.source.end(errClosed)
-		<-c.source.ended
+		<-c.source.ended //nolint:errcheck // only its end matters
 		c.source = nil
 	}
 	return nil

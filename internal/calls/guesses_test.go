@@ -40,7 +40,7 @@ func TestGuesses_ACallFromBeforeTheFailureIsNoEvidence(t *testing.T) {
 				t.Fatal("the failure has used an attempt")
 			}
 			h.End("early", nil)
-			<-early
+			<-early //nolint:errcheck // only its end matters
 		}
 	})
 }

@@ -251,7 +251,7 @@ func TestHandlerCrash_SuspectsRunOneAtATimeBesideOtherEvents(t *testing.T) {
 				t.Fatalf("%d trials at once", jobs.begun.Load())
 			}
 			n.kill()
-			<-n.done
+			<-n.done //nolint:errcheck // only its end matters
 		}
 		for _, row := range w.db.Pending() {
 			if row.Attempts > 0 {

@@ -125,7 +125,7 @@ func TestTail_LeavesNoCursorBehindASlowNetwork(t *testing.T) {
 	<-opened
 	proxy.SetDelay(300 * time.Millisecond)
 	stop()
-	<-ended
+	<-ended //nolint:errcheck // only its end matters
 	testutil.Eventually(t, "no stream is left", func() bool { return s.streams(t) == 0 })
 }
 

@@ -116,7 +116,7 @@ func (o Outbox) freeze(t *testing.T, call func(context.Context, state) (any, err
 	}
 	o.exec(t, o.Lock)
 	proxy.Refuse()
-	<-returned
+	<-returned //nolint:errcheck // only its end matters
 }
 
 // mute drops all replies on the connections of a running relay. New connections work.
