@@ -36,10 +36,11 @@ need() {
 			[ -e /usr/lib/galera/libgalera_smm.so ] || packages="$packages galera-4"
 			cached clusters "$(digest scripts/clusters/requirements.txt)" for_all_users from_pypi -r scripts/clusters/requirements.txt
 			;;
-		platforms)
+		arm64) debian qemu-aarch64 qemu-user ;;
+		image) debian runc; debian podman; debian umoci ;;
+		windows)
 			need typescript java
 			debian wine wine wine64; debian x86_64-w64-mingw32-gcc gcc-mingw-w64-x86-64-win32
-			debian qemu-aarch64 qemu-user; debian runc; debian podman; debian umoci
 			forge powershell "$POWERSHELL"
 			for runtime in $WINE_RUNTIMES; do cached "windows/${runtime%=*}" "${runtime#*=}" from_forge --platform win-64 "$runtime"; done
 			;;

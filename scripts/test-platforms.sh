@@ -11,7 +11,7 @@ die() { echo "test-platforms: $*" >&2; exit 1; }
 for part; do [ -f "scripts/standins/test_$part.py" ] || die "unknown part $part; use windows, arm64 or image"; done
 [ "$(id -u) $(uname -sm)" = "0 Linux x86_64" ] || die "run this as root, on Linux for amd64"
 began=$(date +%s)
-scripts/deps.sh platforms
+scripts/deps.sh "$@"
 
 failed=0
 (cd scripts/standins && POSTRIDER_TEST_CACHE=$cache python3 -B -m unittest -v $(printf 'test_%s ' "$@")) || failed=1
