@@ -111,18 +111,29 @@ func TestReceiver_ARateLimitIsNeitherFloodedNorIdle(t *testing.T) {
 // The jitter of the retries decides that, so it shows in a share of the runs.
 func TestReceiver_RetriesGetTheirShareOfARateLimit(t *testing.T) {
 	t.Parallel()
-	const runs = 20
+	tokenBucket{Rate: 2, Burst: 10, Keys: 200, RetryAfter: time.Second}.seldomFlooded(t, 20, 2)
+}
+
+// seldomFlooded allows some of the runs to exceed the limit, because the retries have a jitter.
+func (b tokenBucket) seldomFlooded(t *testing.T, runs, allowed int) {
 	var flooded []float64
 	for range runs {
 		synctest.Test(t, func(t *testing.T) {
-			if each, _ := (tokenBucket{Rate: 2, Burst: 10, Keys: 200, RetryAfter: time.Second}).measure(t); each > 2.5 {
+			if each, _ := b.measure(t); each > 2.5 {
 				flooded = append(flooded, each)
 			}
 		})
 	}
-	if len(flooded) > runs/10 {
-		t.Errorf("%d of %d runs had more than 2.5 requests for each accepted event: %.1f", len(flooded), runs, flooded)
+	if len(flooded) > allowed {
+		t.Errorf("%s: %d of %d runs had more than 2.5 requests for each accepted event: %.1f", setFields(b), len(flooded), runs, flooded)
 	}
+}
+
+// A bucket refills during a Retry-After, so it then accepts many requests in a row.
+func TestReceiver_ABurstAfterAWaitIsNotTakenForAHigherRate(t *testing.T) {
+	t.Parallel()
+	tokenBucket{Rate: 50, Burst: 250, Keys: 200, RetryAfter: 2 * time.Second}.seldomFlooded(t, 3, 0)
+	tokenBucket{Rate: 2, Burst: 10, Keys: 2000, RetryAfter: 2 * time.Second}.seldomFlooded(t, 30, 1)
 }
 
 // slowRefuser takes one request at a time, and needs a while to refuse the events without a payload.

@@ -10,7 +10,8 @@ import (
 //
 // While the receiver refuses most requests, and most first tries, it gets about twice as many requests a
 // second as it has lately accepted. Behind a rate limit, every other request then passes, and hardly ever
-// two in a row. So two in a row cancel a refusal. The gap between requests falls quickly with the odds of
+// two in a row. So a first try that passes after another request cancels a refusal. A retry does not,
+// because the limit has recovered during its wait. The gap between requests falls quickly with the odds of
 // a refusal, so that a few refusals slow nothing down.
 //
 // A receiver that refuses certain events accepts less when it gets less, and the healthy events would
@@ -90,7 +91,7 @@ func (b *Backpressure) Accepted(retry, crowded bool, now time.Time) {
 		b.waste(now)
 	}
 	b.fade(now)
-	if b.passed {
+	if b.passed && !retry {
 		b.all.refused, b.first.refused = max(b.all.refused-1, 0), max(b.first.refused-1, 0)
 	}
 	b.passed = true

@@ -197,7 +197,7 @@ func (d *Destination) Contended(now time.Time) bool {
 // Start counts a batch that begins.
 func (d *Destination) Start(retries bool, now time.Time) {
 	d.Window.Start(d.Load.Batches, now)
-	if d.Backpressure.Start(now); d.FailedAgain() {
+	if d.Backpressure.Start(now); d.FailedAgain() && !d.Judge.Asked() { // a wait that it asks for is part of its rate
 		d.Backpressure.Down(now)
 	}
 	d.Load.Start(retries, now)
