@@ -22,7 +22,7 @@ require (
 	github.com/magiconair/properties v1.19.0
 	github.com/nats-io/nats-server/v2 v2.15.4
 	github.com/nats-io/nats.go v1.56.0
-	github.com/postrider/postrider v0.0.0-20270108094434-cb5f71d7f23e
+	github.com/postrider/postrider v0.0.0-20270108105459-79602f27d835
 	github.com/postrider/postrider/broker/aws v0.0.0-20270108094445-4d3d5e65acfe
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270108094445-4d3d5e65acfe
 	github.com/postrider/postrider/outbox v0.0.0-20270108090336-2b285497f899
