@@ -10,8 +10,7 @@ import (
 //
 // While the receiver refuses most requests, and most first tries, it gets about twice as many requests a
 // second as it has lately accepted. Behind a rate limit, every other request then passes, and hardly ever
-// two in a row. So a first try that passes after another request cancels a refusal. A retry does not,
-// because the limit has recovered during its wait. The gap between requests falls quickly with the odds of
+// two in a row. So two in a row cancel a refusal. The gap between requests falls quickly with the odds of
 // a refusal, so that a few refusals slow nothing down.
 //
 // A receiver that refuses certain events accepts less when it gets less, and the healthy events would
@@ -20,7 +19,7 @@ import (
 type Backpressure struct {
 	all, first answers
 	counted    time.Time
-	passed     bool // the last request
+	passed     int // requests in a row
 
 	started   time.Time     // the last request
 	wasted    time.Duration // the waits, less a credit for those that have helped
@@ -36,6 +35,8 @@ const (
 	headroom = 1.8
 	// lately is the time in which a count fades to 1/e.
 	lately = 2 * time.Second
+	// cancelsPerRun keeps a limit that has recovered during a wait from cancelling all refusals.
+	cancelsPerRun = 4
 	// longestGap lets the rate rise from nothing.
 	longestGap = 500 * time.Millisecond
 	// mostWasted is below the 5 s for which failing keys may delay a healthy one.
@@ -91,10 +92,10 @@ func (b *Backpressure) Accepted(retry, crowded bool, now time.Time) {
 		b.waste(now)
 	}
 	b.fade(now)
-	if b.passed && !retry {
+	if b.passed > 0 && b.passed <= cancelsPerRun {
 		b.all.refused, b.first.refused = max(b.all.refused-1, 0), max(b.first.refused-1, 0)
 	}
-	b.passed = true
+	b.passed++
 	b.all.accepted++
 	if !retry {
 		b.first.accepted++
@@ -105,7 +106,7 @@ func (b *Backpressure) Accepted(retry, crowded bool, now time.Time) {
 func (b *Backpressure) Refused(retry bool, now time.Time) {
 	b.waste(now)
 	b.fade(now)
-	b.passed = false
+	b.passed = 0
 	b.all.refused++
 	if !retry {
 		b.first.refused++

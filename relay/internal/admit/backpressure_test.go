@@ -30,3 +30,19 @@ func TestBackpressure_SlowRefusalsDoNotProlongTheDoubt(t *testing.T) {
 		t.Errorf("retries went first for %v", doubted)
 	}
 }
+
+// A receiver can refuse each event a few times without any limit. Pacing it only delays the others.
+func TestBackpressure_RetriesThatPassInARowEndThePace(t *testing.T) {
+	t.Parallel()
+	var b Backpressure
+	now := time.Now()
+	for range 3 {
+		b.Refused(false, now)
+	}
+	for range 4 {
+		b.Accepted(true, false, now)
+	}
+	if gap := b.gap(); gap > 0 {
+		t.Errorf("the gap is %v", gap)
+	}
+}
