@@ -1,6 +1,6 @@
 #!/bin/sh
 # Measures Postrider beside a hand-written loop and Debezium on private servers, and
-# prints Markdown tables. It needs Linux, "make deps", Maven and a JDK of version 17
+# prints Markdown tables. It needs Linux, "make deps", Maven and a JDK of version 25
 # or later. The first run installs Debezium's jars into the cache.
 # cmd/postrider/internal/test/compare describes the method. Arguments go to its test:
 #
@@ -23,7 +23,7 @@ installed=$jars/$DEBEZIUM-$DEBEZIUM_MONGODB-$KAFKA-$JNATS-$(cksum <$package/test
 
 fail() { echo "compare: $1" >&2; exit 1; }
 [ "$(uname -s)" = Linux ] || fail "it reads CPU time and memory from /proc, so it needs Linux"
-command -v javac >/dev/null || fail "install a JDK of version 17 or later"
+command -v javac >/dev/null || fail "install a JDK of version 25 or later"
 
 if [ ! -f "$installed" ]; then
 	command -v mvn >/dev/null || fail "install Maven"
