@@ -23,8 +23,8 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.4
 	github.com/nats-io/nats.go v1.56.0
 	github.com/postrider/postrider v0.0.0-20270108112009-9ecf67a60358
-	github.com/postrider/postrider/broker/aws v0.0.0-20270108105539-65bdc7118c73
-	github.com/postrider/postrider/broker/pubsub v0.0.0-20270108105539-65bdc7118c73
+	github.com/postrider/postrider/broker/aws v0.0.0-20270108112017-cad18d38b571
+	github.com/postrider/postrider/broker/pubsub v0.0.0-20270108112017-cad18d38b571
 	github.com/postrider/postrider/outbox v0.0.0-20270108090336-2b285497f899
 	github.com/pressly/goose/v3 v3.30.2
 	github.com/prometheus/client_golang v1.25.0
