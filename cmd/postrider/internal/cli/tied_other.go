@@ -1,8 +1,0 @@
-//go:build !linux
-
-package cli
-
-import "os/exec"
-
-// runTied runs a command. Only Linux can end it with this process.
-func runTied(cmd *exec.Cmd) error { return cmd.Run() }
