@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/local"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/receive/local"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

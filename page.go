@@ -5,8 +5,8 @@ import (
 	"database/sql"
 	"sync"
 
-	"github.com/postrider/postrider/internal/servicedb"
-	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/contract/servicedb"
+	"github.com/postrider/postrider/internal/db/sql/silence"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/typetable"
+	"github.com/postrider/postrider/internal/receive/typetable"
 	"github.com/postrider/postrider/outbox/inbox"
 )
 

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
-	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // # Preview and confirmation

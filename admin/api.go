@@ -13,10 +13,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/text/escape"
 	"github.com/postrider/postrider/relay"
 )
 

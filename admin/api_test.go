@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/admin"
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/text/escape"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"github.com/postrider/postrider/internal/operate/doctor"
-	"github.com/postrider/postrider/internal/sql/sqldoctor"
+	"github.com/postrider/postrider/internal/operate/sqldoctor"
 )
 
 // Checkup is what was found out about one database or broker: see [Config].Doctor.

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // # Who gets in

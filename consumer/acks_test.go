@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/receive/outage"
 )
 
 func TestAcks_ReportsOnlyFailuresThatGoOn(t *testing.T) {

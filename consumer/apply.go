@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/outbox/inbox"
 )
 

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/inboxdb"
-	"github.com/postrider/postrider/internal/outage"
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/inboxdb"
+	"github.com/postrider/postrider/internal/receive/outage"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 // # Checkpoints

@@ -13,9 +13,9 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/memory"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/inboxdb"
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/receive/inboxdb"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 )

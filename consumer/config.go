@@ -8,8 +8,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/postrider/postrider/internal/failurepolicy"
-	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/contract/failurepolicy"
+	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
 )

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/inboxdb"
-	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/receive/inboxdb"
+	"github.com/postrider/postrider/internal/receive/outage"
 )
 
 // Consumer applies what one client receives.

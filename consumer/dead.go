@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/postrider/postrider/internal/inboxdb"
-	"github.com/postrider/postrider/internal/property"
+	"github.com/postrider/postrider/internal/protocol/property"
+	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/wire"
 )

@@ -7,12 +7,12 @@ import (
 	"net"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/calls"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/excerpt"
-	"github.com/postrider/postrider/internal/inboxdb"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/excerpt"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/receive/calls"
+	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/relay/driver"
 )
@@ -44,7 +44,7 @@ func (d direct) Decode(delivery Delivery) (Event, error) {
 // Try repeats a transaction that another was in the way of, because the relay would take that
 // for an outage of the whole topic. It stops well before the timeout, which could use an attempt.
 func (d direct) Try(ctx context.Context, e Event) error {
-	j, repeatUntil := &job{event: e}, time.Now().Add(ability.RequestTimeout(ctx)/3)
+	j, repeatUntil := &job{event: e}, time.Now().Add(brokerapi.RequestTimeout(ctx)/3)
 	err := d.c.apply(ctx, j, e)
 	for d.isConflict(err) && time.Now().Before(repeatUntil) && wait(ctx, nil, d.c.hindered(j, time.Now(), err)) {
 		err = d.c.apply(ctx, j, e)
@@ -105,7 +105,7 @@ func (d direct) outcome(ctx context.Context, e *Event, err error) error {
 		d.c.cfg.Logger.Warn("handler failed", attrs...)
 	}
 	// In a rolling update, the next version may read a payload that this one cannot.
-	awaitsUpdate := errors.Is(r, errUndecodable) && !ability.AttemptOf(ctx).Drain
+	awaitsUpdate := errors.Is(r, errUndecodable) && !brokerapi.AttemptOf(ctx).Drain
 	if r.class == classPermanent && !awaitsUpdate {
 		return errclass.Declined(causeOf(r.err, e))
 	}

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/inboxdb"
-	"github.com/postrider/postrider/internal/local"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/receive/inboxdb"
+	"github.com/postrider/postrider/internal/receive/local"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay/driver"
 )
@@ -84,6 +84,6 @@ func localHandler(t *testing.T, db *memoryDB) (publish func(id string) error) {
 		defer synctest.Wait()
 		defer time.Sleep(timeout)
 		e := driver.Event{DedupID: id, Headers: map[string]string{"ce-specversion": "1.0", "ce-id": id}}
-		return broker.Publish(ability.WithRequestTimeout(t.Context(), timeout), []driver.Event{e})[0]
+		return broker.Publish(brokerapi.WithRequestTimeout(t.Context(), timeout), []driver.Event{e})[0]
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/property"
+	"github.com/postrider/postrider/internal/protocol/property"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/wire"
 )

@@ -5,12 +5,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/inboxdb"
-	"github.com/postrider/postrider/internal/mask"
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/outage"
-	"github.com/postrider/postrider/internal/property"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/mask"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/protocol/property"
+	"github.com/postrider/postrider/internal/receive/inboxdb"
+	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/relay/driver"
 )
 

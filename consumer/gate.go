@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 // # Lost events come first

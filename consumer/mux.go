@@ -9,8 +9,8 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/typetable"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/receive/typetable"
 )
 
 // Mux chooses a handler by the event's type. T is the transaction type: *sql.Tx or pgx.Tx.

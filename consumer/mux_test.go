@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 )
 
 func TestMux_ChoosesTheMostSpecificHandler(t *testing.T) {

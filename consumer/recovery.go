@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 // This file has the checkpointer's work for the partitions that the [gate] holds.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 // trailEvents bounds a trail, which grows while one event fails or checkpoints do.

@@ -3,7 +3,7 @@ package consumer
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 func TestTrail_IsBoundedBehindAnUnfinishedMessage(t *testing.T) {

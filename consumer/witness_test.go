@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 )

@@ -12,7 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
-	"github.com/postrider/postrider/internal/mongo/mongoapp"
+	"github.com/postrider/postrider/internal/db/mongodb/mongoapp"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -3,7 +3,7 @@ package relay
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 )
 
 // ErrHeld is reported by a broker for an event that it did not send because an

@@ -62,7 +62,7 @@ postgres) # every version but the first, which the other tiers run
 	for p in ${POSTGRES#* } $POSTGRES_SOAK; do
 		version=POSTRIDER_TEST_PG_VERSIONS=${p%%.*}
 		run "$version $variations" -run 'TestSuite($|_Postgres|_Unusual)|Tail' ./store/postgres ./store/adopted
-		run "$version" -run 'TestPostgres|RunsEachVersion' ./internal/sql/sqldoctor ./internal/test/testenv
+		run "$version" -run 'TestPostgres|RunsEachVersion' ./internal/operate/sqldoctor ./internal/test/testenv
 		run "$version" -skip SpringModulith -run '^Test(Migrate|AnEvent|Commands_Unusual|Adopt_)/(postgres|PostgreSQL)' ./cmd/postrider/internal/cli ./cmd/postrider/internal/test/operatortest ./cmd/postrider/internal/test/relaytest
 	done
 	;;
@@ -71,7 +71,7 @@ mysql)
 		version=POSTRIDER_TEST_MYSQL_VERSION=$m
 		run "$version $variations" -skip '/(MariaDB|mariadb|postgres|pgx|sqlite)' ./store/mysql
 		run "$version" -skip '/(MariaDB|mariadb|postgres|pgx|sqlite)' ./internal/operate ./internal/test/outboxsql # MySQL is a variation there
-		run "$version" -run '^TestMySQL|TestBroker_MySQL|TestCommands_Unusual/MySQL' ./internal/sql/sqldoctor ./broker/sqlinbox ./cmd/postrider/internal/test/relaytest
+		run "$version" -run '^TestMySQL|TestBroker_MySQL|TestCommands_Unusual/MySQL' ./internal/operate/sqldoctor ./broker/sqlinbox ./cmd/postrider/internal/test/relaytest
 		run "$version POSTRIDER_SOAK=1" -run 'TestSuite_MySQL' ./store/adopted
 	done
 	;;

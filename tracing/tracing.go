@@ -27,8 +27,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/text/escape"
 	"github.com/postrider/postrider/relay/driver"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/broker/internal/percent"
 	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/internal/conn/failover"
-	"github.com/postrider/postrider/internal/stored/place"
+	"github.com/postrider/postrider/internal/contract/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/broker/internal/dropguard"
-	"github.com/postrider/postrider/internal/conn/passive"
+	"github.com/postrider/postrider/internal/contract/passive"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/relay"
 )

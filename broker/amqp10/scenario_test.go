@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/broker/amqp10"
 	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/internal/errclass"
-	"github.com/postrider/postrider/internal/conn/passive"
+	"github.com/postrider/postrider/internal/contract/passive"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"

@@ -11,8 +11,8 @@ import (
 	"syscall"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
-	"github.com/postrider/postrider/internal/conn/passive"
-	"github.com/postrider/postrider/internal/stored/place"
+	"github.com/postrider/postrider/internal/contract/passive"
+	"github.com/postrider/postrider/internal/contract/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/internal/conn/failover"
-	brokerplace "github.com/postrider/postrider/internal/stored/place"
+	brokerplace "github.com/postrider/postrider/internal/contract/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/internal/replaymark"
+	"github.com/postrider/postrider/internal/protocol/replaymark"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )

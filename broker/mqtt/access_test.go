@@ -11,7 +11,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/mqtt"
-	"github.com/postrider/postrider/internal/conn/passive"
+	"github.com/postrider/postrider/internal/contract/passive"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"

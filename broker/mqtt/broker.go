@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
-	"github.com/postrider/postrider/internal/stored/place"
+	"github.com/postrider/postrider/internal/contract/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/dial"
 	"github.com/postrider/postrider/internal/conn/endpoint"
-	"github.com/postrider/postrider/internal/conn/passive"
+	"github.com/postrider/postrider/internal/contract/passive"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
@@ -26,7 +26,7 @@ import (
 // because a stream that has gone back gives the sequence to another message. Only a server outside a
 // cluster is named in it. In a cluster, a stream that goes back is itself the proof of a failure.
 
-var _ ability.Auditable = (*Broker)(nil)
+var _ brokerapi.Auditable = (*Broker)(nil)
 
 var errOtherServer = relay.Unavailable(fmt.Errorf("publish to nats: %w", relay.ErrOtherSite))
 
@@ -76,7 +76,7 @@ func (c *call) keepAck(i int32, answer []byte) {
 
 // giveReceipts tells the relay how far a call that has ended has come in each stream.
 func (b *Broker) giveReceipts(ctx context.Context, l *link, c *call, server string) {
-	take := ability.ReceiptTaker(ctx)
+	take := brokerapi.ReceiptTaker(ctx)
 	for _, last := range c.lastAcks {
 		var ack struct {
 			streamID
@@ -85,7 +85,7 @@ func (b *Broker) giveReceipts(ctx context.Context, l *link, c *call, server stri
 		if take == nil || json.Unmarshal(last.answer, &ack) != nil {
 			continue
 		}
-		r := ability.Receipt{Server: server, Log: ack.Name, Seq: ack.Seq, Entry: wire.EncodeValue(c.events[last.event].DedupID), Acked: time.Now().UTC()}
+		r := brokerapi.Receipt{Server: server, Log: ack.Name, Seq: ack.Seq, Entry: wire.EncodeValue(c.events[last.event].DedupID), Acked: time.Now().UTC()}
 		if b.canAudit(ctx, l, ack.streamID) {
 			take(r)
 		}
@@ -133,8 +133,8 @@ func (b *Broker) canAudit(ctx context.Context, l *link, id streamID) bool {
 }
 
 // Audit implements an interface of the relay. It asks the streams side by side, because one without a leader does not answer.
-func (b *Broker) Audit(ctx context.Context, receipts []ability.Receipt) []ability.Verdict {
-	verdicts := make([]ability.Verdict, len(receipts))
+func (b *Broker) Audit(ctx context.Context, receipts []brokerapi.Receipt) []brokerapi.Verdict {
+	verdicts := make([]brokerapi.Verdict, len(receipts))
 	l, err := b.connect(ctx)
 	if err != nil {
 		return verdicts
@@ -162,44 +162,44 @@ func (b *Broker) Audit(ctx context.Context, receipts []ability.Receipt) []abilit
 			verdicts[i].Server = server
 			switch {
 			case errors.Is(lookup, jetstream.ErrStreamNotFound) && restarted:
-				verdicts[i].Fate = ability.Forgotten
+				verdicts[i].Fate = brokerapi.Forgotten
 			case errors.Is(lookup, jetstream.ErrStreamNotFound):
-				verdicts[i].Fate = ability.Vanished
+				verdicts[i].Fate = brokerapi.Vanished
 			case denied(lookup) && restarted:
-				verdicts[i].Fate = ability.Unverifiable
+				verdicts[i].Fate = brokerapi.Unverifiable
 			case lookup != nil && server == "" && !apiIsClosed(lookup):
-				verdicts[i].Fate = ability.Offline
+				verdicts[i].Fate = brokerapi.Offline
 			}
 		}
 	})
 	return verdicts
 }
 
-func hasRestarted(r ability.Receipt, server string) bool {
+func hasRestarted(r brokerapi.Receipt, server string) bool {
 	return r.Server != "" && server != "" && r.Server != server
 }
 
 // fateOf looks for a message in a stream that was asked for its state at a time.
-func fateOf(ctx context.Context, stream jetstream.Stream, r ability.Receipt, server string, asked time.Time) ability.Fate {
+func fateOf(ctx context.Context, stream jetstream.Stream, r brokerapi.Receipt, server string, asked time.Time) brokerapi.Fate {
 	info := stream.CachedInfo()
 	clustered := server == "" || info.Cluster != nil && info.Cluster.Name != ""
 	if clustered && info.Cluster != nil && info.Cluster.Leader == "" {
-		return ability.Offline
+		return brokerapi.Offline
 	}
 	recreated := info.Created.After(r.Acked)
 	if !info.TimeStamp.IsZero() { // ages can be compared where clocks differ
 		recreated = info.TimeStamp.Sub(info.Created) < asked.Sub(r.Acked)
 	}
-	kept, gone := ability.Present, ability.Vanished
+	kept, gone := brokerapi.Present, brokerapi.Vanished
 	if hasRestarted(r, server) {
-		kept, gone = ability.Survived, ability.Forgotten
+		kept, gone = brokerapi.Survived, brokerapi.Forgotten
 	} else if clustered && !recreated {
-		gone = ability.Forgotten
+		gone = brokerapi.Forgotten
 	}
 	switch {
 	case info.State.LastSeq < r.Seq:
 		return gone
-	case kept == ability.Present && !clustered && !recreated:
+	case kept == brokerapi.Present && !clustered && !recreated:
 		return kept
 	}
 	msg, err := stream.GetMsg(ctx, r.Seq)
@@ -211,5 +211,5 @@ func fateOf(ctx context.Context, stream jetstream.Stream, r ability.Receipt, ser
 	case errors.Is(err, jetstream.ErrMsgNotFound), denied(context.Cause(ctx)):
 		return kept
 	}
-	return ability.Unanswered
+	return brokerapi.Unanswered
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/conn/connstr"
 	"github.com/postrider/postrider/internal/conn/endpoint"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // address is a parsed URL: servers without credentials, which are given to the

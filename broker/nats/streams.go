@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/postrider/postrider/internal/conn/passive"
+	"github.com/postrider/postrider/internal/contract/passive"
 	"github.com/postrider/postrider/relay"
 )
 

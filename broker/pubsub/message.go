@@ -15,7 +15,7 @@ import (
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/postrider/postrider/internal/replaymark"
+	"github.com/postrider/postrider/internal/protocol/replaymark"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )

@@ -10,7 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/postrider/postrider/internal/replaymark"
+	"github.com/postrider/postrider/internal/protocol/replaymark"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )

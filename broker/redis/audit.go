@@ -12,7 +12,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -20,7 +20,7 @@ import (
 // the server's run id, and a stream with an entry's id. An id is a time, so a later entry of another
 // producer says nothing about ours: the audit looks for the entry itself.
 
-var _ ability.Auditable = (*Broker)(nil)
+var _ brokerapi.Auditable = (*Broker)(nil)
 
 // servers counts an epoch for each change of the server that takes a shard's events.
 type servers struct {
@@ -87,8 +87,8 @@ func (l *link) runID() string {
 
 // giveReceipt tells the relay of the last entry of a pipeline.
 func giveReceipt(ctx context.Context, l *link, stream, id string) {
-	if take := ability.ReceiptTaker(ctx); take != nil {
-		take(ability.Receipt{Server: l.runID(), Seq: seqOf(id), Entry: id + " " + stream})
+	if take := brokerapi.ReceiptTaker(ctx); take != nil {
+		take(brokerapi.Receipt{Server: l.runID(), Seq: seqOf(id), Entry: id + " " + stream})
 	}
 }
 
@@ -105,8 +105,8 @@ func seqOf(id any) uint64 {
 }
 
 // Audit implements an interface of the relay.
-func (b *Broker) Audit(ctx context.Context, receipts []ability.Receipt) []ability.Verdict {
-	verdicts := make([]ability.Verdict, len(receipts))
+func (b *Broker) Audit(ctx context.Context, receipts []brokerapi.Receipt) []brokerapi.Verdict {
+	verdicts := make([]brokerapi.Verdict, len(receipts))
 	home, err := b.connect(ctx)
 	if err != nil {
 		return verdicts
@@ -174,7 +174,7 @@ func (a *audit) node(ctx context.Context, addr string) *node {
 	return n
 }
 
-func (a *audit) judge(ctx context.Context, addr string, r ability.Receipt) ability.Verdict {
+func (a *audit) judge(ctx context.Context, addr string, r brokerapi.Receipt) brokerapi.Verdict {
 	id, stream, _ := strings.Cut(r.Entry, " ")
 	if owner := a.broker.router.owner(stream); owner != "" {
 		addr = owner
@@ -194,19 +194,19 @@ func (a *audit) judge(ctx context.Context, addr string, r ability.Receipt) abili
 			continue
 		}
 		fate := n.fateOf(ctx, stream, id, r.Server != "" && n.runID() != "" && r.Server != n.runID())
-		if fate == ability.Vanished && (r.Transient || a.broker.cfg.AcceptDrops) { // consumers delete the stream of a key
-			fate = ability.Discarded
+		if fate == brokerapi.Vanished && (r.Transient || a.broker.cfg.AcceptDrops) { // consumers delete the stream of a key
+			fate = brokerapi.Discarded
 		}
-		return ability.Verdict{Fate: fate, Server: n.runID()}
+		return brokerapi.Verdict{Fate: fate, Server: n.runID()}
 	}
-	return ability.Verdict{}
+	return brokerapi.Verdict{}
 }
 
 // fateOf looks for an entry. replaced says that another run of a server has acknowledged it.
-func (n *node) fateOf(ctx context.Context, stream, id string, replaced bool) ability.Fate {
-	kept, gone, unverifiable := ability.Present, ability.Vanished, ability.Present
+func (n *node) fateOf(ctx context.Context, stream, id string, replaced bool) brokerapi.Fate {
+	kept, gone, unverifiable := brokerapi.Present, brokerapi.Vanished, brokerapi.Present
 	if replaced {
-		kept, gone, unverifiable = ability.Survived, ability.Forgotten, ability.Unverifiable
+		kept, gone, unverifiable = brokerapi.Survived, brokerapi.Forgotten, brokerapi.Unverifiable
 	}
 	fields, err := n.streams[stream].Slice()
 	switch {
@@ -217,7 +217,7 @@ func (n *node) fateOf(ctx context.Context, stream, id string, replaced bool) abi
 	case forbidden(err):
 		return unverifiable
 	case err != nil:
-		return ability.Unanswered
+		return brokerapi.Unanswered
 	}
 	s, seq := parseStream(fields), seqOf(id)
 	reachesBack := s.first != 0 && s.first <= seq
@@ -233,7 +233,7 @@ func (n *node) fateOf(ctx context.Context, stream, id string, replaced bool) abi
 		if forbidden(err) {
 			return unverifiable
 		} else if err != nil {
-			return ability.Unanswered
+			return brokerapi.Unanswered
 		}
 		next = 0
 		if len(entries) > 0 {
@@ -249,7 +249,7 @@ func (n *node) fateOf(ctx context.Context, stream, id string, replaced bool) abi
 	case !removed, replaced && n.startedEmpty():
 		return gone
 	case replaced && n.info["aof_enabled"] == "0" && !n.promoted(): // trimming may hide that a snapshot was older
-		return ability.Vanished
+		return brokerapi.Vanished
 	}
 	return kept
 }

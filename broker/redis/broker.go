@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/broker/internal/keychain"
-	"github.com/postrider/postrider/internal/stored/place"
+	"github.com/postrider/postrider/internal/contract/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/internal/replaymark"
+	"github.com/postrider/postrider/internal/protocol/replaymark"
 	"github.com/postrider/postrider/relay"
 )
 

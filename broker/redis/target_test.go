@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/broker/brokertest"
 	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -107,7 +107,7 @@ type watched struct {
 	failed, audits atomic.Int64
 }
 
-func (w *watched) Audit(ctx context.Context, receipts []ability.Receipt) []ability.Verdict {
+func (w *watched) Audit(ctx context.Context, receipts []brokerapi.Receipt) []brokerapi.Verdict {
 	w.audits.Add(1)
 	return w.Broker.Audit(ctx, receipts)
 }

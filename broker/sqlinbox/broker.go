@@ -9,9 +9,9 @@ import (
 	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/broker/internal/shutdown"
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/conn/switchover"
-	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/db/sql/reconnect"
+	"github.com/postrider/postrider/internal/db/switchover"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -35,10 +35,10 @@ type target struct {
 }
 
 var (
-	_ relay.Broker      = (*Broker)(nil)
-	_ relay.Queuer      = (*Broker)(nil)
-	_ relay.Checker     = (*Broker)(nil)
-	_ ability.Lookahead = (*Broker)(nil)
+	_ relay.Broker        = (*Broker)(nil)
+	_ relay.Queuer        = (*Broker)(nil)
+	_ relay.Checker       = (*Broker)(nil)
+	_ brokerapi.Lookahead = (*Broker)(nil)
 )
 
 var errClosed = errors.New("sql inbox: closed")

@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/broker/internal/options"
 	"github.com/postrider/postrider/internal/conn/connstr"
 	"github.com/postrider/postrider/internal/conn/endpoint"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/postrider/postrider/broker/brokertest"
 	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/sqlinbox"
-	"github.com/postrider/postrider/internal/sql/mysqlurl"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlurl"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"

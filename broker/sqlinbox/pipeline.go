@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/db/sql/reconnect"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -15,12 +15,12 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/broker/internal/roundtrip"
-	"github.com/postrider/postrider/internal/conn/switchover"
-	"github.com/postrider/postrider/internal/input"
-	"github.com/postrider/postrider/internal/sql/pgserver"
-	"github.com/postrider/postrider/internal/sql/pgtext"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/db/postgres/pgserver"
+	"github.com/postrider/postrider/internal/db/postgres/pgtext"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/switchover"
+	"github.com/postrider/postrider/internal/text/input"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

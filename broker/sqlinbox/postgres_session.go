@@ -14,9 +14,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/postrider/postrider/internal/sql/pgserver"
-	"github.com/postrider/postrider/internal/sql/reconnect"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/db/postgres/pgserver"
+	"github.com/postrider/postrider/internal/db/sql/reconnect"
 )
 
 // session sends the transactions of one connection to PostgreSQL, and reads their answers.

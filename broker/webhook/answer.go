@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/excerpt"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/excerpt"
 	"github.com/postrider/postrider/internal/protocol/retryafter"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/relay"
@@ -188,7 +188,7 @@ func classify(answer *http.Response, now time.Time, rejects []int) error {
 	case status == http.StatusNotFound, status == http.StatusMethodNotAllowed: // 405: a static page, as during maintenance
 		err = relay.Hint(err, "check the url, and the destination of the route")
 	case status == http.StatusTooManyRequests, status == http.StatusServiceUnavailable: // 502 and 504 may come from this relay's own proxy
-		err = ability.ReceiverDown(err)
+		err = brokerapi.ReceiverDown(err)
 	case status == http.StatusRequestTimeout, status == http.StatusConflict, status == http.StatusTooEarly,
 		status < 200, status >= 500,
 		// Not one of these speaks of an event.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/options"
 	"github.com/postrider/postrider/internal/conn/endpoint"
-	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // Config is where to send events and how. The zero value of each field but URL is

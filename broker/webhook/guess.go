@@ -4,8 +4,8 @@ import (
 	"errors"
 	"net/http"
 
-	"github.com/postrider/postrider/internal/calls"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
+	"github.com/postrider/postrider/internal/receive/calls"
 	"github.com/postrider/postrider/relay"
 )
 

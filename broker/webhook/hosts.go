@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -63,7 +63,7 @@ func (hs *hosts) enter(ctx context.Context, name, url string, startBy time.Time)
 		return nil, notSent(ctx)
 	}
 	late := !startBy.IsZero() && !time.Now().Before(startBy)
-	if late || ability.Stopping(ctx) {
+	if late || brokerapi.Stopping(ctx) {
 		return nil, relay.ErrNotSent
 	}
 	t := hs.ask(name, url)

@@ -3,7 +3,7 @@ package webhook
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/contract/destination"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/broker/webhook"
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 )
@@ -56,7 +56,7 @@ func TestPublish_AProbeLeavesAConnectionThatFailed(t *testing.T) {
 			<-arrived
 			for try := range 10 {
 				probe := relay.Event{Identity: "1", Topic: "orders", Destination: "orders"}
-				if err := b.Publish(ability.WithProbe(t.Context()), []relay.Event{probe})[0]; (err == nil) != (try >= 2) {
+				if err := b.Publish(brokerapi.WithProbe(t.Context()), []relay.Event{probe})[0]; (err == nil) != (try >= 2) {
 					t.Errorf("try %d: %v", try+1, err)
 				}
 			}

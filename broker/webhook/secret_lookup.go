@@ -16,7 +16,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/shutdown"
 	"github.com/postrider/postrider/internal/conn/endpoint"
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/relay"
 )

@@ -9,9 +9,9 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
-	"github.com/postrider/postrider/internal/redelivery"
+	"github.com/postrider/postrider/internal/protocol/redelivery"
 )
 
 // When a connection breaks, Artemis puts its messages back while it may still be about to send

@@ -14,8 +14,8 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/amqp10"
-	"github.com/postrider/postrider/internal/outage"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
+	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 )

@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/outage"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
-	"github.com/postrider/postrider/internal/redelivery"
+	"github.com/postrider/postrider/internal/protocol/redelivery"
+	"github.com/postrider/postrider/internal/receive/outage"
 )
 
 // Client receives over AMQP 1.0. It implements [consumer.Client].

@@ -15,7 +15,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/amqp10"
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/internal/test/servicebustest"
 	"github.com/postrider/postrider/internal/test/testenv"

@@ -15,9 +15,9 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
-	"github.com/postrider/postrider/internal/redelivery"
+	"github.com/postrider/postrider/internal/protocol/redelivery"
 )
 
 // subscription is a connection with the links that receive. It is never repaired: when it has

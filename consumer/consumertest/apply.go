@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )

@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 // Transaction markers and aborted records have offsets, but are never delivered, and a group

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/receive/outage"
 )
 
 // Client receives from the topics of a consumer group. It implements

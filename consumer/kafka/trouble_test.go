@@ -14,7 +14,7 @@ import (
 
 	broker "github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/consumer/kafka"
-	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/nats"
-	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 // mostStretches bounds the requests in flight.

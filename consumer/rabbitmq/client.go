@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/outage"
-	"github.com/postrider/postrider/internal/redelivery"
+	"github.com/postrider/postrider/internal/protocol/redelivery"
+	"github.com/postrider/postrider/internal/receive/outage"
 )
 
 // Client receives from RabbitMQ. It implements [consumer.Client].

@@ -14,8 +14,8 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/conn/failover"
-	"github.com/postrider/postrider/internal/property"
-	"github.com/postrider/postrider/internal/redelivery"
+	"github.com/postrider/postrider/internal/protocol/property"
+	"github.com/postrider/postrider/internal/protocol/redelivery"
 	"github.com/postrider/postrider/wire"
 )
 

@@ -11,8 +11,8 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/outage"
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/outage"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 // Client receives from a Redis stream. It implements [consumer.Client] and [consumer.Extender].

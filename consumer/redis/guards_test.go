@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 	"github.com/postrider/postrider/internal/test/testenv"
 )
 

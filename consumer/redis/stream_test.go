@@ -11,7 +11,7 @@ import (
 	broker "github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/consumer/redis"
-	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/property"
 	"github.com/postrider/postrider/internal/protocol/headercopy"
+	"github.com/postrider/postrider/internal/protocol/property"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/wire"
 )

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // Config says what to accept. One of Secret, SecretFile and Unsigned is required; the

@@ -14,7 +14,7 @@ import (
 
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/mongo/mongoapp"
+	"github.com/postrider/postrider/internal/db/mongodb/mongoapp"
 	"github.com/postrider/postrider/mongoinbox"
 	"github.com/postrider/postrider/mongooutbox"
 	"github.com/postrider/postrider/outbox"

@@ -22,7 +22,7 @@ import (
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/database/internal/sqldb"
-	"github.com/postrider/postrider/internal/sql/pgserver"
+	"github.com/postrider/postrider/internal/db/postgres/pgserver"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/pgxinbox"
 	store "github.com/postrider/postrider/store/postgres"

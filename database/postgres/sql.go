@@ -16,8 +16,8 @@ import (
 
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/database/internal/sqldb"
-	"github.com/postrider/postrider/internal/sql/pgserver"
-	"github.com/postrider/postrider/internal/sql/pgtext"
+	"github.com/postrider/postrider/internal/db/postgres/pgserver"
+	"github.com/postrider/postrider/internal/db/postgres/pgtext"
 	"github.com/postrider/postrider/outbox"
 	store "github.com/postrider/postrider/store/postgres"
 )

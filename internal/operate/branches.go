@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/input"
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/branchrecord"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/stored/branchrecord"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // # Branches

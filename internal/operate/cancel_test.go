@@ -8,9 +8,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay/spec"
 	"github.com/postrider/postrider/store/adopted"

@@ -8,8 +8,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/escape"
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/stored/checkpoint"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
+	"github.com/postrider/postrider/internal/text/escape"
 )
 
 // Checkpoints is an optional interface of a [Monitor], for the records of package checkpoint.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/instant"
-	"github.com/postrider/postrider/internal/stored/historygap"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/stored/historygap"
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 // GapReader is an optional interface of a [HistoryReader] whose history can miss events.

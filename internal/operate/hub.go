@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // HubOf returns the schema of an outbox's hub, or "" if it has none. It asks the database if

@@ -34,8 +34,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 )
 
 // Outbox is everything that operators can do to one outbox. Safe for concurrent use.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/escape"
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/text/escape"
 )
 
 // Target is what can be paused.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/stored/protocol"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/stored/protocol"
-	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/postgres"
 )

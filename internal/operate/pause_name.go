@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/naming"
 )
 
 // NameCheck finds pauses that probably hold nothing. Relays confirm those like any other.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
 )
 
 func (w *world) doubts(topic string, routes ...string) bool {

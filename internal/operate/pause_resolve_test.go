@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/contract/destination"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
-	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted"
 )

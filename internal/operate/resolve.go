@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/input"
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // Lists and logs show keys as hashes, and the web page shortens ids. The functions here find

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 )
 
 // RecordWriter is an optional interface of a [Writer] whose outbox can have branches.

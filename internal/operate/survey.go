@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/contract/destination"
 )
 
 // Endpoint is a URL that has undelivered events.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/relay/spec"
 )
 

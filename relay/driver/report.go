@@ -3,7 +3,7 @@ package driver
 import (
 	"slices"
 
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/naming"
 )
 
 // Report is the state of one outbox, as status, metrics and health views show

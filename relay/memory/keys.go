@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // readBytes bounds the payloads of one ReadKeys.

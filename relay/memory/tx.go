@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // Tx is a writer's transaction. It is not safe for concurrent use; any number

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"

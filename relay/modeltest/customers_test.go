@@ -10,7 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/contract/destination"
 	"github.com/postrider/postrider/relay"
 )
 

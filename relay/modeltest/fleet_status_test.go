@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
-	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay/memory"
 )
 

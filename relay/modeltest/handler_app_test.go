@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/calls"
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
+	"github.com/postrider/postrider/internal/receive/calls"
 	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/calls"
+	"github.com/postrider/postrider/internal/receive/calls"
 	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/calls"
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
+	"github.com/postrider/postrider/internal/receive/calls"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )

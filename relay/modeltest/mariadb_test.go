@@ -14,7 +14,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"pgregory.net/rapid"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"

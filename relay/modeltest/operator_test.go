@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/stored/branchrecord"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
-	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -30,7 +30,7 @@ func (a answer) err() error {
 	case status500:
 		return relay.Ambiguous(relay.Unavailable(err))
 	case status503:
-		return relay.Unavailable(ability.ReceiverDown(err))
+		return relay.Unavailable(brokerapi.ReceiverDown(err))
 	}
 	return err
 }

@@ -13,9 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -80,20 +80,20 @@ func (c *logClient) Publish(ctx context.Context, events []relay.Event) []error {
 		c.seq++
 		c.entries = append(c.entries, logEntry{c.seq, e.Topic, e.Key, string(e.Payload)})
 	}
-	ability.ReceiptTaker(ctx)(ability.Receipt{Server: run, Seq: c.seq})
+	brokerapi.ReceiptTaker(ctx)(brokerapi.Receipt{Server: run, Seq: c.seq})
 	return make([]error, len(events))
 }
 
-func (c *logClient) Audit(_ context.Context, receipts []ability.Receipt) []ability.Verdict {
+func (c *logClient) Audit(_ context.Context, receipts []brokerapi.Receipt) []brokerapi.Verdict {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	verdicts, run := make([]ability.Verdict, len(receipts)), strconv.Itoa(c.run)
+	verdicts, run := make([]brokerapi.Verdict, len(receipts)), strconv.Itoa(c.run)
 	for i, r := range receipts {
-		kept, gone := ability.Present, ability.Vanished
+		kept, gone := brokerapi.Present, brokerapi.Vanished
 		if r.Server != run {
-			kept, gone = ability.Survived, ability.Forgotten
+			kept, gone = brokerapi.Survived, brokerapi.Forgotten
 		}
-		verdicts[i] = ability.Verdict{Fate: gone, Server: run}
+		verdicts[i] = brokerapi.Verdict{Fate: gone, Server: run}
 		if slices.ContainsFunc(c.entries, func(e logEntry) bool { return e.seq == r.Seq }) {
 			verdicts[i].Fate = kept
 		}

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -142,7 +142,7 @@ func TestHandlerRetry_ALongOneDelaysNoOther(t *testing.T) {
 		handler := v.in(w)
 		work := handler.work
 		handler.work = func(ctx context.Context, e relay.Event) error {
-			if e.Type != "placed" && ability.AttemptOf(ctx).Used == 0 {
+			if e.Type != "placed" && brokerapi.AttemptOf(ctx).Used == 0 {
 				return relay.Rejected(errRefused)
 			}
 			return work(ctx, e)

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -181,7 +181,7 @@ func TestPreview_AShortOneHoldsFewPayloads(t *testing.T) {
 	for content, want := range map[bool]int{false: 200, true: 5} {
 		store := &fetchSizes{Store: w.db.Connect()}
 		r := w.relay(func(c *relay.Config) { c.Databases[0].Store = store })
-		p := r.Preview(ability.WithShortPreview(t.Context()), relay.PreviewOptions{Limit: 200, Content: content})[0]
+		p := r.Preview(brokerapi.WithShortPreview(t.Context()), relay.PreviewOptions{Limit: 200, Content: content})[0]
 		if len(p.Messages) != want || store.most > 9 {
 			t.Errorf("content %t: %d messages from fetches of up to %d rows, error %v", content, len(p.Messages), store.most, p.Err)
 		}

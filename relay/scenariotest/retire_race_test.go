@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/stored/branchrecord"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/branchrecord"
 	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"

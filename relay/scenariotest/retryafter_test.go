@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -61,7 +61,7 @@ func (l *limiter) answer(e relay.Event) error {
 		return nil
 	}
 	l.refused[name] = append(l.refused[name], time.Now())
-	return relay.RetryAfter(ability.ReceiverDown(errors.New("answered 429")), l.asks)
+	return relay.RetryAfter(brokerapi.ReceiverDown(errors.New("answered 429")), l.asks)
 }
 
 func (l *limiter) limit(limits func(relay.Event) bool) {

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/stored/branchrecord"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/stored/branchrecord"
-	"github.com/postrider/postrider/internal/stored/selfreport"
 	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/internal/test/testutil"

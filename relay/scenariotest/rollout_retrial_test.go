@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -19,7 +19,7 @@ import (
 func answers503(while *atomic.Bool) fault.Plan {
 	return func(c fault.Call) (f fault.Fault) {
 		if c.Method == "Publish" && while.Load() {
-			f.Err = relay.Unavailable(ability.ReceiverDown(errors.New("answered 503")))
+			f.Err = relay.Unavailable(brokerapi.ReceiverDown(errors.New("answered 503")))
 		}
 		return f
 	}

@@ -5,9 +5,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/sql/sqlops"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/operate/sqlops"
 	"github.com/postrider/postrider/store/internal/archive"
 	"github.com/postrider/postrider/store/internal/limits"
 )

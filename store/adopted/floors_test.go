@@ -12,8 +12,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/internal/sql/pgcatalog"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/postgres/pgcatalog"
 	"github.com/postrider/postrider/internal/test/storetest"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay/driver"

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
 )
 
 // markingTable opens a table in SQLite whose sent rows get a time.

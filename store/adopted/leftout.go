@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 )

@@ -3,7 +3,7 @@ package adopted
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 func TestLeftOut_ARowHoldsItsKey(t *testing.T) {

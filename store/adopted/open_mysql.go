@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/postrider/postrider/internal/sql/mysqlurl"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlurl"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 )
 

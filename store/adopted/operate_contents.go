@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
 	"github.com/postrider/postrider/store/internal/limits"

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/sql/sqlops"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/operate/sqlops"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/ledger"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"

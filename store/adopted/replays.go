@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 )
 

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/sql/sqlops"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/operate/sqlops"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
 )

@@ -3,9 +3,9 @@ package mongodb
 import (
 	"context"
 
-	"github.com/postrider/postrider/internal/mongo/mongoops"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/operate/mongoops"
 	"github.com/postrider/postrider/store/internal/archive"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
-	"github.com/postrider/postrider/internal/conn/connpool"
-	"github.com/postrider/postrider/internal/conn/switchover"
-	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/db/connpool"
+	"github.com/postrider/postrider/internal/db/mongodb/mongobase"
+	"github.com/postrider/postrider/internal/db/sql/silence"
+	"github.com/postrider/postrider/internal/db/switchover"
 	"github.com/postrider/postrider/relay/driver"
 )
 

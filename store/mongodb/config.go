@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/conn/connpool"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/connpool"
+	"github.com/postrider/postrider/internal/db/mongodb/mongobase"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/internal/retention"
 )

@@ -1,8 +1,8 @@
 package mongodb
 
 import (
-	"github.com/postrider/postrider/internal/mongo/mongoops"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/mongoops"
 )
 
 // OperatorBackend returns the database as Postrider's commands and page act on it. What it

@@ -3,7 +3,7 @@ package mongodb
 import (
 	"context"
 
-	"github.com/postrider/postrider/internal/mongo/mongobase"
+	"github.com/postrider/postrider/internal/db/mongodb/mongobase"
 )
 
 // Ping implements storeapi.Pinger. An ordinary fetch reads the overview and the rows. The check of the

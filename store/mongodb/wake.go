@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/internal/mongo/mongobase"
-	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/db/mongodb/mongobase"
+	"github.com/postrider/postrider/internal/db/sql/silence"
 )
 
 // # Wake-ups

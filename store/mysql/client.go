@@ -14,12 +14,12 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/internal/conn/connpool"
-	"github.com/postrider/postrider/internal/conn/switchover"
-	"github.com/postrider/postrider/internal/sql/mysqlserver"
-	"github.com/postrider/postrider/internal/sql/mysqlurl"
-	"github.com/postrider/postrider/internal/sql/reconnect"
-	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/db/connpool"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlurl"
+	"github.com/postrider/postrider/internal/db/sql/reconnect"
+	"github.com/postrider/postrider/internal/db/sql/silence"
+	"github.com/postrider/postrider/internal/db/switchover"
 )
 
 // client owns the connections to the server, and runs transactions on them.

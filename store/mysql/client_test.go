@@ -4,7 +4,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/postrider/postrider/internal/conn/connpool"
+	"github.com/postrider/postrider/internal/db/connpool"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/internal/attendtest"
 )

@@ -3,7 +3,7 @@ package mysql
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/operate/sqlops"
 	"github.com/postrider/postrider/internal/test/costtest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"

@@ -3,8 +3,8 @@ package mysql
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/sql/mysqlserver"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
 	"github.com/postrider/postrider/internal/test/golden"
 	"github.com/postrider/postrider/relay/driver"
 )

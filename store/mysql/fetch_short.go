@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // A relay that keeps up finds few ready rows. One statement then reads them all, whatever their

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/postrider/postrider/internal/conn/switchover"
+	"github.com/postrider/postrider/internal/db/switchover"
 	"github.com/postrider/postrider/relay/driver"
 )
 

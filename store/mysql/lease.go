@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/internal/sql/mysqlserver"
-	"github.com/postrider/postrider/internal/sql/schema"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
+	"github.com/postrider/postrider/internal/db/sql/schema"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"

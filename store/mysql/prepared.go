@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/sql/mysqlserver"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
 )
 
 // Parsing is a third of a small read's cost, so the usual read is a prepared statement. A server at

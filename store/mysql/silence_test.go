@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/db/sql/silence"
 	"github.com/postrider/postrider/internal/test/silencetest"
 	"github.com/postrider/postrider/outbox"
 )

@@ -3,7 +3,7 @@ package mysql
 import (
 	"strings"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/rules"

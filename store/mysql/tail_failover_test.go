@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/postrider/postrider/internal/sql/mysqlserver"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 )

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/sql/mysqlserver"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
 )

@@ -8,10 +8,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/postgres/pgtext"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/sql/pgtext"
-	"github.com/postrider/postrider/internal/sql/sqlops"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/operate/sqlops"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/internal/archive"
 	"github.com/postrider/postrider/store/internal/limits"

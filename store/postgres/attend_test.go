@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/conn/connpool"
+	"github.com/postrider/postrider/internal/db/connpool"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/spec"

@@ -17,10 +17,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/postrider/postrider/internal/conn/connpool"
-	"github.com/postrider/postrider/internal/sql/pgserver"
-	"github.com/postrider/postrider/internal/sql/pgtext"
-	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/db/connpool"
+	"github.com/postrider/postrider/internal/db/postgres/pgserver"
+	"github.com/postrider/postrider/internal/db/postgres/pgtext"
+	"github.com/postrider/postrider/internal/db/sql/silence"
 )
 
 // client owns the connections to the server, and runs transactions on them.

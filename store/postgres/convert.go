@@ -3,7 +3,7 @@ package postgres
 import (
 	"context"
 
-	"github.com/postrider/postrider/internal/sql/schema"
+	"github.com/postrider/postrider/internal/db/sql/schema"
 	"github.com/postrider/postrider/outbox"
 )
 

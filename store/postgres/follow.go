@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/internal/conn/switchover"
+	"github.com/postrider/postrider/internal/db/switchover"
 	"github.com/postrider/postrider/relay/driver"
 )
 

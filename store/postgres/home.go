@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/conn/schemachoice"
+	"github.com/postrider/postrider/internal/db/postgres/schemachoice"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
 )

@@ -4,8 +4,8 @@ import (
 	"net/url"
 	"testing"
 
-	"github.com/postrider/postrider/internal/conn/schemachoice"
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/db/postgres/schemachoice"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"

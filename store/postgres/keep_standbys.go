@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // # Truncating beside standbys

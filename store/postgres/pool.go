@@ -8,10 +8,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/internal/conn/connpool"
-	"github.com/postrider/postrider/internal/conn/switchover"
-	"github.com/postrider/postrider/internal/sql/pgserver"
-	"github.com/postrider/postrider/internal/sql/reconnect"
+	"github.com/postrider/postrider/internal/db/connpool"
+	"github.com/postrider/postrider/internal/db/postgres/pgserver"
+	"github.com/postrider/postrider/internal/db/sql/reconnect"
+	"github.com/postrider/postrider/internal/db/switchover"
 )
 
 // pool has the connections of a store, which the stores of several schemas share. Package

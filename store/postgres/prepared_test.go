@@ -3,10 +3,10 @@ package postgres
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/conn/connpool"
-	"github.com/postrider/postrider/internal/sql/silence"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/connpool"
+	"github.com/postrider/postrider/internal/db/sql/silence"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/spec"

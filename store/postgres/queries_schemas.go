@@ -1,6 +1,6 @@
 package postgres
 
-import "github.com/postrider/postrider/internal/storeapi"
+import "github.com/postrider/postrider/internal/contract/storeapi"
 
 // queryHub tells whether the relay may use the table of notes; no row if there is none.
 //

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/conn/connpool"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/sql/pgserver"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/connpool"
+	"github.com/postrider/postrider/internal/db/postgres/pgserver"
 )
 
 // A payload that the database builds of other tables, in whatever type; names are

@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/driver"

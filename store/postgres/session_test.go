@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/internal/sql/silence"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/sql/silence"
 	"github.com/postrider/postrider/internal/test/testenv"
 )
 

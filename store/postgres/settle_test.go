@@ -6,7 +6,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/store/internal/rules"
 )
 

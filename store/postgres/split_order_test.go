@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/horizon"

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/internal/busykeys"
 	"github.com/postrider/postrider/store/internal/horizon"

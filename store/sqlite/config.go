@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/conn/fileurl"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/retention"

@@ -7,7 +7,7 @@ import (
 
 	"modernc.org/sqlite"
 
-	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/operate/sqlops"
 	"github.com/postrider/postrider/internal/test/costtest"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"

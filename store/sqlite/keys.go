@@ -5,7 +5,7 @@ import (
 	"database/sql"
 	"time"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
 )

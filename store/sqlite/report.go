@@ -7,7 +7,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/rules"
 )

@@ -7,7 +7,7 @@ import (
 	"database/sql"
 	"strconv"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/limits"

@@ -9,9 +9,9 @@ import (
 
 	sqlite3 "modernc.org/sqlite/lib"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // # A full disk

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // onFullDisk runs a test on a backlog whose disk has room for the log of its settlements, but not for a

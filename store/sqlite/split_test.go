@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/onetopic"
 	"github.com/postrider/postrider/store/internal/branches"
 )

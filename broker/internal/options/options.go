@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // Set are the options that a broker knows, by name, each with the function that

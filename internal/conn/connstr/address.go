@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // encodingHint follows errors that an unencoded password can cause.

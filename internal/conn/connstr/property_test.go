@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/internal/conn/connstr"
-	"github.com/postrider/postrider/internal/sql/mysqlurl"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlurl"
 )
 
 func TestDatabase_AURLThatPgxAcceptsKeepsItsMeaning(t *testing.T) {

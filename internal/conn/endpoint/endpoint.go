@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/conn/connstr"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // Form describes URLs of the form scheme://[user:password@]host[:port][,host…][/path].

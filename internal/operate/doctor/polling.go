@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // WhyPollingOnly returns the reason if an opened store knows, without connecting, that it will not

@@ -3,7 +3,7 @@ package inspect
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 )
 
 func TestVerdict_FailsWhileTheOutboxRefusesBranches(t *testing.T) {

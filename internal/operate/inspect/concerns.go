@@ -10,10 +10,10 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/duration"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/text/duration"
 )
 
 // unserved is about a database, relay or schema that does not work.

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 )
 
 // conflicts returns a concern for each two live relays that send a topic to different places. Of

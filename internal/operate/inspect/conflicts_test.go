@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/protocol"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/stored/protocol"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/memory"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/internal/destination"
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/destination"
+	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/operate"
 )
 

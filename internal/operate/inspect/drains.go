@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/duration"
-	"github.com/postrider/postrider/internal/escape"
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/text/duration"
+	"github.com/postrider/postrider/internal/text/escape"
 	"github.com/postrider/postrider/relay/driver"
 )
 

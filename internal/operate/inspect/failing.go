@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/destination"
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/destination"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 )
 
 // failingDestinations sums what the relays report about destinations that fail for some events.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 )
 
 func TestFailing_SumsTheRelaysAndGivesTheConclusion(t *testing.T) {

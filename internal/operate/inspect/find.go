@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/postrider/postrider/internal/input"
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/text/input"
 	"github.com/postrider/postrider/outbox"
 )
 

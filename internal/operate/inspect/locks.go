@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/internal/operate/doctor"
-	"github.com/postrider/postrider/internal/stored/selfreport"
 )
 
 // lockedRows returns a concern for each topic and session for whose locks a live relay waits.

@@ -5,10 +5,10 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/contract/destination"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/selfreport"
 )
 
 // operated returns the outbox with the caller's routes.

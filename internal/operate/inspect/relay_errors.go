@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/duration"
 	"github.com/postrider/postrider/internal/operate/doctor"
+	"github.com/postrider/postrider/internal/text/duration"
 )
 
 // CheckRelays is the doctor's check that repeats the relays' current errors. Doctor writes nothing, so

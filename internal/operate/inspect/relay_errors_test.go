@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/internal/operate/doctor"
-	"github.com/postrider/postrider/internal/stored/selfreport"
 )
 
 func TestRelayErrors_RepeatsOnlyCurrentOnes(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 )
 
 func TestStance_GoesByTheRouteAndByTheListOfLacks(t *testing.T) {

@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 )
 
 // undeliverable is about events that wait because the running relays are set up wrongly. Unlike an

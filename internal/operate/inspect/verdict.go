@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 )
 
 // Verdict answers "is anything late, lost or stuck, and what do I do?" for "status" and the page.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/sql/sqlops"
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
+	"github.com/postrider/postrider/internal/operate/sqlops"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
 )

@@ -8,9 +8,9 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/duration"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/text/duration"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/spec"
 )

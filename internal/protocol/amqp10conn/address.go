@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 )
 
 // The prefixes of destinations.

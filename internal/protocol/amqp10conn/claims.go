@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 )
 
 // Service Bus uses claims-based security. The client connects anonymously, and sends a token

@@ -24,7 +24,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/postrider/postrider/internal/conn/failover"
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 )
 
 // Server is a kind of server.

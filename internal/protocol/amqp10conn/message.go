@@ -9,7 +9,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
-	"github.com/postrider/postrider/internal/property"
+	"github.com/postrider/postrider/internal/protocol/property"
 	"github.com/postrider/postrider/wire"
 )
 

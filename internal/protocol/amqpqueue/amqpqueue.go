@@ -13,7 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/postrider/postrider/internal/redelivery"
+	"github.com/postrider/postrider/internal/protocol/redelivery"
 )
 
 // Arguments returns the arguments for a new queue of a type ("quorum" or "classic").

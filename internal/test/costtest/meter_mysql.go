@@ -5,7 +5,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/test/testutil"
 )
 

@@ -1,9 +1,9 @@
 package costtest
 
 import (
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/inspect"
-	"github.com/postrider/postrider/internal/storeapi"
 )
 
 var actor = operate.Actor{Name: "ann"}

@@ -23,10 +23,10 @@ func TestAdvice_ThatCanDiscardOrReorderHasOneHome(t *testing.T) {
 				text, isLiteral := n.(*ast.BasicLit)
 				switch {
 				case !isLiteral || text.Kind != token.STRING || !riskyStep.MatchString(text.Value[1:len(text.Value)-1]):
-				case p.path() == "internal/advice":
+				case p.path() == "internal/contract/advice":
 					atHome++
 				default:
-					t.Errorf("%s: build this step in internal/advice: %s", at(t, text), text.Value)
+					t.Errorf("%s: build this step in internal/contract/advice: %s", at(t, text), text.Value)
 				}
 				_, isField := n.(*ast.Field)
 				return !isField
@@ -34,6 +34,6 @@ func TestAdvice_ThatCanDiscardOrReorderHasOneHome(t *testing.T) {
 		}
 	}
 	if atHome == 0 {
-		t.Error("the check finds no step in internal/advice")
+		t.Error("the check finds no step in internal/contract/advice")
 	}
 }

@@ -47,7 +47,7 @@ func TestArrows_OnlyThoseWhoRunARelayLinkTheEngine(t *testing.T) {
 		}
 		for _, dir := range []string{"store", "internal", "consumer"} {
 			if under(p.path(), dir) && slices.Contains(ours(p), enginePath) {
-				t.Errorf("%s reaches the engine; use internal/storeapi, internal/errclass, relay/driver or relay/spec", p.path())
+				t.Errorf("%s reaches the engine; use internal/contract/storeapi, internal/contract/errclass, relay/driver or relay/spec", p.path())
 			}
 		}
 	}

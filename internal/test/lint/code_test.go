@@ -38,9 +38,9 @@ func TestCode_NoPackageState(t *testing.T) {
 
 		"cmd/postrider/internal/config.variableFiles": true, // drivers open such a file by its descriptor for each connection
 
-		"internal/conn/failover.memory":  true, // a broker's Config.Connect has nowhere else to keep the hosts that failed
-		"broker/redis.knownMembers":      true, // nor the members of a cluster
-		"internal/sql/mysqlserver.homes": true, // all pools of a process must choose the same node
+		"internal/conn/failover.memory":       true, // a broker's Config.Connect has nowhere else to keep the hosts that failed
+		"broker/redis.knownMembers":           true, // nor the members of a cluster
+		"internal/db/mysql/mysqlserver.homes": true, // all pools of a process must choose the same node
 	}
 	for _, p := range packages(t) {
 		vars := map[string]bool{}
@@ -174,7 +174,7 @@ func TestCode_ReadsFilesWithALimit(t *testing.T) {
 		for _, f := range p.Files {
 			for n := range ast.Preorder(f) {
 				if sel, ok := n.(*ast.SelectorExpr); ok && (sel.Sel.Name == "LoadX509KeyPair" || sel.Sel.Name == "ReadFile" && rootName(sel.X) == "os") {
-					t.Errorf("%s: %s has no size limit: use internal/input or internal/conn/endpoint", at(t, sel), sel.Sel.Name)
+					t.Errorf("%s: %s has no size limit: use internal/text/input or internal/conn/endpoint", at(t, sel), sel.Sel.Name)
 				}
 			}
 		}

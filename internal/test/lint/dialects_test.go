@@ -14,7 +14,7 @@ var (
 
 	// mayBranch matches the other paths that may compare a dialect with a constant.
 	mayBranch = regexp.MustCompile(strings.Join([]string{
-		`^outbox/`,                  // it cannot import internal/sql/sqldialect
+		`^outbox/`,                  // it cannot import internal/db/sql/sqldialect
 		`^examples/`,                // they use only the public API
 		`^internal/test/storetest/`, // it checks the stores with SQL of its own
 		// "postrider adopt" words its advice for each database.

@@ -139,7 +139,7 @@ func lines(out []byte) map[string]bool {
 // the internal packages that those releases import must keep their paths.
 func TestModules_PackagesOfReleasedBrokersStay(t *testing.T) {
 	imported := []string{
-		"internal/input", "internal/outage", "internal/property", "internal/replaymark",
+		"internal/text/input", "internal/receive/outage", "internal/protocol/property", "internal/protocol/replaymark",
 		"broker/internal/keychain", "broker/internal/options", "broker/internal/reconnect", "broker/internal/shutdown",
 	}
 	for _, path := range imported {

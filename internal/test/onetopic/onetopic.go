@@ -5,7 +5,7 @@ import (
 	"context"
 	"strings"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // Split makes one split, and returns the errors of the rows that stay.

@@ -27,10 +27,10 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/database/postgres"
 	"github.com/postrider/postrider/database/sqlite"
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/receive/typetable"
 	"github.com/postrider/postrider/internal/test/handlercases"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/internal/typetable"
 	"github.com/postrider/postrider/relay/spec"
 )
 

@@ -5,7 +5,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // claimStopsAtBytes checks that Compete honours [storeapi.ClaimBytes]. Each claim must

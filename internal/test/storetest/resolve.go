@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // resolver returns the store as one, or skips the case.

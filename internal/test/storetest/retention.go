@@ -3,7 +3,7 @@ package storetest
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 var retentionCases = []testcase{

@@ -16,7 +16,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/internal/sql/mysqlurl"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlurl"
 )
 
 // mysqlKind is what tells MariaDB and MySQL apart here.

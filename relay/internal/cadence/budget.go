@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/instant"
-	"github.com/postrider/postrider/internal/pace"
+	"github.com/postrider/postrider/internal/contract/pace"
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 // Budget keeps the fetches of an outbox's relays to an eighth of the time of one database

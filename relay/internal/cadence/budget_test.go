@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/instant"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 // waitsAfter plays 200 rows a second with quick reads, and then some slow ones. It returns the waits

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/pace"
+	"github.com/postrider/postrider/internal/contract/pace"
 )
 
 var start = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -3,7 +3,7 @@ package cadence
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/relay/internal/admit"
 )
 

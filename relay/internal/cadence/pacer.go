@@ -3,7 +3,7 @@ package cadence
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/pace"
+	"github.com/postrider/postrider/internal/contract/pace"
 	"github.com/postrider/postrider/relay/internal/admit"
 )
 

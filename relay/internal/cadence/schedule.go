@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/postrider/postrider/internal/instant"
-	"github.com/postrider/postrider/internal/pace"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/pace"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/relay/internal/backoff"
 )
 

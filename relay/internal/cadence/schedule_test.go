@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/pace"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/pace"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 const testPoll = 500 * time.Millisecond

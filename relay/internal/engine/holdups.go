@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/destination"
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/destination"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 )
 

@@ -3,7 +3,7 @@ package engine
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/dispatch"

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 // Judge holds the evidence about one destination. ID identifies an event across its tries. The zero

@@ -5,7 +5,7 @@ package attendtest
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/spec"

@@ -3,7 +3,7 @@ package branches
 import (
 	"slices"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // # Earlier rows

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // Part is what one transaction splits.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 var errConstraint = errors.New("constraint")

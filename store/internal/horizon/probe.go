@@ -1,6 +1,6 @@
 package horizon
 
-import "github.com/postrider/postrider/internal/storeapi"
+import "github.com/postrider/postrider/internal/contract/storeapi"
 
 // Absent returns a [storeapi.Fetched].Probed in which none of the ids has a row. A store then
 // enters the rows that it finds.

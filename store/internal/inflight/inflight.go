@@ -12,7 +12,7 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // Topics has the topic of some rows. It may be nil, and is never changed.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/stored/heartbeat"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/stored/heartbeat"
 	"github.com/postrider/postrider/relay/driver"
 )
 

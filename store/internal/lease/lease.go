@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/relay/driver"
 )
 

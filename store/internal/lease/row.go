@@ -1,7 +1,7 @@
 package lease
 
 import (
-	"github.com/postrider/postrider/internal/stored/heartbeat"
+	"github.com/postrider/postrider/internal/contract/stored/heartbeat"
 	"github.com/postrider/postrider/relay/driver"
 )
 

@@ -6,7 +6,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // Unload marks r as unloaded if its largest part exceeds limit, and reports whether it did.

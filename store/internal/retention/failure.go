@@ -3,8 +3,8 @@ package retention
 import (
 	"cmp"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
 )
 
 // Failure returns the first error of a clean-up's steps that is more than a delay, or else the first

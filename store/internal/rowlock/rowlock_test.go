@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // schedule has due rows without keys, of which all but the last are locked.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/postrider/postrider/broker/aws/internal/session"
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/outage"
-	"github.com/postrider/postrider/internal/redelivery"
+	"github.com/postrider/postrider/internal/protocol/redelivery"
+	"github.com/postrider/postrider/internal/receive/outage"
 )
 
 // Client receives from SQS. It implements [consumer.Client] and [consumer.Extender].

@@ -11,7 +11,7 @@ import (
 	"github.com/postrider/postrider/broker/aws"
 	"github.com/postrider/postrider/broker/aws/internal/spell"
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/property"
+	"github.com/postrider/postrider/internal/protocol/property"
 	"github.com/postrider/postrider/wire"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sqs/types"
 
 	"github.com/postrider/postrider/broker/aws/internal/session"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/redelivery"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/protocol/redelivery"
 )
 
 // A redrive policy moves a message to another queue after some receives, and later messages of its

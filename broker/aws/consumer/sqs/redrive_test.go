@@ -11,7 +11,7 @@ import (
 
 	"github.com/postrider/postrider/broker/aws/consumer/sqs"
 	"github.com/postrider/postrider/broker/aws/internal/awstest"
-	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/internal/test/testutil"
 )
 

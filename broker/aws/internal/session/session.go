@@ -25,7 +25,7 @@ import (
 	"github.com/postrider/postrider/broker/aws/internal/resource"
 	"github.com/postrider/postrider/broker/internal/reconnect"
 	"github.com/postrider/postrider/internal/conn/endpoint"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 	"github.com/postrider/postrider/relay"
 )
 

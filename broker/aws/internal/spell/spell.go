@@ -19,7 +19,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/internal/replaymark"
+	"github.com/postrider/postrider/internal/protocol/replaymark"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/outage"
+	"github.com/postrider/postrider/internal/receive/outage"
 )
 
 // Client receives from Pub/Sub. It implements [consumer.Client] and [consumer.Extender].

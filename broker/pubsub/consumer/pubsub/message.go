@@ -7,7 +7,7 @@ import (
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
 
 	broker "github.com/postrider/postrider/broker/pubsub"
-	"github.com/postrider/postrider/internal/property"
+	"github.com/postrider/postrider/internal/protocol/property"
 	"github.com/postrider/postrider/wire"
 )
 

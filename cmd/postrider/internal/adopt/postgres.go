@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/internal/sql/pgcatalog"
-	"github.com/postrider/postrider/internal/sql/pgpolicy"
+	"github.com/postrider/postrider/internal/db/postgres/pgcatalog"
+	"github.com/postrider/postrider/internal/db/postgres/pgpolicy"
 )
 
 // postgresTable describes a table out of the catalog, so that no right on the table

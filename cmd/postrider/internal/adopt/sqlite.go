@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 )
 
 // The queries for a table's neighbours. ?1 schema, ?2 name.

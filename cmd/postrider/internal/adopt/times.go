@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/input/zoneshift"
+	"github.com/postrider/postrider/internal/text/input/zoneshift"
 	"github.com/postrider/postrider/store/adopted"
 )
 

@@ -15,9 +15,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/sql/mysqlserver"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 )
 
 // mysqlQuoteAccount quotes a name of the catalog: USER@HOST, or ROLE@ on MariaDB.

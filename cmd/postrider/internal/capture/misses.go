@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 )
 
 // recordedMisses pairs the misses that a table's trigger has recorded with the rows that a backfill

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/operate/sqlops"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/capture"
 	"github.com/postrider/postrider/cmd/postrider/internal/capture/capturetest"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/sql/mysqlurl"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlurl"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/conn/connpool"
 	"github.com/postrider/postrider/internal/conn/connstr"
 	"github.com/postrider/postrider/internal/conn/endpoint"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/db/connpool"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // Known is what this build of the command has.

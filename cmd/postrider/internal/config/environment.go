@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/cli/suggest"
 	"github.com/postrider/postrider/internal/conn/connstr"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // Note tells the user what Load assumed or ignored.

@@ -3,7 +3,7 @@ package config
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/failurepolicy"
+	"github.com/postrider/postrider/internal/contract/failurepolicy"
 )
 
 // HandlerScheme is that of the broker which stands for the handler of a relay's parent process.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // Sources are the layers of a configuration. A flag wins over the environment,

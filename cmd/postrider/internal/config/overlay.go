@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // overlay applies the flags, or the variables POSTRIDER_DATABASE and

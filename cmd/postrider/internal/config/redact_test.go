@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/contract/advice"
 )
 
 func TestRedactURL(t *testing.T) {

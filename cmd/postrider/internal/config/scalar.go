@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // A single value is read from its text, whichever type YAML gave it, because tools add and drop

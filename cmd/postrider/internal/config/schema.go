@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // Schema returns the JSON Schema of the configuration, for editors. It is made

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/contract/advice"
 )
 
 // Scrubber removes known secrets from texts that others made: errors of drivers

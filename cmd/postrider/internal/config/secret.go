@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/conn/connstr"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // Connect returns the URL to connect with. It reads url_file anew each time, so

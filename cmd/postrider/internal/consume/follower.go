@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/contract/stored/sourcereport"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/outage"
-	"github.com/postrider/postrider/internal/sourcelog"
-	"github.com/postrider/postrider/internal/stored/sourcereport"
+	"github.com/postrider/postrider/internal/receive/outage"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 const (

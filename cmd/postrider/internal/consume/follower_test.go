@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 	"github.com/postrider/postrider/internal/test/testutil"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/avro/schemaregistry"
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/wire"
 )

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/inboxdb"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/inboxdb"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 // This file has what a rebuild needs of a consumer's positions. Each function needs the Name and Table of its cfg.

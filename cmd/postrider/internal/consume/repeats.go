@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/property"
+	"github.com/postrider/postrider/internal/protocol/property"
 	"github.com/postrider/postrider/wire"
 )
 

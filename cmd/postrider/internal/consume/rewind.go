@@ -11,11 +11,11 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/outage"
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/inboxdb"
+	"github.com/postrider/postrider/internal/receive/outage"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 // withdrawal chooses the waiting rows that a rewind of one partition will store again.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/mask"
+	"github.com/postrider/postrider/internal/contract/mask"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/driver"
 )

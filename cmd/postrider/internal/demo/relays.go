@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/nats"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/sqlite"
 )

@@ -10,8 +10,8 @@ import (
 
 	_ "modernc.org/sqlite" // the driver "sqlite"
 
-	"github.com/postrider/postrider/internal/sql/sqlitefile"
-	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/db/sqlite/sqlitefile"
+	"github.com/postrider/postrider/internal/operate/sqlops"
 	"github.com/postrider/postrider/outbox"
 )
 

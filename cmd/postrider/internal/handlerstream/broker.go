@@ -8,12 +8,12 @@ import (
 	"math"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/calls"
-	"github.com/postrider/postrider/internal/destination"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/excerpt"
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/destination"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/excerpt"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
+	"github.com/postrider/postrider/internal/receive/calls"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -34,8 +34,8 @@ var (
 	_ relay.Destinationer = (*Stream)(nil)
 	_ relay.Addresser     = (*Stream)(nil)
 	_ relay.Queuer        = (*Stream)(nil)
-	_ ability.Lookahead   = (*Stream)(nil)
-	_ ability.Handler     = (*Stream)(nil)
+	_ brokerapi.Lookahead = (*Stream)(nil)
+	_ brokerapi.Handler   = (*Stream)(nil)
 	_ relay.Checker       = (*Stream)(nil)
 )
 
@@ -56,7 +56,7 @@ func (s *Stream) deliver(ctx context.Context, e *relay.Event) error {
 	if isClosed(s.ended) {
 		return relay.Unavailable(s.err)
 	}
-	r, err := newRequest(e, ability.AttemptOf(ctx))
+	r, err := newRequest(e, brokerapi.AttemptOf(ctx))
 	if err != nil {
 		return err
 	}
@@ -127,10 +127,10 @@ func causeOf(outcome *message, e *relay.Event) error {
 	return relay.Hint(errors.New("the handler raised "+class), "see the application's log")
 }
 
-// Types implements [ability.Handler].
+// Types implements [brokerapi.Handler].
 func (s *Stream) Types() []selfreport.TypeRule { return s.types.Rules() }
 
-// Handles implements [ability.Handler].
+// Handles implements [brokerapi.Handler].
 func (s *Stream) Handles(eventType string) bool {
 	return s.types.Len() == 0 || s.types.Handles(eventType)
 }
@@ -138,7 +138,7 @@ func (s *Stream) Handles(eventType string) bool {
 // Concurrency implements [relay.Queuer].
 func (s *Stream) Concurrency() int { return s.calls.Places() }
 
-// Places implements [ability.Lookahead]. A destination has the places of jobs from its first job on.
+// Places implements [brokerapi.Lookahead]. A destination has the places of jobs from its first job on.
 func (s *Stream) Places(name string) int {
 	if _, ok := s.withJobs.Load(name); ok {
 		return s.jobs.Places()

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/broker/webhook"
-	"github.com/postrider/postrider/internal/ability"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
@@ -31,7 +31,7 @@ type request struct {
 }
 
 // newRequest decodes a route's message, so that a handler gets what a consumer would.
-func newRequest(e *relay.Event, attempt ability.Attempt) (request, error) {
+func newRequest(e *relay.Event, attempt brokerapi.Attempt) (request, error) {
 	got, err := wire.Decode(wire.Message{ContentType: e.ContentType, Payload: e.Payload, Headers: e.Headers})
 	if err != nil {
 		return request{}, relay.Rejected(relay.Hint(err, "a handler's route needs the format cloudevents or structured"))
@@ -51,7 +51,7 @@ func newRequest(e *relay.Event, attempt ability.Attempt) (request, error) {
 	// The remaining fields can change between two tries, for example with a resolved payload.
 	sum := sha256.Sum256(append(head, e.Database+"\x00"+e.Branch...))
 	name := hex.EncodeToString(sum[:16])
-	if ability.IsTask(got.Type, got.ContentType) {
+	if brokerapi.IsTask(got.Type, got.ContentType) {
 		name = jobPrefix + name
 	}
 	head = appendText(head, "call", name)

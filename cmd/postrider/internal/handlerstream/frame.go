@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 )
 
 // A frame is the sizes of its head and its body, in four bytes each, and then the two. The head is a

@@ -11,8 +11,8 @@ import (
 	"testing/iotest"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/destination"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/vectors"
 	"github.com/postrider/postrider/relay"
@@ -68,7 +68,7 @@ func TestVectors(t *testing.T) {
 			if given.Payload != nil {
 				e.Payload = []byte(*given.Payload)
 			}
-			r, err := newRequest(&e, ability.Attempt{})
+			r, err := newRequest(&e, brokerapi.Attempt{})
 			testutil.Must(t, err)
 			if !bytes.Contains([]byte(v.Bytes), appendFrame(nil, r.head, r.body)) {
 				t.Errorf("%s: wrote %s", v.Name, r.head)

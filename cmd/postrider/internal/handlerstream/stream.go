@@ -7,9 +7,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/internal/calls"
-	"github.com/postrider/postrider/internal/destination"
-	"github.com/postrider/postrider/internal/typetable"
+	"github.com/postrider/postrider/internal/contract/destination"
+	"github.com/postrider/postrider/internal/receive/calls"
+	"github.com/postrider/postrider/internal/receive/typetable"
 	"github.com/postrider/postrider/relay"
 )
 

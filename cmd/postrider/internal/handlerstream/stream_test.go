@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/webhook"
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/calls"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/receive/calls"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 )
@@ -109,7 +109,7 @@ func (a *application) expectCalls(n int) []string {
 func (a *application) publish(e relay.Event) <-chan error {
 	result := make(chan error, 1)
 	go func() {
-		ctx, cancel := context.WithTimeout(ability.WithRequestTimeout(a.t.Context(), timeout), timeout*3/2)
+		ctx, cancel := context.WithTimeout(brokerapi.WithRequestTimeout(a.t.Context(), timeout), timeout*3/2)
 		defer cancel()
 		result <- a.stream.Publish(ctx, []relay.Event{e})[0]
 	}()
@@ -388,7 +388,7 @@ func TestAnEventThatNoFrameCanHold_FailsAlone(t *testing.T) {
 	twice.Headers["Tenant"], twice.Headers["tenant"] = "a", "b"
 	huge.Headers["note"] = strings.Repeat("x", maxHeadBytes)
 	for i, e := range []relay.Event{raw, twice, huge} {
-		if _, err := newRequest(&e, ability.Attempt{}); !relay.IsRejected(err) && !relay.IsPermanent(err) {
+		if _, err := newRequest(&e, brokerapi.Attempt{}); !relay.IsRejected(err) && !relay.IsPermanent(err) {
 			t.Errorf("event %d: %v", i, err)
 		}
 	}

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/postrider/postrider/internal/sql/mysqlserver"
-	"github.com/postrider/postrider/internal/sql/schema"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
+	"github.com/postrider/postrider/internal/db/sql/schema"
 	"github.com/postrider/postrider/relay"
 )
 

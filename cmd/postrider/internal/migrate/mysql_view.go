@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
 	"github.com/postrider/postrider/outbox"
 )
 

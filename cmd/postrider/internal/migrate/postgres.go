@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/sql/pgpolicy"
-	"github.com/postrider/postrider/internal/sql/schema"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/internal/sql/sqldoctor"
+	"github.com/postrider/postrider/internal/db/postgres/pgpolicy"
+	"github.com/postrider/postrider/internal/db/sql/schema"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/operate/sqldoctor"
 	"github.com/postrider/postrider/relay"
 )
 

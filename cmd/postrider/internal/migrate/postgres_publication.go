@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/contract/sqlcode"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

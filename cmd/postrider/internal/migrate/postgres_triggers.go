@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/postrider/postrider/internal/advice"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/db/sql/schema"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/sql/schema"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pressly/goose/v3/database"
 
-	"github.com/postrider/postrider/internal/sql/schema"
+	"github.com/postrider/postrider/internal/db/sql/schema"
 )
 
 // The migrations insert seed rows: the lanes, the schema version, and the record of migrations.

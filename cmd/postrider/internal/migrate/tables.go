@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/postrider/postrider/internal/sql/schema"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/schema"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 )
 
 // look finds which names are taken.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/postrider/postrider/broker/webhook"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // webhookLoginOptions are the options that the command handles itself, so that the root module

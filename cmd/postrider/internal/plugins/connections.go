@@ -2,7 +2,7 @@ package plugins
 
 import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/conn/connpool"
+	"github.com/postrider/postrider/internal/db/connpool"
 	"github.com/postrider/postrider/relay"
 )
 

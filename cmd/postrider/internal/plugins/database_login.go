@@ -13,9 +13,9 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/auth/awsauth"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/sql/mysqlserver"
-	"github.com/postrider/postrider/internal/sql/pgserver"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
+	"github.com/postrider/postrider/internal/db/postgres/pgserver"
 	"github.com/postrider/postrider/relay"
 )
 

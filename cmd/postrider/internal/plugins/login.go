@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/auth/oauthclient"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // splitLogin separates the options that the command handles itself from those of a broker's package.

@@ -29,7 +29,7 @@ import (
 	"github.com/postrider/postrider/broker/redis"
 	"github.com/postrider/postrider/cmd/postrider/internal/adopt"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/conn/schemachoice"
+	"github.com/postrider/postrider/internal/db/postgres/schemachoice"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"

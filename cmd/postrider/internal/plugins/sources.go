@@ -11,8 +11,8 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/consumer"
-	"github.com/postrider/postrider/internal/input"
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
+	"github.com/postrider/postrider/internal/text/input"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/operate/sqlops"
 )
 
 var _ dbapi.InboxReader = (*sqlConn)(nil)

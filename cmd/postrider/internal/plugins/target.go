@@ -7,7 +7,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/conn/fileurl"
-	"github.com/postrider/postrider/internal/stored/place"
+	"github.com/postrider/postrider/internal/contract/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/migrate"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/sql/sqlops"
+	"github.com/postrider/postrider/internal/operate/sqlops"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 )

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/consume"
-	"github.com/postrider/postrider/internal/instant"
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/outbox"
 )
 

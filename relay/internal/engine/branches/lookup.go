@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 // fewRecords is the number of records that may come with every read. Beyond it, a read lists none, and

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"weak"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 func TestBuffer_ListsItsIDsInOrderAndOnce(t *testing.T) {

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/instant"
-	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
+	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/relay/internal/backoff"
 )
 
@@ -42,7 +42,7 @@ func (it *Item) Unhandled() bool {
 	if it.Dest == nil || it.Dest.Outlet.Handler == nil {
 		return false
 	}
-	return !it.Dest.Outlet.Handler.Handles(it.Type()) && !ability.IsTask(it.Type(), it.Row.ContentType)
+	return !it.Dest.Outlet.Handler.Handles(it.Type()) && !brokerapi.IsTask(it.Type(), it.Row.ContentType)
 }
 
 // handledElsewhere returns why an event waits for another instance, or nil.

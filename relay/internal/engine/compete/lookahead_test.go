@@ -3,7 +3,7 @@ package compete
 import (
 	"testing"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
 func TestLeavesNone_SuspectsMoreBehindAnyLimitThatWasReached(t *testing.T) {

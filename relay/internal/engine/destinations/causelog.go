@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 )
 
 // causeLog remembers which cause of an outage the log has, and decides when to log another.

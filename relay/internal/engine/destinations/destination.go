@@ -9,10 +9,10 @@ import (
 	"math"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/mask"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/mask"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/judge"
 	"github.com/postrider/postrider/relay/internal/lanes"
@@ -225,7 +225,7 @@ func (d *Destination) LearnRequest(err error, retry bool, took, timeout time.Dur
 func (d *Destination) LearnRate(err error, failedBefore, backlog bool) {
 	if err == nil || errclass.Refused(err) {
 		d.Backpressure.Accepted(failedBefore, backlog || d.excluded, time.Now())
-	} else if ability.IsReceiverDown(err) && !d.FailedAgain() {
+	} else if brokerapi.IsReceiverDown(err) && !d.FailedAgain() {
 		d.Backpressure.Refused(failedBefore, time.Now())
 	}
 }

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/destination"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/destination"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
@@ -14,8 +14,8 @@ import (
 // Outlet is what a batch is sent to: one destination, or all destinations of a [driver.Mixer].
 type Outlet struct {
 	Broker  driver.Broker
-	Handler ability.Handler // the broker, if it calls a function of the application
-	Query   string          // that resolves the payloads of its events
+	Handler brokerapi.Handler // the broker, if it calls a function of the application
+	Query   string            // that resolves the payloads of its events
 
 	concurrency int    // that of a [driver.Queuer], and 0 for other brokers
 	destination string // the name of its first one, which is a Queuer's only one
@@ -33,17 +33,17 @@ func (o *Outlet) PerEvent() bool { return o.concurrency > 0 }
 
 // Concurrency is how many requests a [driver.Queuer] makes at once for this outlet, and 0 for other brokers.
 func (o *Outlet) Concurrency() int {
-	if ahead, ok := o.Broker.(ability.Lookahead); ok {
+	if ahead, ok := o.Broker.(brokerapi.Lookahead); ok {
 		return ahead.Places(o.destination)
 	}
 	return o.concurrency
 }
 
-// mostInFlight limits the requests to one destination of a [driver.Queuer]. A quick [ability.Lookahead]
+// mostInFlight limits the requests to one destination of a [driver.Queuer]. A quick [brokerapi.Lookahead]
 // gets one waiting event for each place. A single place gets none, so that its events come in order.
 func (o *Outlet) mostInFlight(quick bool) int {
 	places := o.Concurrency()
-	if _, ok := o.Broker.(ability.Lookahead); ok && quick && places > 1 {
+	if _, ok := o.Broker.(brokerapi.Lookahead); ok && quick && places > 1 {
 		return 2 * places
 	}
 	return places

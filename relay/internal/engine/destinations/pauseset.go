@@ -3,9 +3,9 @@ package destinations
 import (
 	"slices"
 
-	"github.com/postrider/postrider/internal/destination"
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/destination"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
 

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/mask"
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/mask"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/engine/env"
@@ -218,7 +218,7 @@ func (r *Router) outlet(id, name string, rt *routing.Route) *Outlet {
 		r.brokerLoads[rt.Broker] = &admit.Load{}
 	}
 	if r.outlets[id] == nil {
-		handler, _ := broker.(ability.Handler)
+		handler, _ := broker.(brokerapi.Handler)
 		r.outlets[id] = &Outlet{
 			Broker: broker, Handler: handler, Query: rt.Resolve,
 			concurrency: adapter.ConcurrencyOf(broker), destination: name, brokerLoad: r.brokerLoads[rt.Broker],

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/env"
@@ -105,7 +105,7 @@ func (k *keyHolds) returned(b *batch, err error) {
 	k.settler.Unmark(it)
 	decides := b.holdsKey || k.lease.Decides(&it.Row, b.term)
 	getsVerdict := err == nil || errclass.Refused(err) && decides
-	runsOut := errors.Is(err, ability.ErrOverdue) || b.marked && k.slowStart.brokeOff(b, err)
+	runsOut := errors.Is(err, brokerapi.ErrOverdue) || b.marked && k.slowStart.brokeOff(b, err)
 	if !getsVerdict && !runsOut && k.mayWrite(b, time.Now()) {
 		k.settler.Mark(nil, it.Deferred(errclass.RetryDelay(err), err), nil)
 	}

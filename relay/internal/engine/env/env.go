@@ -7,7 +7,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
-	"github.com/postrider/postrider/internal/mask"
+	"github.com/postrider/postrider/internal/contract/mask"
 	"github.com/postrider/postrider/relay/internal/engine/eventloop"
 )
 

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/instant"
-	"github.com/postrider/postrider/internal/sql/silence"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/db/sql/silence"
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 // Loop owns the work in flight, the time of the next step, and whether the run is ending.
@@ -75,7 +75,7 @@ func (l *Loop) Begin(ctx context.Context, drain bool) (end func()) {
 	l.stopping, l.stopBy, l.timeouts = false, time.Time{}, Timeouts{}
 	l.done, l.abandoned, l.running = make(chan func(), 64), make(chan struct{}), 0
 	l.publishCtx, l.cancelPublishes = context.WithCancel(context.WithoutCancel(ctx))
-	l.publishCtx = ability.WithRun(l.publishCtx, ctx)
+	l.publishCtx = brokerapi.WithRun(l.publishCtx, ctx)
 	l.activeCtx, l.endActive = context.WithCancel(l.publishCtx)
 	l.queryCtx, l.cancelQueries = context.WithCancel(context.WithoutCancel(ctx))
 	l.workers = newWorkers(l.done, l.abandoned, l.queryCtx.Done())

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/instant"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/relay/internal/backoff"
 )
 

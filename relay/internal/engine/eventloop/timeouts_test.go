@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 )
 
 func TestTimeouts_ASlowStatementThatBlocksTheLeaseGetsItsFullTime(t *testing.T) {

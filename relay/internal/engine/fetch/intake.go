@@ -1,7 +1,7 @@
 package fetch
 
 import (
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/branches"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"

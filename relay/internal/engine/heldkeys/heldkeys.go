@@ -36,7 +36,7 @@ package heldkeys
 import (
 	"time"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/branches"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/internal/stored/protocol"
+	"github.com/postrider/postrider/internal/contract/stored/protocol"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"

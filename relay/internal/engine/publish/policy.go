@@ -4,11 +4,11 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/destination"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/destination"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -167,10 +167,10 @@ func (p *Policy) Fail(b *Batch, it *buffer.Item, err error, moreProbes bool) (bu
 }
 
 func (p *Policy) decide(b *Batch, it *buffer.Item, err error, moreProbes bool) (buffer.Verdict, judge.Fault) {
-	if errors.Is(err, ability.ErrOverdue) {
+	if errors.Is(err, brokerapi.ErrOverdue) {
 		p.overdue.note(it, err)
 	}
-	if left, ok := errors.AsType[ability.LeftForLater](err); ok {
+	if left, ok := errors.AsType[brokerapi.LeftForLater](err); ok {
 		return buffer.Verdict{Mark: it.Deferred(p.BeforeExpiry(it, left.Wait), err)}, judge.Own
 	}
 	if !errclass.Refused(err) {

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/destination"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/destination"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
@@ -88,7 +88,7 @@ func (p *Publisher) Publish(ctx context.Context, b *Batch, queueing time.Duratio
 		return make([]error, len(b.Items)), false
 	}
 	if b.probe {
-		ctx = ability.WithProbe(ctx)
+		ctx = brokerapi.WithProbe(ctx)
 	}
 	timeout := p.TimeoutOf(b)
 	used := b.Items[0].Row.Attempts
@@ -97,8 +97,8 @@ func (p *Publisher) Publish(ctx context.Context, b *Batch, queueing time.Duratio
 		ctx = destination.WithLeastTimeout(ctx, p.cfg.Timeout)
 	}
 	if b.Outlet.PerEvent() {
-		ctx, timeout = ability.WithRequestTimeout(ctx, timeout), timeout+max(queueing, 0)
-		ctx = ability.WithAttempt(ctx, ability.Attempt{Used: used, Last: lastAttempt, Drain: p.drains})
+		ctx, timeout = brokerapi.WithRequestTimeout(ctx, timeout), timeout+max(queueing, 0)
+		ctx = brokerapi.WithAttempt(ctx, brokerapi.Attempt{Used: used, Last: lastAttempt, Drain: p.drains})
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

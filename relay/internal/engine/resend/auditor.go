@@ -10,15 +10,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/stored/checkpoint"
-	"github.com/postrider/postrider/internal/stored/place"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
+	"github.com/postrider/postrider/internal/contract/stored/place"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
 
-// auditor makes the rounds of a resender whose broker is an [ability.Auditable]. Such a destination
+// auditor makes the rounds of a resender whose broker is an [brokerapi.Auditable]. Such a destination
 // does not drop repeated events, so only what it has forgotten is sent again, and by one relay.
 //
 //	record receipts ──► audit ──► hold the forgotten topics, open the gate ──► repeat (refill.go)
@@ -56,9 +56,9 @@ func newAuditor(r *resender) *auditor {
 }
 
 // auditableOf returns the broker with a name if a route uses it and it can be audited, or nil.
-func auditableOf(routes []*routing.Route, name string) ability.Auditable {
+func auditableOf(routes []*routing.Route, name string) brokerapi.Auditable {
 	for _, rt := range routes {
-		if b, ok := rt.Adapter.(ability.Auditable); ok && rt.Broker == name {
+		if b, ok := rt.Adapter.(brokerapi.Auditable); ok && rt.Broker == name {
 			return b
 		}
 	}
@@ -173,12 +173,12 @@ func (a *auditor) change(ctx context.Context, change func(*checkpoint.Record, ti
 }
 
 // audit asks for the newest periods, and for all if those show any change.
-func (a *auditor) audit(ctx context.Context, broker ability.Auditable, d demand) {
+func (a *auditor) audit(ctx context.Context, broker brokerapi.Auditable, d demand) {
 	periods := newest(a.record.Periods, a.hosts, sampled)
 	if len(periods) == 0 && !a.behind {
 		return
 	}
-	changed := func(v ability.Verdict) bool { return v.Known() && v.Fate != ability.Present }
+	changed := func(v brokerapi.Verdict) bool { return v.Known() && v.Fate != brokerapi.Present }
 	verdicts := a.ask(ctx, broker, periods)
 	news := slices.ContainsFunc(verdicts, changed) || slices.ContainsFunc(periods, func(p checkpoint.Period) bool { return p.Inherited })
 	if news {
@@ -186,7 +186,7 @@ func (a *auditor) audit(ctx context.Context, broker ability.Auditable, d demand)
 		verdicts = a.ask(ctx, broker, periods)
 		spareEarlier(periods, verdicts)
 	}
-	if slices.ContainsFunc(verdicts, func(v ability.Verdict) bool { return v.Fate == ability.Unverifiable }) {
+	if slices.ContainsFunc(verdicts, func(v brokerapi.Verdict) bool { return v.Fate == brokerapi.Unverifiable }) {
 		a.logger.Warn("cannot check whether the broker has kept its events through a restart or a failover",
 			errclass.HintAttr("give the relay's user the permissions that the broker's page in the manual lists"))
 	}
@@ -202,7 +202,7 @@ func (a *auditor) audit(ctx context.Context, broker ability.Auditable, d demand)
 			record.Judge(p, verdicts[i])
 		}
 		record.SetSender(a.sender)
-		if !slices.ContainsFunc(verdicts, func(v ability.Verdict) bool { return !v.Known() }) {
+		if !slices.ContainsFunc(verdicts, func(v brokerapi.Verdict) bool { return !v.Known() }) {
 			record.RemoveSenders(a.hosts, dead)
 		}
 		record.Expire(a.hosts, now)
@@ -210,7 +210,7 @@ func (a *auditor) audit(ctx context.Context, broker ability.Auditable, d demand)
 }
 
 // ask audits periods in one epoch, which becomes that of the gate.
-func (a *auditor) ask(ctx context.Context, broker ability.Auditable, periods []checkpoint.Period) (verdicts []ability.Verdict) {
+func (a *auditor) ask(ctx context.Context, broker brokerapi.Auditable, periods []checkpoint.Period) (verdicts []brokerapi.Verdict) {
 	ctx, cancel := context.WithTimeout(ctx, auditTime)
 	defer cancel()
 	for range 2 { // the first audit may connect
@@ -228,19 +228,19 @@ func (a *auditor) ask(ctx context.Context, broker ability.Auditable, periods []c
 
 // spareEarlier corrects the verdicts on entries that precede one which has survived. No crash has
 // taken those, so somebody has trimmed or deleted their streams. The periods are sorted from new to old.
-func spareEarlier(periods []checkpoint.Period, verdicts []ability.Verdict) {
+func spareEarlier(periods []checkpoint.Period, verdicts []brokerapi.Verdict) {
 	survivors := map[logOfTopic]uint64{}
 	for i, p := range periods {
 		switch log := (logOfTopic{server: p.Server, log: p.Log}); {
-		case verdicts[i].Fate == ability.Survived:
+		case verdicts[i].Fate == brokerapi.Survived:
 			survivors[log] = max(survivors[log], p.Seq)
 		case p.Seq >= survivors[log]:
-		case verdicts[i].Fate == ability.Vanished:
-			verdicts[i].Fate = ability.Survived
-		case verdicts[i].Fate == ability.Forgotten && p.Transient:
-			verdicts[i].Fate = ability.Discarded
-		case verdicts[i].Fate == ability.Forgotten:
-			verdicts[i].Fate = ability.Vanished
+		case verdicts[i].Fate == brokerapi.Vanished:
+			verdicts[i].Fate = brokerapi.Survived
+		case verdicts[i].Fate == brokerapi.Forgotten && p.Transient:
+			verdicts[i].Fate = brokerapi.Discarded
+		case verdicts[i].Fate == brokerapi.Forgotten:
+			verdicts[i].Fate = brokerapi.Vanished
 		}
 	}
 }

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/backoff"
@@ -63,7 +63,7 @@ func (g *gate) publish(ctx context.Context, b driver.Broker, events []driver.Eve
 }
 
 func (g *gate) send(ctx context.Context, p permit, b driver.Broker, events []driver.Event) []error {
-	errs := adapter.Publish(ability.WithSite(ctx, p.site), b, events)
+	errs := adapter.Publish(brokerapi.WithSite(ctx, p.site), b, events)
 	for i, err := range errs {
 		if errors.Is(err, driver.ErrOtherSite) {
 			g.miss(p)
@@ -92,7 +92,7 @@ func (g *gate) await(ctx context.Context, keys []storeapi.Key, lowest int64) (pe
 		if late == nil {
 			deadline, _ := ctx.Deadline() // a batch always has one
 			wait := time.Until(deadline) / 2
-			if timeout := ability.RequestTimeout(ctx); timeout > 0 {
+			if timeout := brokerapi.RequestTimeout(ctx); timeout > 0 {
 				wait = max(time.Until(deadline)-timeout, timeout/50)
 			}
 			late = time.After(wait)

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/env"
@@ -20,7 +20,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
 
-// Group runs a resender for each [driver.Locator] and [ability.Auditable] that a database's routes use. It is safe for concurrent use.
+// Group runs a resender for each [driver.Locator] and [brokerapi.Auditable] that a database's routes use. It is safe for concurrent use.
 type Group struct {
 	*env.Env
 	cfg      Settings
@@ -108,7 +108,7 @@ func lastRounds(ctx context.Context, all []*resender) error {
 
 // of returns the resender of a route's broker, or nil if it needs none.
 func (g *Group) of(rt *routing.Route) *resender {
-	_, audited := rt.Adapter.(ability.Auditable)
+	_, audited := rt.Adapter.(brokerapi.Auditable)
 	if l, ok := rt.Adapter.(driver.Locator); !audited && (!ok || !l.Moves()) {
 		return nil
 	}

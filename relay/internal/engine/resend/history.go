@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -26,7 +26,7 @@ type resendRun struct {
 	broker string
 	routes []*routing.Route
 	site   string
-	// batches takes the events for an [ability.Auditable]. Without it, they are sent one by one.
+	// batches takes the events for an [brokerapi.Auditable]. Without it, they are sent one by one.
 	batches *batches
 
 	ways sync.Map // by the stored topic
@@ -184,7 +184,7 @@ func (p *resendRun) skips(t *routing.Topic, key storeapi.Key) bool {
 func (p *resendRun) publish(ctx context.Context, b driver.Broker, e driver.Event) (err error) {
 	timeout := p.group.cfg.PublishTimeout
 	for tries := 0; tries < repeatTries; {
-		call, cancel := context.WithTimeout(ability.WithRequestTimeout(ability.WithSite(ctx, p.site), timeout), 2*timeout)
+		call, cancel := context.WithTimeout(brokerapi.WithRequestTimeout(brokerapi.WithSite(ctx, p.site), timeout), 2*timeout)
 		err = adapter.Publish(call, b, []driver.Event{e})[0]
 		cancel()
 		if err == nil || errclass.ClassOf(err) != errclass.ClassUnknown || ctx.Err() != nil {

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/stored/checkpoint"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
@@ -70,7 +70,7 @@ func (c *receipts) of(topic string) (found []checkpoint.Period) {
 // collect returns the context for a batch that begins now.
 func (c *receipts) collect(ctx context.Context, rt *routing.Route, topic string, lowest int64) context.Context {
 	began := time.Now()
-	return ability.WithReceipts(ctx, func(r ability.Receipt) {
+	return brokerapi.WithReceipts(ctx, func(r brokerapi.Receipt) {
 		r.Transient = !rt.Address.Static()
 		c.add(checkpoint.Period{Receipt: r, Topic: topic, From: began, Until: time.Now(), Lowest: lowest})
 	})
@@ -84,7 +84,7 @@ func periodTopic(t *routing.Topic) string {
 	return naming.CopyTopic(t.Written, t.Branch)
 }
 
-// watch is what the batches for an [ability.Auditable] share with its auditor. It is safe for concurrent use.
+// watch is what the batches for an [brokerapi.Auditable] share with its auditor. It is safe for concurrent use.
 type watch struct {
 	receipts receipts
 
@@ -112,12 +112,12 @@ func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broke
 	}
 	topic := periodTopic(t)
 	doubted, failed, err := a.watch.admit(t.Written, topic)
-	if broker, ok := rt.Adapter.(ability.Auditable); ok && len(doubted) > 0 {
+	if broker, ok := rt.Adapter.(brokerapi.Auditable); ok && len(doubted) > 0 {
 		switch fates := recheck(ctx, broker, doubted); {
-		case fates[ability.Forgotten]:
+		case fates[brokerapi.Forgotten]:
 			a.gate.miss(permit)
 			err = errclass.ErrNotSent
-		case fates[ability.Offline] && time.Since(failed) < offlineWait:
+		case fates[brokerapi.Offline] && time.Since(failed) < offlineWait:
 			err = errOffline
 		}
 	}
@@ -135,19 +135,19 @@ func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broke
 }
 
 // recheck finds a loss that has not changed the epoch, as when another node of a cluster restarts.
-func recheck(ctx context.Context, broker ability.Auditable, periods []checkpoint.Period) map[ability.Fate]bool {
+func recheck(ctx context.Context, broker brokerapi.Auditable, periods []checkpoint.Period) map[brokerapi.Fate]bool {
 	deadline, _ := ctx.Deadline() // a batch always has one
 	ctx, cancel := context.WithTimeout(ctx, min(recheckTime, time.Until(deadline)/4))
 	defer cancel()
-	fates := map[ability.Fate]bool{}
+	fates := map[brokerapi.Fate]bool{}
 	for _, v := range broker.Audit(ctx, receiptsOf(periods)) {
 		fates[v.Fate] = true
 	}
 	return fates
 }
 
-func receiptsOf(periods []checkpoint.Period) []ability.Receipt {
-	all := make([]ability.Receipt, len(periods))
+func receiptsOf(periods []checkpoint.Period) []brokerapi.Receipt {
+	all := make([]brokerapi.Receipt, len(periods))
 	for i, p := range periods {
 		all[i] = p.Receipt
 	}

@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/ability"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/instant"
-	"github.com/postrider/postrider/internal/storeapi"
-	"github.com/postrider/postrider/internal/stored/checkpoint"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
+	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/backoff"
@@ -125,7 +125,7 @@ func (a *auditor) conclude(ctx context.Context, b *batches) {
 	}
 }
 
-// batches is how a [resendRun] sends to an [ability.Auditable]. A topic that fails leaves the others alone.
+// batches is how a [resendRun] sends to an [brokerapi.Auditable]. A topic that fails leaves the others alone.
 type batches struct {
 	auditor  *auditor
 	periods  []checkpoint.Period
@@ -288,7 +288,7 @@ func (b *batches) send(ctx context.Context, next *batch, lastTry bool) error {
 		return err
 	}
 	defer a.pauses.end(paths...)
-	call, cancel := context.WithTimeout(b.receipts.collect(ability.WithSite(ctx, a.epoch), rt, next.topic, b.query.Lowest), a.cfg.PublishTimeout)
+	call, cancel := context.WithTimeout(b.receipts.collect(brokerapi.WithSite(ctx, a.epoch), rt, next.topic, b.query.Lowest), a.cfg.PublishTimeout)
 	defer cancel()
 	left := 0
 	for i, err := range adapter.Publish(call, rt.Adapter, next.events) {

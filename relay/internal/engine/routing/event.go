@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/destination"
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/mask"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/destination"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/mask"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )

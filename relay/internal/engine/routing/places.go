@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/stored/place"
+	"github.com/postrider/postrider/internal/contract/stored/place"
 	"github.com/postrider/postrider/relay/spec"
 )
 

@@ -14,9 +14,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/postrider/postrider/internal/errclass"
-	"github.com/postrider/postrider/internal/pace"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/pace"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/cadence"

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
 )

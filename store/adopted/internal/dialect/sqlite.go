@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/internal/sql/silence"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/silence"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 

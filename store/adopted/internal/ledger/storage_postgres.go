@@ -3,7 +3,7 @@ package ledger
 import (
 	"strings"
 
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 )
 
 // inLockOrder returns the operand of IN for rows that a statement changes. PostgreSQL would lock

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // Spec has the fields of adopted.Mapping, which documents them.

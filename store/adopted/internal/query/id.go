@@ -13,7 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/internal/errclass"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"

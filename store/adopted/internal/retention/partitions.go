@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 )

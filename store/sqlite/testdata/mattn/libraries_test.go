@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/broker/sqlinbox"
-	"github.com/postrider/postrider/internal/sql/sqlitefile"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/sqlite/sqlitefile"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/sqlite"
 )

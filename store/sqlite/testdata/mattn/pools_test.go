@@ -9,7 +9,7 @@ import (
 
 	"github.com/mattn/go-sqlite3"
 
-	"github.com/postrider/postrider/internal/sql/sqlitefile"
+	"github.com/postrider/postrider/internal/db/sqlite/sqlitefile"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/adopted"

@@ -13,8 +13,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"github.com/postrider/postrider/internal/duration"
-	"github.com/postrider/postrider/internal/pace"
+	"github.com/postrider/postrider/internal/contract/pace"
+	"github.com/postrider/postrider/internal/text/duration"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -6,7 +6,7 @@ import (
 	"errors"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 

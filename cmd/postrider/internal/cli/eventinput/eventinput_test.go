@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/postrider/postrider/internal/input"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/text/input"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/cli/suggest"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

@@ -15,8 +15,8 @@ import (
 	"maps"
 	"time"
 
-	"github.com/postrider/postrider/internal/instant"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 const (

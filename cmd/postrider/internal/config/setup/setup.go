@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/advice"
-	"github.com/postrider/postrider/internal/escape"
+	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/text/escape"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/postrider/postrider/internal/inboxdb"
-	"github.com/postrider/postrider/internal/sourcelog"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/receive/inboxdb"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 // All statements go by the primary key.

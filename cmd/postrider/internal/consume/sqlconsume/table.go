@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/inboxdb"
+	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/sql/sqlcode"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
+	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

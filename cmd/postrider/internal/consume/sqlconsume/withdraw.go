@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/sql/sqldialect"
 )
 
 // withdrawnRows bounds one statement.

@@ -17,7 +17,7 @@ import (
 	"github.com/magiconair/properties"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // Options are options under their names in Kafka Connect, without white space around the values.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/debezium/connect"
 	"github.com/postrider/postrider/cmd/postrider/internal/debezium/connectorfile"
-	"github.com/postrider/postrider/internal/input"
+	"github.com/postrider/postrider/internal/text/input"
 )
 
 // report collects what an import has to say, each line once, so that one run names all obstacles.

@@ -22,7 +22,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/postrider/postrider/internal/sql/pgtext"
+	"github.com/postrider/postrider/internal/db/postgres/pgtext"
 )
 
 // Open returns a pool of such connections. A call whose context has no deadline fails after

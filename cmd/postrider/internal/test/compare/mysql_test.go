@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/compare/report"
-	"github.com/postrider/postrider/internal/sql/mysqlurl"
+	"github.com/postrider/postrider/internal/db/mysql/mysqlurl"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 )

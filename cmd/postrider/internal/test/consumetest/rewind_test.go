@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/sourcelog"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 )

@@ -1,6 +1,6 @@
 package operatortest
 
-// Each test provokes a message of internal/advice, pastes its step into a shell that knows no database,
+// Each test provokes a message of internal/contract/advice, pastes its step into a shell that knows no database,
 // and checks what has arrived, also for the neighboring database, topic and branch.
 
 import (
@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
-	"github.com/postrider/postrider/internal/naming"
-	"github.com/postrider/postrider/internal/storeapi"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
 )
 

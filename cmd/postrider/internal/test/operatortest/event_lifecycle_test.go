@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/postrider/postrider/broker/sqlinbox"
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/conn/connstr"
-	"github.com/postrider/postrider/internal/naming"
+	"github.com/postrider/postrider/internal/contract/naming"
 )
 
 // spelled fills the parts of a test database's URL into a form.

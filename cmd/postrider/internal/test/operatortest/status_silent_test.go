@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/contract/stored/protocol"
 	"github.com/postrider/postrider/internal/operate/inspect"
-	"github.com/postrider/postrider/internal/stored/protocol"
 )
 
 func TestStatus_ShowsASilentRelay(t *testing.T) {

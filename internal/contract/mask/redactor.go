@@ -1,0 +1,75 @@
+package mask
+
+import (
+	"errors"
+
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/wire"
+)
+
+// HeaderTopic holds the original topic of an event that "postrider consume" has received.
+const HeaderTopic = "postrider-topic"
+
+// Redactor decides what logs, the status and a row's last error may show of an event.
+//
+// Servers quote what they were sent: a validating proxy the body, a gateway a header, and a broker
+// the address that was made from the key. So each failure passes through a Redactor in the goroutine
+// of its call, before the rest of the relay sees it. This is a second defense. A broker must not quote
+// an event in the first place, and a quotation from another call's event is not recognized.
+type Redactor struct {
+	PlainKeys bool // keys may be shown
+}
+
+// Key returns a key as a log may show it. Keys can be personal data, so they are normally hashed.
+func (r Redactor) Key(key string) string {
+	if r.PlainKeys {
+		return key
+	}
+	return naming.HashKey(key)
+}
+
+// Failure returns err, or an error of the same class whose text and hint quote neither the row nor
+// the headers of its route. escaper is the broker's, and may be nil.
+func (r Redactor) Failure(err error, row *storeapi.Row, routeHeaders map[string]string, escaper wire.Escaper) error {
+	key := row.Key.Key
+	if r.PlainKeys {
+		key = ""
+	}
+	p := Private{
+		Key: key, KeyAlias: naming.HashKey(key), Payload: row.Payload, Headers: []map[string]string{row.Headers, routeHeaders},
+		Topic: row.Headers[HeaderTopic], Escaper: escaper,
+	}
+	hint := errclass.HintOf(err)
+	if text, changed := p.Redact(keptPart(err.Error())); changed {
+		err = &redactedError{err, text}
+	}
+	p.advice = true
+	if text, changed := p.Redact(keptPart(hint)); changed {
+		err = errclass.Hint(err, text) // HintOf finds the outermost hint
+	}
+	return err
+}
+
+// redactedError is an error whose text has lost what it quoted of an event.
+type redactedError struct {
+	err  error
+	text string
+}
+
+func (e *redactedError) Error() string { return e.text }
+
+func (e *redactedError) Unwrap() error { return e.err }
+
+// keptPart returns the part of an error's text that can reach a log or a table.
+func keptPart(text string) string { return text[:min(len(text), 4*errclass.MaxErrorBytes)] }
+
+// Conceal implements Conceal.
+func Conceal(err error, e *driver.Event) string {
+	p := Private{Payload: e.Payload, Headers: []map[string]string{e.Headers}, Key: e.Key, KeyAlias: naming.HashKey(e.Key), Topic: e.Headers[HeaderTopic]}
+	text, _ := p.Redact(errclass.CleanText(err.Error(), 4*errclass.MaxErrorBytes))
+	hint, _ := p.Redact(errclass.CleanText(errclass.HintOf(err), 4*errclass.MaxErrorBytes))
+	return errclass.CauseOf(errclass.Hint(errors.New(text), hint))
+}

@@ -1,0 +1,38 @@
+package checkpoint
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+)
+
+func TestAddPeriods_KeepsTheRecordSmallAndEveryEventCovered(t *testing.T) {
+	for _, topics := range []int{1, 40} {
+		var r Record
+		var all []Period
+		now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+		for n := range 1000 {
+			p := Period{
+				Receipt: brokerapi.Receipt{Server: "a", Seq: uint64(n), Entry: strings.Repeat("é", 20)},
+				Topic:   fmt.Sprint("topic-", n%topics), From: now, Until: now.Add(5 * time.Second), Hosts: "host",
+			}
+			now, all = p.Until, append(all, p)
+			r.AddPeriods([]Period{p}, now)
+		}
+		if size := len(r.Encode()); size > 48<<10 {
+			t.Errorf("%d topics: %d bytes", topics, size)
+		}
+		for _, p := range all {
+			covers := func(o Period) bool {
+				return (o.Topic == "" || o.Topic == p.Topic) && o.Seq >= p.Seq && !o.From.After(p.From) && !o.Until.Before(p.Until)
+			}
+			if !slices.ContainsFunc(r.Periods, covers) {
+				t.Fatalf("%d topics: nothing covers %+v", topics, p)
+			}
+		}
+	}
+}

@@ -1,0 +1,89 @@
+package place_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/internal/contract/stored/place"
+	"github.com/postrider/postrider/internal/test/testutil"
+)
+
+func TestHostsIn_HasNoPartOfALogin(t *testing.T) {
+	for url, want := range map[string]string{
+		"kafka://a,b:9093":                   "a:9092,b:9093",
+		"nats://app:pa/ss@wo:rd@a":           "a:4222",
+		"amqps://app:secret@[::1]/shop":      "[::1]:5671",
+		"https://app:secret@a/users/@me?x=@": "a:443",
+		"https://a#sub-7":                    "a:443",
+		"sqs://eu-west-1":                    "eu-west-1",
+		"sql+postgres:///shop":               "",
+	} {
+		if got := place.HostsIn(url); got != want {
+			t.Errorf("%s: %q, want %q", url, got, want)
+		}
+	}
+}
+
+// placesIn reads words such as "nats=a:1,b:1" and "stdout". The word "go" is an undescribed broker.
+func placesIn(text string) (all []place.Place) {
+	for word := range strings.FieldsSeq(text) {
+		kind, hosts, _ := strings.Cut(word, "=")
+		all = append(all, place.New(strings.TrimPrefix(kind, "go"), hosts))
+	}
+	return all
+}
+
+// run is a relay that starts some time after the last has stopped, and delivers to all its places.
+type run struct {
+	routed, listed, confirmed string
+	after                     time.Duration
+	once, idle                bool
+	// needs is the confirmation for which it is refused.
+	needs string
+}
+
+func TestRecord_RefusesOnlyAnUnknownPlaceInsteadOfAKnownOne(t *testing.T) {
+	const a, b, k = "nats=a:1", "nats=b:1", "kafka=k:1"
+	for name, runs := range map[string][]run{
+		"another kind or server":      {{routed: a}, {routed: k, needs: "k:1"}, {routed: b, needs: "b:1"}, {routed: "nats=a:2", needs: "a:2"}, {routed: a}},
+		"a terminal or a file":        {{routed: "stdout"}, {routed: "file"}, {routed: a}, {routed: "stdout", once: true, needs: "stdout"}, {routed: "file", needs: "file"}},
+		"a typing error":              {{routed: b, idle: true}, {routed: a}, {routed: b, needs: "b:1"}},
+		"a further broker":            {{routed: a}, {routed: a + " " + k}, {routed: b + " " + k, needs: "b:1"}},
+		"a removed broker":            {{routed: a + " " + k}, {routed: a}, {routed: a + " " + b}, {routed: k}},
+		"an old broker that is kept":  {{routed: a}, {routed: "stdout", listed: a, needs: "stdout"}, {routed: k, listed: a}, {routed: k + " " + b}, {routed: a}},
+		"lists that keep a host":      {{routed: "nats=a:1,b:1"}, {routed: "nats=B:1,c:1"}, {routed: "nats=c:1,d:1"}, {routed: "nats=e:1", needs: "e:1"}},
+		"a move and its rollback":     {{routed: a}, {routed: k, confirmed: "x:1, k:1"}, {routed: k + " http=h:1"}, {routed: a}, {routed: k}},
+		"a confirmation for another":  {{routed: a}, {routed: "stdout", confirmed: "k:1", needs: "stdout"}, {routed: b, confirmed: "nats", needs: "b:1"}},
+		"a confirmation while idle":   {{routed: a}, {routed: k, confirmed: "k:1", idle: true}, {routed: k}},
+		"a confirmed file":            {{routed: a}, {routed: "file", confirmed: "file"}, {routed: "file"}, {routed: a}, {routed: "file", needs: "file"}},
+		"two moves at once":           {{routed: a}, {routed: b + " " + k, needs: "b:1,k:1"}, {routed: b + " " + k, confirmed: "b:1,k:1"}},
+		"a handler":                   {{routed: "handler"}, {routed: "handler"}, {routed: "stdout", needs: "stdout"}, {routed: a, needs: "a:1"}},
+		"own addresses":               {{routed: a}, {routed: "nats"}, {routed: b, needs: "b:1"}, {routed: "kafka", needs: "kafka"}},
+		"a Go program":                {{routed: "go"}, {routed: "stdout", needs: "stdout"}, {routed: a}, {routed: k, needs: "k:1"}, {routed: "go"}},
+		"loopback after a relay":      {{routed: "http=localhost:1"}, {routed: "http=127.0.0.1:1"}, {routed: "http=[::1]:2", needs: "localhost:2"}, {routed: "http=localhost:2", after: time.Minute}},
+		"loopback after a single run": {{routed: "http=localhost:1", once: true}, {routed: "nats=localhost:2"}},
+		"loopback and another host":   {{routed: "nats=localhost:1"}, {routed: a, after: time.Hour, needs: "a:1"}, {routed: "stdout", needs: "stdout"}},
+		"another host and loopback":   {{routed: a, once: true}, {routed: "nats=localhost:1", after: time.Hour, needs: "localhost:1"}},
+	} {
+		stored, now := "", time.Unix(1_700_000_000, 0)
+		for i, r := range runs {
+			record, err := place.Decode(stored)
+			testutil.Must(t, err)
+			now = now.Add(r.after)
+			relay := place.Relay{
+				Routed: placesIn(r.routed), Listed: placesIn(r.listed), Confirmed: r.confirmed, ID: strings.Repeat("r", i+1), Leads: true, Once: r.once, Leaving: true,
+			}
+			if cause, needs := record.Refusal(relay, now); needs != r.needs || (cause == "") != (needs == "") {
+				t.Errorf("%s, run %d: needs %q (%s), want %q; the record is %s", name, i, needs, cause, r.needs, stored)
+			}
+			if !r.idle {
+				relay.Proven = relay.Routed
+			}
+			record = record.After(relay, now)
+			if stored = record.Encode(); record.After(relay, now).Encode() != stored {
+				t.Errorf("%s, run %d: the record %s does not come to rest", name, i, stored)
+			}
+		}
+	}
+}

@@ -1,0 +1,114 @@
+package schema
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/outbox"
+)
+
+// Catalog lists the tables in the schema of one outbox. Its methods name a table by its token
+// in [outbox.Names.Expand].
+type Catalog struct {
+	dialect *sqldialect.Dialect
+	names   outbox.Names
+	columns map[string]string // by table
+}
+
+// ReadCatalog reads only the database's catalog, so it needs no privilege on a table and waits
+// for no lock.
+func ReadCatalog(ctx context.Context, s Session, d *sqldialect.Dialect, names outbox.Names) (Catalog, error) {
+	c := Catalog{d, names, map[string]string{}}
+	tables, err := s.Query(ctx, d.ListTables, names.Schema)
+	for _, row := range tables {
+		c.columns[c.fold(row[0])] = row[1]
+	}
+	return c, err
+}
+
+// fold makes table names comparable.
+func (c Catalog) fold(table string) string {
+	if c.dialect.CaseSensitiveNames {
+		return table
+	}
+	return strings.ToLower(table)
+}
+
+// Has reports whether a table exists.
+func (c Catalog) Has(token string) bool {
+	_, ok := c.columns[c.fold(sqldialect.BareName(c.names, token))]
+	return ok
+}
+
+// Columns returns the sorted, comma-separated columns of a table.
+func (c Catalog) Columns(token string) string {
+	return c.columns[c.fold(sqldialect.BareName(c.names, token))]
+}
+
+// HasOurInbox reports whether the inbox exists and has Postrider's columns.
+func (c Catalog) HasOurInbox() bool { return c.Columns("inbox") == "applied_at,consumer,identity" }
+
+// firstTables are the tables that the first migration creates.
+var firstTables = []string{"outbox", "delivered", "dead", "relay", "lane", "control", "version"}
+
+// Taken returns the names of the first migration's tables that exist, and whether that is all of them.
+func (c Catalog) Taken() (tables []string, all bool) {
+	for _, token := range firstTables {
+		if c.Has(token) {
+			tables = append(tables, sqldialect.BareName(c.names, token))
+		}
+	}
+	return tables, len(tables) == len(firstTables)
+}
+
+// Complete reports whether the first migration has made all its tables, with Postrider's columns.
+func (c Catalog) Complete() bool {
+	_, all := c.Taken()
+	// The outbox is named apart from the prefix, so the other tables prove nothing about it.
+	has := func(column string) bool { return strings.Contains(","+c.Columns("outbox")+",", ","+column+",") }
+	return all && c.Columns("lane") == "epoch,lane,owner" && c.Columns("version") == "version" &&
+		has("generation") && has("held") && has("queued_at")
+}
+
+// recorded returns the versions in the table of applied migrations.
+func (c Catalog) recorded(ctx context.Context, s Session) (map[string]bool, error) {
+	applied := map[string]bool{}
+	if !c.Has("outbox_schema") {
+		return applied, nil
+	}
+	versions, err := s.Query(ctx, c.names.Expand(c.dialect.Name, "SELECT version FROM {{outbox_schema}}"))
+	if err != nil {
+		return nil, fmt.Errorf("read %s_schema: %w", c.names.Prefix, err)
+	}
+	for _, row := range versions {
+		applied[row[0]] = true
+	}
+	return applied, nil
+}
+
+// refuseForeign returns an error if a table has one of our names and no migration created it.
+func (c Catalog) refuseForeign(applied map[string]bool) error {
+	prefix := c.names.Prefix
+	if c.Has("inbox") && !c.HasOurInbox() && !applied["2"] {
+		return errclass.Hint(fmt.Errorf("table %q exists and is not a Postrider inbox", c.names.Inbox), "choose another name with Names.Inbox")
+	}
+	hasRecord, hasVersion := c.Has("outbox_schema"), c.Has("version")
+	switch {
+	case applied["1"]:
+		return nil
+	case !c.dialect.TransactionalDDL && applied["0"] && !c.Has("hold"):
+		return nil // the first migration was interrupted, and the database kept the tables that it had created
+	case hasVersion && hasRecord:
+		return errclass.Hint(fmt.Errorf("the tables of prefix %q exist, but %s_schema records no migration", prefix, prefix),
+			`after a schema-only dump or a test cleaner, "postrider migrate up" restores the missing rows`)
+	case c.Complete():
+		return nil // another tool created the tables, and the migrations skip what it has applied
+	}
+	if tables, _ := c.Taken(); len(tables) > 0 {
+		return errclass.Hint(fmt.Errorf("table %q exists and is not a Postrider table", tables[0]), "choose other names with Names.Prefix")
+	}
+	return nil
+}

@@ -1,0 +1,60 @@
+package mongoconn
+
+import (
+	"context"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+
+	"github.com/postrider/postrider/internal/db/mongodb/mongobase"
+	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
+)
+
+var _ dbapi.InboxEraser = (*Conn)(nil)
+
+// EraseInInbox implements [dbapi.InboxEraser].
+func (c *Conn) EraseInInbox(ctx context.Context, s dbapi.InboxKeys) (rows int64, err error) {
+	err = c.use(ctx, "erase in the inbox", func(db *mongobase.DB) error {
+		collection, fields := db.InboxVersion, "_id."
+		if s.Dead {
+			collection, fields = db.InboxDead, ""
+		}
+		conditions := bson.A{bson.M{fields + "topic": bson.M{"$exists": true, "$ne": sourcelog.PositionTopic}}}
+		for field, value := range map[string]string{"_id.consumer": s.Consumer, fields + "topic": s.Topic, fields + "key": s.Key} {
+			if value != "" {
+				conditions = append(conditions, bson.M{field: value})
+			}
+		}
+		filter := bson.M{"$and": conditions}
+		if rows, err = collection.CountDocuments(ctx, filter); err != nil || rows == 0 || s.DryRun {
+			return err
+		}
+		if s.Dead {
+			if err := eraseParts(ctx, db, filter); err != nil {
+				return err
+			}
+		}
+		_, err = collection.DeleteMany(ctx, filter)
+		return err
+	})
+	return rows, err
+}
+
+// eraseParts removes the further documents of large dead letters. They go first, because only the
+// letter's own document has its key.
+func eraseParts(ctx context.Context, db *mongobase.DB, letters bson.M) error {
+	var large []struct {
+		ID struct{ Consumer, Event string } `bson:"_id"`
+	}
+	cursor, err := db.InboxDead.Find(ctx, bson.M{"$and": bson.A{letters, bson.M{"parts": bson.M{"$gt": 0}}}}, options.Find().SetProjection(bson.M{"_id": 1}))
+	if err == nil {
+		err = cursor.All(ctx, &large)
+	}
+	for _, letter := range large {
+		if err == nil {
+			_, err = db.InboxDead.DeleteMany(ctx, bson.M{"_id.consumer": letter.ID.Consumer, "_id.event": letter.ID.Event, "_id.part": bson.M{"$exists": true}})
+		}
+	}
+	return err
+}

@@ -1,0 +1,130 @@
+package mongoops
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/mongodb/mongoapp"
+	"github.com/postrider/postrider/internal/db/mongodb/mongobase"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/outbox"
+)
+
+// Apply writes to every event that it returns, so a concurrent change of one fails the transaction.
+func (t transaction) Apply(ctx context.Context, op operate.Operation, refs []operate.Ref) (done []operate.Ref, err error) {
+	now, err := t.now(ctx)
+	if err != nil {
+		return nil, err
+	}
+	copies := op.Action.Sends() || op.Action == operate.Skip || op.Action == operate.Cancel
+	for _, state := range []operate.State{operate.Pending, operate.Dead, operate.Delivered} {
+		h := homeOf(t.db, state)
+		here := slices.DeleteFunc(slices.Clone(refs), func(r operate.Ref) bool { return homeOf(t.db, r.State).state != state })
+		if len(here) == 0 {
+			continue
+		}
+		events, err := h.read(ctx, now, copies, h.among(here...))
+		if err != nil {
+			return nil, err
+		}
+		events = slices.DeleteFunc(events, func(e stored) bool {
+			return !slices.Contains(here, op.Action.RefOf(e.Event)) || !op.Takes(e.Event) || op.Action.Sends() && e.malformed()
+		})
+		if len(events) == 0 {
+			continue
+		}
+		slices.SortFunc(events, func(a, b stored) int { return cmp.Compare(a.Place, b.Place) })
+		for i, e := range events {
+			events[i].row.Topic = cmp.Or(op.TopicOf(e.Ref), e.row.Topic)
+		}
+		if err := t.change(ctx, op.Action, h, events, now); err != nil {
+			return nil, err
+		}
+		for _, e := range events {
+			done = append(done, op.Action.RefOf(e.Event))
+		}
+	}
+	return done, nil
+}
+
+// malformed reports a document that has bypassed the validator. Sending it would lose the fields
+// that cannot be read, so it stays where it is and counts as missed.
+func (e stored) malformed() bool { return e.row.Flaw != "" || e.Topic == "" }
+
+func (t transaction) change(ctx context.Context, a operate.Action, h home, events []stored, now time.Time) (err error) {
+	ids := make(bson.A, len(events))
+	for i, e := range events {
+		ids[i] = e.doc.Lookup("_id")
+	}
+	these := bson.M{"_id": bson.M{"$in": ids}}
+	switch a {
+	case operate.Retry:
+		_, err = h.UpdateMany(ctx, these, bson.M{"$set": bson.M{"held": storeapi.HeldRetry, "retry_at": now}})
+		return err
+	case operate.Erase:
+		_, err = h.UpdateMany(ctx, these, bson.M{"$set": bson.M{"payload": nil, "headers": mongobase.OmittedHeaders}, "$unset": bson.M{"malformed": ""}})
+		return err
+	case operate.Skip, operate.Cancel:
+		err = t.bury(ctx, a, events, now)
+	case operate.Replay, operate.RetryDead:
+		err = t.requeue(ctx, events, now)
+	case operate.Discard, operate.Prune:
+	default: // of a newer release
+		return operate.UnknownAction(a)
+	}
+	if err == nil {
+		_, err = h.DeleteMany(ctx, these)
+	}
+	return err
+}
+
+// bury copies events to the dead letters, with every field that they have. A letter replaces an
+// older one of the same row, which a restore of the outbox alone has brought back.
+func (t transaction) bury(ctx context.Context, a operate.Action, events []stored, now time.Time) (err error) {
+	class, cause := a.DeadLetter()
+	letters, older := make([]bson.Raw, len(events)), make(bson.A, len(events))
+	for i, e := range events {
+		older[i] = mongobase.Match(e.row.Ref)
+		letters[i], err = mongobase.Rewrite(e.doc, bson.D{
+			{Key: "_id", Value: bson.NewObjectID()},
+			{Key: "died_at", Value: now},
+			{Key: "cause_class", Value: class},
+			{Key: "cause", Value: cmp.Or(e.Cause, cause)},
+		}, payloadBytes)
+		if err != nil {
+			return err
+		}
+	}
+	if _, err := t.db.Dead.DeleteMany(ctx, bson.M{"$or": older}); err != nil {
+		return err
+	}
+	_, err = t.db.Dead.InsertMany(ctx, letters)
+	return err
+}
+
+// requeue inserts events in their order as a writer does, with the next generation. That also
+// corrects a wrong lane. An event that was cancelled before it fell due keeps its schedule.
+func (t transaction) requeue(ctx context.Context, events []stored, now time.Time) error {
+	docs := make([]bson.D, len(events))
+	for i, e := range events {
+		r := e.row
+		again := outbox.Event{
+			ID: r.EventID, Topic: r.Topic, Key: r.Key.Key, Type: r.Type, Payload: r.Payload, ContentType: r.ContentType,
+			Headers: r.Headers, SchemaVersion: r.SchemaVersion, SubjectVersion: r.SubjectVersion,
+		}
+		added := bson.D{{Key: "generation", Value: int32(r.Generation + 1)}}
+		if r.Available.After(now) {
+			again.AvailableAt = r.Available
+		} else {
+			added = append(added, bson.E{Key: "queued_at", Value: now})
+		}
+		docs[i] = append(mongoapp.Document(again, r.Created), added...)
+	}
+	_, err := t.db.Outbox.InsertMany(ctx, docs)
+	return err
+}

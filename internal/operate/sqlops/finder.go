@@ -1,0 +1,144 @@
+package sqlops
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/operate"
+)
+
+// finder adds [operate.Finder] to the reader of Postrider's own tables.
+type finder struct{ eventReader }
+
+var _ operate.Finder = finder{}
+
+// fromOutbox reads pending events. The row's state is decided by the database's
+// clock. By id it uses the primary key, by event id or key it reads the outbox,
+// which is nearly empty in a healthy system.
+func (f finder) fromOutbox() string {
+	return `
+SELECT id, ` + f.sql().Cast("event_id", "text") + `, generation, topic, key, coalesce(type, ''),
+       CASE WHEN held IS NOT NULL THEN 'held'
+            WHEN ` + f.until("available_at") + ` > 0 THEN 'scheduled' ELSE 'pending' END,
+       ` + heldState + `, -` + f.until("queued_at") + `,
+       coalesce(CASE WHEN held IS NOT NULL THEN ` + f.until("retry_at") + ` ELSE ` + f.until("available_at") + ` END, 0.0),
+       attempts, coalesce(` + heldCause + `, ''), '', 0.0, ` + f.sql().Failures + `
+FROM {{outbox}}`
+}
+
+// fromDelivered reads the history. [Database.LookUp] says which part of it.
+func (f finder) fromDelivered() string {
+	return `
+SELECT id, ` + f.sql().Cast("event_id", "text") + `, generation, topic, key, coalesce(type, ''), 'delivered', '',
+       -` + f.until("queued_at") + `, 0.0, attempts, coalesce(last_error, ''), '', -` + f.until("delivered_at") + `, ''
+FROM {{delivered}}`
+}
+
+// fromDead reads the dead letters, by id with the primary key.
+func (f finder) fromDead() string {
+	return `
+SELECT id, ` + f.sql().Cast("event_id", "text") + `, generation, topic, key, coalesce(type, ''), 'dead', '',
+       -` + f.until("queued_at") + `, 0.0, attempts, cause, cause_class, -` + f.until("died_at") + `, ''
+FROM {{dead}}`
+}
+
+func (f finder) Find(ctx context.Context, named operate.Filter) ([]operate.EventStatus, error) {
+	if err := f.checkVisible(ctx, "{{outbox}}", "{{dead}}"); err != nil {
+		return nil, err
+	}
+	var arg any
+	where := " WHERE event_id = " + f.sql().Cast("$1", "uuid")
+	if len(named.Rows) > 0 {
+		where, arg = " WHERE id = $1", named.Rows[0]
+	} else {
+		arg = named.EventIDs[0].String()
+	}
+	const order = " ORDER BY generation DESC, id LIMIT 1000" // an event has a row for each branch
+	var events []operate.EventStatus
+	for _, from := range []string{f.fromOutbox(), f.fromDead()} {
+		found, err := f.events(ctx, f.DB, from+where+order, arg)
+		if err != nil {
+			return nil, err
+		}
+		events = append(events, found...)
+	}
+	err := f.LookUp(ctx, named, func(q sqldialect.Conn, condition string) (bool, error) {
+		found, err := f.events(ctx, q, f.fromDelivered()+where+" AND "+condition+order, arg)
+		events = append(events, found...)
+		return len(events) > 0, err
+	})
+	if err == nil && len(events) == 0 {
+		err = f.checkVisible(ctx, "{{delivered}}")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return events, nil
+}
+
+func (f finder) Head(ctx context.Context, topic, key string) (head operate.EventStatus, ok bool, err error) {
+	query := f.fromOutbox() + ` WHERE topic = $1 AND key = $2
+		AND (held IS NOT NULL OR available_at IS NULL OR ` + f.until("available_at") + ` <= 0)
+		ORDER BY id LIMIT 1`
+	events, err := f.events(ctx, f.DB, query, topic, key)
+	if err != nil || len(events) == 0 {
+		return operate.EventStatus{}, false, err
+	}
+	return events[0], true, nil
+}
+
+func (f finder) TopicsOf(ctx context.Context, key string) ([]string, error) {
+	if err := f.checkVisible(ctx, "{{outbox}}", "{{dead}}"); err != nil {
+		return nil, err
+	}
+	var topics []string
+	err := f.each(ctx, "topics of a key", `
+		SELECT topic FROM {{outbox}} WHERE key = $1 UNION SELECT topic FROM {{dead}} WHERE key = $1 ORDER BY 1 LIMIT 1000`,
+		[]any{key}, func(scan sqldialect.Scan) error {
+			var topic string
+			err := scan(&topic)
+			topics = append(topics, topic)
+			return err
+		})
+	return topics, err
+}
+
+func (f finder) Waiting(ctx context.Context, topic, key string) (pending, dead int64, err error) {
+	if err := f.checkVisible(ctx, "{{outbox}}", "{{dead}}"); err != nil {
+		return 0, 0, err
+	}
+	err = f.on(f.DB).Row(ctx, `
+		SELECT (SELECT count(*) FROM (SELECT 1 FROM {{outbox}} WHERE topic = $1 AND key = $2 LIMIT 10000) p),
+		       (SELECT count(*) FROM (SELECT 1 FROM {{dead}} WHERE topic = $1 AND key = $2 LIMIT 10000) d)`, topic, key)(&pending, &dead)
+	if err != nil {
+		return 0, 0, fmt.Errorf("events of a key: %w", err)
+	}
+	return pending, dead, nil
+}
+
+func (f finder) events(ctx context.Context, q sqldialect.Conn, query string, args ...any) ([]operate.EventStatus, error) {
+	var events []operate.EventStatus
+	err := f.query(ctx, q, query, args, func(scan sqldialect.Scan) error {
+		var e operate.EventStatus
+		err := scan(&e.Place, &e.EventID, &e.Generation, &e.Topic, &e.Key, &e.Type, &e.State, &e.Held,
+			&e.QueuedSeconds, &e.DueInSeconds, &e.Attempts, &e.Cause, &e.CauseClass, &e.EndedSeconds, failuresText{&e.Cause, &e.Failures})
+		e.ID, e.UUID = strconv.FormatInt(e.Place, 10), e.EventID
+		e.Topic, e.Branch = naming.CutBranch(e.Topic)
+		if e.State == string(operate.Delivered) {
+			if e.Cause == storeapi.DroppedNote {
+				e.State = string(operate.Dropped)
+			}
+			e.Cause = ""
+		}
+		events = append(events, e)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("events: %w", err)
+	}
+	return events, nil
+}

@@ -1,0 +1,118 @@
+package sqlops
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/outbox"
+)
+
+// requeue copies locked rows of a table into the outbox, in the order of their ids. An event
+// that was cancelled before it fell due keeps its schedule.
+func (o ownTables) requeue(ctx context.Context, tx *sql.Tx, op operate.Operation, table string, refs []operate.Ref) (copied int64, err error) {
+	const insert = "INSERT INTO {{outbox}} (" + carried + ", available_at, generation) "
+	values := append(strings.Split(carried, ", "), "CASE WHEN available_at > "+o.sql().Now+" THEN available_at END", "generation + 1")
+	values[slices.Index(values, "topic")] = o.sentTopic(op, refs...)
+	from := " FROM " + table + " WHERE " + o.among(refs...) + " ORDER BY id"
+	if !o.sql().InsertSelectBlocks {
+		return o.exec(ctx, tx, insert+"SELECT "+strings.Join(values, ", ")+from)
+	}
+	rows, err := o.literalRows(ctx, tx, table, refs[0].State, values, from)
+	if err != nil {
+		return 0, err
+	}
+	head, _, err := o.on(tx).Render(insert+"VALUES ", nil)
+	if err != nil {
+		return 0, err
+	}
+	for _, some := range sqldialect.MySQLChunks(rows, func(row string) int { return len(row) }) {
+		result, err := tx.ExecContext(ctx, head+strings.Join(some, ", "))
+		if err != nil {
+			return 0, err
+		}
+		n, err := result.RowsAffected()
+		if err != nil {
+			return 0, err
+		}
+		copied += n
+	}
+	return copied, nil
+}
+
+// literalBytes is the most of a value that passes through the client, so that a batch takes few
+// statements. The server copies a longer one by a subquery, which costs more.
+const literalBytes = 1000
+
+// literalRows reads values from MySQL, and returns each row as a rendered list for VALUES. Texts go in
+// hexadecimal, so they stay what they are, whatever the session's character set.
+func (o ownTables) literalRows(ctx context.Context, tx *sql.Tx, table string, state operate.State, values []string, from string) (rows []string, err error) {
+	const long = "long"
+	_, at := home(state)
+	columns := []string{"id", "event_id", "generation", o.micros(at)}
+	for _, value := range values {
+		if slices.Contains([]string{"payload", "headers", "type", "content_type"}, value) {
+			value = fmt.Sprintf("IF(LENGTH(%[1]s) > %[2]d, '%[3]s', HEX(CAST(%[1]s AS BINARY)))", value, literalBytes, long)
+		} else {
+			value = "HEX(CAST(" + value + " AS BINARY))"
+		}
+		columns = append(columns, value)
+	}
+	err = o.query(ctx, tx, "SELECT "+strings.Join(columns, ", ")+from, nil, func(scan sqldialect.Scan) (err error) {
+		var id int64
+		var event string
+		var arrived time.Time
+		ref, texts := operate.Ref{State: state}, make([]sql.NullString, len(values))
+		fields := []any{&id, &event, &ref.Generation, instant{&arrived}}
+		for i := range texts {
+			fields = append(fields, &texts[i])
+		}
+		if err = scan(fields...); err == nil {
+			ref.ID, ref.At = storeapi.IntID(id), arrived.UnixMicro()
+			ref.EventID, err = outbox.ParseID(event)
+		}
+		literals := make([]string, len(values))
+		for i := 0; i < len(texts) && err == nil; i++ {
+			switch text := texts[i]; {
+			case !text.Valid:
+				literals[i] = "NULL"
+			case text.String == long:
+				literals[i], _, err = o.on(tx).Render("(SELECT "+values[i]+" FROM "+table+" WHERE "+o.among(ref)+")", nil)
+			case i == 1 || values[i] == "key" || values[i] == "payload": // like the topic, they are bytes
+				literals[i] = "x'" + text.String + "'"
+			default:
+				literals[i] = "CONVERT(x'" + text.String + "' USING utf8mb4)"
+			}
+		}
+		rows = append(rows, "("+strings.Join(literals, ", ")+")")
+		return err
+	})
+	return rows, err
+}
+
+// sentTopic is the expression for the topics under which rows return to the outbox.
+func (o ownTables) sentTopic(op operate.Operation, refs ...operate.Ref) string {
+	var cases strings.Builder
+	for _, r := range refs {
+		if topic := op.TopicOf(r); topic != "" {
+			// In hexadecimal, no topic can pass for a placeholder or a table's token.
+			fmt.Fprintf(&cases, " WHEN %s THEN "+textFromHex[o.Dialect], o.among(r), topic)
+		}
+	}
+	if cases.Len() == 0 {
+		return "topic"
+	}
+	return "CASE" + cases.String() + " ELSE topic END"
+}
+
+var textFromHex = map[outbox.Dialect]string{
+	outbox.Postgres: "convert_from(decode('%x', 'hex'), 'UTF8')",
+	outbox.MySQL:    "_utf8mb4 x'%x'",
+	outbox.SQLite:   "CAST(x'%x' AS TEXT)",
+}

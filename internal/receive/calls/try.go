@@ -1,0 +1,185 @@
+package calls
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
+)
+
+// defaultTimeout is for a caller that gives no request timeout.
+const defaultTimeout = 30 * time.Second
+
+var (
+	// ErrGone is the result of a call that was running when Config.Gone was closed.
+	ErrGone = errors.New("the application has ended")
+	// ErrClosed is the result of a try after [Pool.Close].
+	ErrClosed = errclass.Unavailable(errors.New("the service is closed"))
+)
+
+// Try returns the outcome of an event's call, and begins that call unless it is known. ctx is that of
+// the relay's Publish.
+func (p *Pool) Try(ctx context.Context, r *Request) error {
+	if brokerapi.Stopping(ctx) {
+		return errclass.ErrNotSent
+	}
+	c, wasHung := p.join(r, brokerapi.AttemptOf(ctx).Drain)
+	if c == nil {
+		return ErrClosed
+	}
+	timeout := cmp.Or(brokerapi.RequestTimeout(ctx), defaultTimeout)
+	if !isClosed(c.started) {
+		p.awaitPlace(ctx, c, timeout)
+		if p.withdraw(c) {
+			return p.unlessHung(c, errclass.ErrNotSent)
+		}
+	}
+	launches := r.Launch != nil && !isClosed(c.ended) && !c.launched.Swap(true)
+	if launches && !p.takeSlot(ctx, c, timeout) {
+		p.End(c.name, errclass.ErrNotSent)
+		return errclass.ErrNotSent
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if launches {
+		r.Launch(ctx)
+	}
+	select {
+	case <-c.ended:
+	case <-p.cfg.Gone:
+	case <-ctx.Done():
+	}
+	goesOn, outcome := p.leave(c)
+	obeyed := launches && ctx.Err() != nil && errors.Is(outcome, errclass.ErrNotSent)
+	switch {
+	case !goesOn && !obeyed:
+		return outcome
+	case wasHung: // a handler that obeys its timeout also outlasts the first try, by a moment
+		return p.unlessHung(c, p.silence(ctx, timeout))
+	}
+	return p.silence(ctx, timeout)
+}
+
+// join returns the call for a request, and whether an earlier try has given it up. It returns nil after Close.
+func (p *Pool) join(r *Request, inDrain bool) (c *call, hung bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return nil, false
+	}
+	p.noteTopic(r.Topic)
+	c = p.byName[r.Name]
+	if c == nil {
+		c = p.enqueue(r)
+		c.inDrain = inDrain
+		p.startQueued()
+	}
+	c.tries++
+	return c, c.hung
+}
+
+// patience is how long a call can wait and still get its whole timeout. The relay offers an unsent
+// event again at once, so even a call with no time to spare waits a little.
+func patience(ctx context.Context, timeout time.Duration) time.Duration {
+	if end, ok := ctx.Deadline(); ok {
+		return max(time.Until(end)-timeout, timeout/50)
+	}
+	return timeout
+}
+
+// stopped is closed when the relay begins to stop.
+func stopped(ctx context.Context) <-chan struct{} {
+	if run, ok := brokerapi.RunOf(ctx); ok {
+		return run.Done()
+	}
+	return nil
+}
+
+func (p *Pool) awaitPlace(ctx context.Context, c *call, timeout time.Duration) {
+	select {
+	case <-c.started:
+	case <-time.After(patience(ctx, timeout)):
+	case <-ctx.Done():
+	case <-stopped(ctx):
+	case <-p.cfg.Gone:
+	}
+}
+
+// takeSlot has to wait only for other users of the database, because the pool counts its own transactions.
+// It reports whether the call may begin.
+func (p *Pool) takeSlot(ctx context.Context, c *call, timeout time.Duration) bool {
+	if ctx.Err() != nil || !c.inTx {
+		return ctx.Err() == nil
+	}
+	select {
+	case p.cfg.Slots <- struct{}{}:
+		c.hasSlot.Store(true)
+	case <-time.After(patience(ctx, timeout)):
+	case <-ctx.Done():
+	case <-stopped(ctx):
+	}
+	return c.hasSlot.Load()
+}
+
+// withdraw ends a try's wait for a place. It reports false if the call has started after all,
+// or if only the library can tell.
+func (p *Pool) withdraw(c *call) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if c.queued == nil {
+		return false
+	}
+	if c.isAhead {
+		p.recall(c)
+		return false
+	}
+	c.tries--
+	if c.tries == 0 {
+		p.abort(c)
+	}
+	return true
+}
+
+// leave ends a try's wait for an outcome.
+func (p *Pool) leave(c *call) (goesOn bool, outcome error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	c.tries--
+	switch {
+	case isClosed(c.ended):
+		p.forget(c)
+		return false, c.outcome
+	case c.isAhead: // the library has not answered the recall
+		return false, errclass.ErrNotSent
+	case !c.hung:
+		p.giveUp(c)
+		p.startQueued()
+	}
+	return true, nil
+}
+
+// silence is the result of a try whose call has no outcome.
+func (p *Pool) silence(ctx context.Context, timeout time.Duration) error {
+	switch {
+	case isClosed(p.cfg.Gone):
+		return ErrGone
+	case errors.Is(ctx.Err(), context.Canceled):
+		return fmt.Errorf("no answer from the handler: %w", context.Cause(ctx))
+	}
+	return errclass.Ambiguous(errclass.Hint(fmt.Errorf("%w within %v: %w", brokerapi.ErrOverdue, timeout, context.DeadlineExceeded), p.cfg.TimeoutHint))
+}
+
+// unlessHung returns err, or Config.Hung if no other event like this one could have passed.
+func (p *Pool) unlessHung(c *call, err error) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.places.clogged(c) {
+		return p.cfg.Hung
+	}
+	return err
+}
