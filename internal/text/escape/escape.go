@@ -77,3 +77,20 @@ func Shell(name string) string {
 	}
 	return "$'" + out.String() + "'"
 }
+
+// OneLine joins the lines of a text and takes out what a terminal would obey:
+// errors quote what servers and tables hold.
+func OneLine(text string) string {
+	var lines []string
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line != "" {
+			lines = append(lines, line)
+		}
+	}
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return '?'
+		}
+		return r
+	}, strings.Join(lines, "; "))
+}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -11,24 +10,6 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/cli/usage"
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 )
-
-var shellWords = regexp.MustCompile(`'[^']*'|"[^"]*"|\S+`)
-
-// exampleArgs returns the arguments that a line of an example passes to postrider.
-func exampleArgs(line string) (args []string, found bool) {
-	words := shellWords.FindAllString(line, -1)
-	start := slices.Index(words, "postrider")
-	if start < 0 {
-		return nil, false
-	}
-	for _, word := range words[start+1:] {
-		if word == "|" || word == ">" {
-			break
-		}
-		args = append(args, strings.Trim(word, `'"`))
-	}
-	return args, true
-}
 
 // parseExample does what cobra does before it runs a command, and returns that command.
 func parseExample(args []string) (*cobra.Command, error) {
@@ -61,7 +42,7 @@ func TestHelp_EveryCommandHasExamplesThatParse(t *testing.T) {
 			if strings.HasPrefix(line, "  # ") {
 				continue
 			}
-			args, found := exampleArgs(line)
+			args, found := clitest.ExampleArgs(line)
 			if !found {
 				t.Errorf("%s: %q is neither a comment nor a command", path, line)
 				continue

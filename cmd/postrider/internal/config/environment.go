@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/cli/suggest"
 	"github.com/postrider/postrider/internal/conn/connstr"
 	"github.com/postrider/postrider/internal/text/input"
+	"github.com/postrider/postrider/internal/text/suggest"
 )
 
 // Note tells the user what Load assumed or ignored.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/cli/suggest"
+	"github.com/postrider/postrider/internal/text/suggest"
 )
 
 // field is a field of a configuration struct with what its tags say.

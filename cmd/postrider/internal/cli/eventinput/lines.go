@@ -11,8 +11,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/cli/suggest"
 	"github.com/postrider/postrider/internal/text/input"
+	"github.com/postrider/postrider/internal/text/suggest"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )

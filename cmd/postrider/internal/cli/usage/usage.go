@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/cli/suggest"
+	"github.com/postrider/postrider/internal/text/suggest"
 	"github.com/postrider/postrider/relay"
 )
 

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -60,4 +61,22 @@ func Paste(t *testing.T, dir, script string, env ...string) string {
 		t.Fatalf("%s\n%v\n%s", script, err, out)
 	}
 	return string(out)
+}
+
+var shellWords = regexp.MustCompile(`'[^']*'|"[^"]*"|\S+`)
+
+// ExampleArgs returns the arguments that a line of an example passes to postrider.
+func ExampleArgs(line string) (args []string, found bool) {
+	words := shellWords.FindAllString(line, -1)
+	start := slices.Index(words, "postrider")
+	if start < 0 {
+		return nil, false
+	}
+	for _, word := range words[start+1:] {
+		if word == "|" || word == ">" {
+			break
+		}
+		args = append(args, strings.Trim(word, `'"`))
+	}
+	return args, true
 }

@@ -1,0 +1,64 @@
+package eventcmd
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/cli/app"
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/cmd/postrider/internal/connect"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/operate"
+)
+
+// OperatorSession is an open outbox with its configuration.
+type OperatorSession struct {
+	operate.Outbox
+	Database  config.Database
+	PlainKeys bool
+	Flags     app.GlobalFlags
+}
+
+// withSession opens the outbox of the one selected database, calls do, and closes it.
+func withSession(l *app.ConfigLoader, cmd *cobra.Command, do func(context.Context, OperatorSession) error) error {
+	d, cfg, err := l.OneDatabase()
+	if err != nil {
+		return err
+	}
+	return WithSessionOn(cmd.Context(), l, d, cfg, do)
+}
+
+// WithSessionOn is withSession for a database that the caller has selected.
+func WithSessionOn(ctx context.Context, l *app.ConfigLoader, d config.Database, cfg *config.Config, do func(context.Context, OperatorSession) error) error {
+	return l.Connector().WithOutbox(ctx, d, func(o operate.Outbox) error {
+		connect.Configure(&o, cfg, d)
+		return do(ctx, OperatorSession{o, d, cfg.Log.Keys == "plain", l.Flags})
+	})
+}
+
+// HideKeys hashes keys as the log does: what is printed ends up in tickets.
+func (s OperatorSession) HideKeys(events []operate.Event) {
+	for i := range events {
+		if !s.PlainKeys {
+			events[i].Key = naming.HashKey(events[i].Key)
+		}
+	}
+}
+
+// PlanAction selects the events of an action. Without all, it refuses an empty filter.
+func (s OperatorSession) PlanAction(ctx context.Context, action operate.Action, f operate.Filter, all bool) (*operate.Plan, error) {
+	switch {
+	case action == operate.Replay && s.Database.Columns == nil && s.Database.Retention == 0:
+		return nil, operate.Refuse("set a retention for what is delivered from now on", "retention is 0s: no delivered event is kept")
+	case f.IsZero() && !all:
+		return nil, operate.Refuse("select by --id, --topic, --branch, --key, --type, --destination, --cause, --since or --until, or say --all", "nothing is selected")
+	case action == operate.Prune && f.Named():
+		action = operate.Erase
+	}
+	plan, err := s.Plan(ctx, action, f)
+	if err == nil {
+		s.HideKeys(plan.Sample)
+	}
+	return plan, err
+}

@@ -1,0 +1,48 @@
+// Package daemon runs the processes "postrider relay" and "postrider consume". It builds their stores
+// and brokers from a configuration, serves the web page, applies reloads, and makes the checks that
+// go on beside the delivery.
+package daemon
+
+import (
+	"log/slog"
+	"os"
+	"runtime/debug"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+)
+
+// Process is what a relay or a consumer takes from the command that runs it.
+type Process struct {
+	Assembler Assembler
+	Env       []string
+	Log       *slog.Logger
+	// Scoped makes the commands that a text suggests act on this process's outboxes.
+	Scoped func(text string) string
+	Reload Reload
+}
+
+// Reload says when and how a process reads its configuration again.
+type Reload struct {
+	Signals <-chan os.Signal
+	// Load reads the configuration, and describes its file in read.
+	Load func(read *config.File) (*config.Config, error)
+	// LogNotes logs what the last Load has to tell the user.
+	LogNotes func(*slog.Logger)
+	// File is the one that the process has started with.
+	File config.File
+}
+
+// limitMemory tells the garbage collector how much a relay needs. By itself it lets the
+// heap grow to twice what is alive, so a full budget of payloads would cost two. The limit
+// is soft: above it the collector works harder and nothing fails
+// (https://go.dev/doc/gc-guide#Memory_limit).
+func limitMemory(env []string, cfg *config.Config) { SetMemoryLimit(env, cfg.MemoryLimit()) }
+
+// SetMemoryLimit leaves a limit that the user has set.
+func SetMemoryLimit(env []string, limit int64) {
+	if !slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, "GOMEMLIMIT=") }) {
+		debug.SetMemoryLimit(limit)
+	}
+}
