@@ -63,7 +63,7 @@ postgres) # every version but the first, which the other tiers run
 		version=POSTRIDER_TEST_PG_VERSIONS=${p%%.*}
 		run "$version $variations" -run 'TestSuite($|_Postgres|_Unusual)|Tail' ./store/postgres ./store/adopted
 		run "$version" -run 'TestPostgres|RunsEachVersion' ./internal/operate/sqldoctor ./internal/test/testenv
-		run "$version" -skip SpringModulith -run '^Test(Migrate|AnEvent|Commands_Unusual|Adopt_)/(postgres|PostgreSQL)' ./cmd/postrider/internal/cli ./cmd/postrider/internal/test/operatortest ./cmd/postrider/internal/test/relaytest
+		run "$version" -skip SpringModulith -run '^Test(Migrate|AnEvent|Commands_Unusual|Adopt_)/(postgres|PostgreSQL)' ./cmd/postrider/internal/cli/... ./cmd/postrider/internal/test/operatortest ./cmd/postrider/internal/test/relaytest
 	done
 	;;
 mysql)
@@ -80,7 +80,7 @@ mongodb)
 	long "store/mongodb mongoinbox"
 	for m in $MONGODB_SOAK; do
 		version=POSTRIDER_TEST_MONGODB_VERSION=$m
-		run "$version" ./store/mongodb ./internal/mongo/...
+		run "$version" ./store/mongodb ./internal/db/mongodb/... ./internal/operate/mongoops ./internal/operate/mongoconn ./internal/receive/inboxdocs
 		run "$version POSTRIDER_SOAK=1" -run 'TestChaos_MongoDBFailovers' ./cmd/postrider/internal/test/chaos
 	done
 	;;

@@ -63,6 +63,9 @@ var (
 	// operatorLogic matches the packages that serve every database, whether it has SQL or not.
 	operatorLogic = regexp.MustCompile(`^(internal/operate(/inspect|/doctor)?|relay/memory)$`)
 
+	// sqlPackage matches the packages that only SQL databases need.
+	sqlPackage = regexp.MustCompile(`^database/sql$|/internal/(db/(sql/|postgres/pg|mysql/|sqlite/)|contract/sqlcode|operate/sql)`)
+
 	// commandSQL matches the command's adapters for SQL, and the hand-written relay that it is compared with.
 	commandSQL = regexp.MustCompile(`^cmd/postrider/internal/(migrate|bench/sqlbench|consume/sqlconsume|capture|test/compare/loop)$`)
 )
@@ -74,7 +77,7 @@ func TestSQL_StaysOutOfThePageTheCommandsAndTheOperatorsLogic(t *testing.T) {
 			continue
 		}
 		for _, imported := range p.Imports {
-			if logic && (imported == "database/sql" || under(imported, root+"/internal/sql")) {
+			if logic && sqlPackage.MatchString(imported) {
 				t.Errorf("%s imports %s", p.path(), imported)
 			}
 		}

@@ -28,7 +28,7 @@ import (
 // were written.
 const send = "testdata/send.sh"
 
-const scripts = "../../../scripts/"
+const scripts = "../../../../scripts/"
 
 // release is a line of scripts/releases.txt.
 type release struct {

@@ -17,7 +17,7 @@ func stageOf(folder string) string {
 		return "chaos"
 	case in("cmd", "admin", "internal/operate"):
 		return "commands"
-	case in("store", "internal/sql", "internal/mongo"):
+	case in("store", "internal/db"):
 		return "stores"
 	case in("broker", "consumer"):
 		return "brokers"

@@ -1,6 +1,6 @@
 // Package resend sends events again when a destination has moved to a server that lacks them, as a SQL
 // inbox does in a switchover ([driver.Locator]), or when a broker has forgotten them in a restart or a
-// failover ([ability.Auditable]). It owns the checkpoint of each such broker. No batch reaches a server
+// failover ([brokerapi.Auditable]). It owns the checkpoint of each such broker. No batch reaches a server
 // before that has the earlier events of its keys.
 // Batches for other brokers pass straight through. Its work runs outside the event loop.
 package resend
@@ -43,7 +43,7 @@ type resender struct {
 	logger  *slog.Logger
 	archive storeapi.Archive
 	gate    *gate
-	auditor *auditor // makes the rounds if the broker is an [ability.Auditable]
+	auditor *auditor // makes the rounds if the broker is an [brokerapi.Auditable]
 
 	gaps int // its share of the count in the status
 

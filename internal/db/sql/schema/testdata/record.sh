@@ -13,7 +13,7 @@ set -eu
 [ $# = 3 ] || { echo "usage: record.sh NAME POSTRIDER DATABASE_URL" >&2; exit 2; }
 here=$(cd "$(dirname "$0")" && pwd) postrider=$2 url=$3 dialect=${3%%:*}
 out=$here/${1}release receiver=$url format=sql
-schema=$(awk -v name="$1" '$1 == name { print $2 }' "$here/../../../../scripts/releases.txt")
+schema=$(awk -v name="$1" '$1 == name { print $2 }' "$here/../../../../../scripts/releases.txt")
 "$postrider" version | grep -q "schema $schema," || { echo "record: $postrider is not the $1 release" >&2; exit 1; }
 mkdir -p "$out"
 tmp=$(mktemp -d); trap 'rm -rf "$tmp"' EXIT
