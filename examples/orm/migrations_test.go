@@ -70,11 +70,12 @@ func (p *project) addOwnMigration() {
 	testutil.Must(p, os.WriteFile(filepath.Join(p.dir, name), []byte("-- +goose Up\nCREATE TABLE "+table+" (n integer);\n"), 0o600))
 }
 
+var gooseDialects = map[outbox.Dialect]goose.Dialect{outbox.Postgres: goose.DialectPostgres, outbox.MySQL: goose.DialectMySQL, outbox.SQLite: goose.DialectSQLite3}
+
 func (p *project) up() {
 	p.Helper()
 	if p.tool == "goose" {
-		dialects := map[outbox.Dialect]goose.Dialect{outbox.Postgres: goose.DialectPostgres, outbox.MySQL: goose.DialectMySQL, outbox.SQLite: goose.DialectSQLite3}
-		provider, err := goose.NewProvider(dialects[p.dialect], p.db, os.DirFS(p.dir))
+		provider, err := goose.NewProvider(gooseDialects[p.dialect], p.db, os.DirFS(p.dir))
 		testutil.Must(p, err)
 		_, err = provider.Up(p.Context())
 		testutil.Must(p, err)

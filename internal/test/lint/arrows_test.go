@@ -95,7 +95,7 @@ func TestArrows_HeavyLibrariesStayInTheirModules(t *testing.T) {
 		"github.com/aws/aws-sdk-go-v2":       {"broker/aws", "cmd"},
 		"github.com/Azure/azure-sdk-for-go":  {"cmd"},
 		"github.com/spf13/cobra":             {"cmd"},
-		"github.com/pressly/goose":           {"cmd"},
+		"github.com/pressly/goose":           nil,
 		"github.com/nats-io/nats-server":     {"cmd"},
 		"go.opentelemetry.io/otel/sdk":       {"cmd"},
 		"github.com/testcontainers":          nil,

@@ -11,7 +11,7 @@ import (
 // exported method of its types. scripts/package-check.sh checks the resulting size.
 func TestSize_TheCommandExecutesNoTemplate(t *testing.T) {
 	// These packages import a template package, but the command does not reach that code.
-	harmless := []string{"github.com/spf13/cobra", "github.com/pressly/goose/v3", "net/rpc", "html/template"}
+	harmless := []string{"github.com/spf13/cobra", "net/rpc", "html/template"}
 	// Cobra executes a template once one of these methods has been called.
 	setters := []string{"SetVersionTemplate", "SetHelpTemplate", "SetUsageTemplate"}
 

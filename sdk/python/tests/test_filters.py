@@ -51,8 +51,7 @@ def test_the_list_has_the_tables_that_go_code_creates():
     files = [file for folder in folders for file in (ROOT / folder).rglob("*.go")]
     source = "".join(file.read_text("utf-8") for file in files if not file.name.endswith("_test.go"))
     tokens = set(re.findall(r"CREATE TABLE (?:IF NOT EXISTS )?\{\{(\w+)\}\}", source))
-    # The guard exists only inside the transaction of "migrate down".
-    assert {bare(Names(), token) for token in tokens} - tables() == {"outbox_guard"}
+    assert {bare(Names(), token) for token in tokens} <= tables()
 
 
 def test_the_vectors_of_consumers():

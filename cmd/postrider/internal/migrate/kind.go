@@ -4,22 +4,26 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 
+	"github.com/postrider/postrider/internal/db/sql/schema"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
-// kind is what migrating needs from a database besides its SQL dialect.
+// kind is what migrating needs from a database besides its SQL dialect. All fields are optional.
 type kind struct {
-	// guard is the SQL that starts the way down, and guardFailed recognizes its error.
-	guard       string
-	guardFailed func(err error) bool
-	// exclusively runs f while no other run migrates the same tables.
-	exclusively func(m *Migrator, ctx context.Context, f func() error) error
-
-	// The other functions are optional.
+	// lock takes the migration lock in a transaction that stays open during the run, and unlock
+	// is the statement that releases a lock that would outlive it.
+	lock   func(ctx context.Context, s schema.Session, names outbox.Names) error
+	unlock string
+	// lockEvents keeps writers out of the outbox and the dead letters. If that lock would not last
+	// through the way down, dropEvents drops both tables under it, and unlockEvents ends it.
+	lockEvents, dropEvents, unlockEvents string
+	// split cuts a script into the parts that a command's connection accepts.
+	split func(script string) []string
 
 	// explain adds the cause to an error, such as a server that is too old.
 	explain func(ctx context.Context, db *sql.DB, err error) error
@@ -28,9 +32,9 @@ type kind struct {
 	// holders describes the sessions that keep the tables locked.
 	holders func(m *Migrator, ctx context.Context) string
 	// laterTraces adds the applied migrations up to schema version 4 that created no table.
-	laterTraces func(m *Migrator, ctx context.Context, applied map[int64]bool) error
+	laterTraces func(m *Migrator, ctx context.Context, applied map[int]bool) error
 	// fitsVersion5 reports whether tables of schema version 4 lack nothing of version 5 but its number.
-	fitsVersion5 func(ctx context.Context, m *Migrator, applied map[int64]bool) (bool, error)
+	fitsVersion5 func(ctx context.Context, m *Migrator, applied map[int]bool) (bool, error)
 	// triggerState describes the step that removes or restores the triggers.
 	triggerState func(s triggerSwitch, ctx context.Context) (dbapi.Migration, error)
 	// takeOverView keeps the health view working after a rotation of logins.
@@ -43,7 +47,7 @@ type kind struct {
 	checkVisible func(ctx context.Context, db *sql.DB, tables ...string) error
 }
 
-var kinds = map[outbox.Dialect]kind{outbox.Postgres: postgresKind, outbox.MySQL: mysqlKind, outbox.SQLite: sqliteKind}
+var kinds = map[outbox.Dialect]kind{outbox.Postgres: postgresKind, outbox.MySQL: mysqlKind, outbox.SQLite: {}}
 
 // exclusively runs f under the migration lock, and names the cause of a failure if that is a
 // server that is too old, or a lock timeout.
@@ -51,7 +55,7 @@ func (m *Migrator) exclusively(ctx context.Context, f func() error) error {
 	if m.unknown != nil {
 		return m.unknown
 	}
-	err := m.kind.exclusively(m, ctx, f)
+	err := m.underLock(ctx, f)
 	if m.kind.explain != nil {
 		err = m.kind.explain(ctx, m.db, err)
 	}
@@ -65,4 +69,62 @@ func (m *Migrator) exclusively(ctx context.Context, f func() error) error {
 		}
 	}
 	return relay.Hint(errors.New("the tables are locked by other sessions: gave up after 3s so that writers do not wait; nothing was changed"), hint)
+}
+
+// underLock holds the migration lock on a connection of its own while f runs.
+func (m *Migrator) underLock(ctx context.Context, f func() error) error {
+	if m.kind.lock == nil {
+		return f()
+	}
+	conn, err := m.db.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Close() //nolint:errcheck // the lock is released
+	lasting := context.WithoutCancel(ctx)
+	tx, err := conn.BeginTx(lasting, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback() //nolint:errcheck // it has written nothing
+	holder := session{schema.SQL{Conn: tx}, m.kind.split}
+	if err := m.kind.lock(ctx, holder, m.names); err != nil {
+		return fmt.Errorf("lock of migrations: %w", err)
+	}
+	defer holder.Exec(lasting, m.kind.unlock) //nolint:errcheck // the lock also ends with the session
+	return f()
+}
+
+// transact is the [schema.Locked] of a run that holds the migration lock already.
+func (m *Migrator) transact(ctx context.Context, step func(schema.Session) error) error {
+	tx, err := m.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
+	if err := step(session{schema.SQL{Conn: tx}, m.kind.split}); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// session runs a script in parts if the database needs that.
+type session struct {
+	schema.SQL
+	split func(script string) []string
+}
+
+func (s session) Exec(ctx context.Context, script string) error {
+	if script == "" {
+		return nil
+	}
+	if s.split == nil {
+		return s.SQL.Exec(ctx, script)
+	}
+	for _, statement := range s.split(script) {
+		if err := s.SQL.Exec(ctx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -2,25 +2,28 @@ package migrate
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"regexp"
+	"slices"
+	"strings"
 
-	"github.com/postrider/postrider/internal/contract/sqlcode"
 	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
 	"github.com/postrider/postrider/internal/db/sql/schema"
-	"github.com/postrider/postrider/relay"
 )
 
 var mysqlKind = kind{
-	guard:        guardMySQL,
-	guardFailed:  func(err error) bool { return sqlcode.Of(err) == sqlcode.SeveralRows },
-	exclusively:  (*Migrator).exclusivelyMySQL,
+	lock:         schema.LockMySQL,
+	unlock:       "DO RELEASE_ALL_LOCKS()",
+	lockEvents:   "LOCK TABLES {{outbox}} WRITE, {{dead}} WRITE",
+	dropEvents:   "DROP TABLE {{outbox}}, {{dead}}",
+	unlockEvents: "UNLOCK TABLES",
+	split:        splitStatements,
 	explain:      mysqlserver.Explain,
 	fitsVersion5: hasKeyIndex,
 	takeOverView: takeOverView,
 }
 
-func hasKeyIndex(ctx context.Context, m *Migrator, _ map[int64]bool) (found bool, err error) {
+func hasKeyIndex(ctx context.Context, m *Migrator, _ map[int]bool) (found bool, err error) {
 	const query = `SELECT EXISTS (SELECT 1 FROM information_schema.statistics
 WHERE table_schema = {{text:schema}} AND table_name = {{text:outbox}} AND index_name = {{text:outbox_key}})`
 	if err := m.db.QueryRowContext(ctx, m.names.Expand(m.dialect, query)).Scan(&found); err != nil {
@@ -29,33 +32,11 @@ WHERE table_schema = {{text:schema}} AND table_name = {{text:outbox}} AND index_
 	return found, nil
 }
 
-// guardMySQL fails where a subquery that may have one row has a second one, since
-// errors can be raised only in procedures. The tables go while they are locked:
-// nothing here happens in one transaction.
-const guardMySQL = `
-LOCK TABLES {{outbox}} WRITE, {{dead}} WRITE;
-DO (SELECT 1 UNION ALL SELECT 1 FROM {{outbox}});
-DO (SELECT 1 UNION ALL SELECT 1 FROM {{dead}});
-DROP TABLE {{outbox}}, {{dead}};
-UNLOCK TABLES;
-`
+var commentLine = regexp.MustCompile(`(?m)^\s*--.*$`)
 
-// exclusivelyMySQL holds a lock that is the session's and ends with it.
-func (m *Migrator) exclusivelyMySQL(ctx context.Context, f func() error) error {
-	conn, err := m.db.Conn(ctx)
-	if err != nil {
-		return fmt.Errorf("lock of migrations: %w", err)
-	}
-	defer conn.Close() //nolint:errcheck // the lock is released
-	for _, names := range m.locks() {
-		name, err := schema.LockMySQL(ctx, conn, names)
-		if errors.Is(err, schema.ErrLocked) {
-			return relay.Hint(err, "wait for it, or see who it is with SHOW PROCESSLIST")
-		}
-		if err != nil {
-			return fmt.Errorf("lock of migrations: %w", err)
-		}
-		defer conn.ExecContext(context.WithoutCancel(ctx), "DO RELEASE_LOCK(?)", name) //nolint:errcheck // it ends with the session too
-	}
-	return f()
+// splitStatements relies on the form of our scripts, in which a statement ends with its line. The
+// commands' connections accept only one statement at a time, because they also run an operator's conditions.
+func splitStatements(script string) []string {
+	statements := strings.Split(commentLine.ReplaceAllString(script, ""), ";\n")
+	return slices.DeleteFunc(statements, func(s string) bool { return strings.TrimSpace(s) == "" })
 }

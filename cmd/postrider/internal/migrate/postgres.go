@@ -10,13 +10,12 @@ import (
 	"github.com/postrider/postrider/internal/db/sql/schema"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/operate/sqldoctor"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/outbox"
 )
 
 var postgresKind = kind{
-	guard:        guardPostgres,
-	guardFailed:  func(err error) bool { return strings.Contains(err.Error(), "events came meanwhile") },
-	exclusively:  (*Migrator).exclusivelyPostgres,
+	lock:         lockPostgres,
+	lockEvents:   "SET LOCAL lock_timeout = '3s'; LOCK TABLE {{outbox}}, {{dead}} IN ACCESS EXCLUSIVE MODE",
 	makeSchema:   (*Migrator).makeSchema,
 	holders:      (*Migrator).holders,
 	laterTraces:  (*Migrator).traceLater,
@@ -26,19 +25,6 @@ var postgresKind = kind{
 	checkVisible: pgpolicy.CheckVisible,
 	exposure:     sqldoctor.Exposure,
 }
-
-// guardPostgres raises an error that Down recognises by its text.
-const guardPostgres = `
--- +goose StatementBegin
-DO $guard$ BEGIN
-    SET LOCAL lock_timeout = '3s';
-    LOCK TABLE {{outbox}}, {{dead}} IN ACCESS EXCLUSIVE MODE;
-    IF EXISTS (SELECT 1 FROM {{outbox}}) OR EXISTS (SELECT 1 FROM {{dead}}) THEN
-        RAISE EXCEPTION 'postrider: events came meanwhile';
-    END IF;
-END $guard$;
--- +goose StatementEnd
-`
 
 // makeSchema looks first, because IF NOT EXISTS needs the privilege to create a schema too.
 func (m *Migrator) makeSchema(ctx context.Context) error {
@@ -50,32 +36,12 @@ func (m *Migrator) makeSchema(ctx context.Context) error {
 	return err
 }
 
-// exclusivelyPostgres holds an advisory lock in a transaction of its own.
-func (m *Migrator) exclusivelyPostgres(ctx context.Context, f func() error) error {
-	tx, err := m.db.BeginTx(ctx, nil)
-	if err != nil {
-		return fmt.Errorf("lock of migrations: %w", err)
+// lockPostgres lets the transaction idle, because the migrations run on another connection.
+func lockPostgres(ctx context.Context, s schema.Session, names outbox.Names) error {
+	if err := s.Exec(ctx, "SET LOCAL idle_in_transaction_session_timeout = 0"); err != nil {
+		return err
 	}
-	defer tx.Rollback() //nolint:errcheck // the end of the transaction is the unlock
-	// The transaction idles while the migrations run on another connection; it
-	// holds no snapshot, so nothing waits for it.
-	for _, setting := range []string{
-		"SET LOCAL idle_in_transaction_session_timeout = 0",
-		fmt.Sprintf("SET LOCAL lock_timeout = %d", schema.LockWait.Milliseconds()),
-	} {
-		if _, err := tx.ExecContext(ctx, setting); err != nil {
-			return fmt.Errorf("lock of migrations: %w", err)
-		}
-	}
-	for _, names := range m.locks() {
-		if _, err := tx.ExecContext(ctx, "SELECT pg_advisory_xact_lock($1)", schema.LockKey(names)); err != nil {
-			if m.sql.IsLockTimeout(err) {
-				return relay.Hint(schema.ErrLocked, "wait for it, or see who it is in pg_stat_activity")
-			}
-			return fmt.Errorf("lock of migrations: %w", err)
-		}
-	}
-	return f()
+	return schema.LockPostgres(ctx, s, names)
 }
 
 // holders describes the sessions that keep the outbox locked, for the hint of a
@@ -126,17 +92,17 @@ WHERE n.nspname = $1 AND p.proname = $2`
 // These are the first and the last migration that selectLater recognizes.
 const firstLater, lastLater = 6, 10
 
-func hasAllLater(_ context.Context, _ *Migrator, applied map[int64]bool) (bool, error) {
+func hasAllLater(_ context.Context, _ *Migrator, applied map[int]bool) (bool, error) {
 	return applied[lastLater], nil
 }
 
-func (m *Migrator) traceLater(ctx context.Context, applied map[int64]bool) error {
-	var last int64
+func (m *Migrator) traceLater(ctx context.Context, applied map[int]bool) error {
+	var last int
 	row := m.db.QueryRowContext(ctx, selectLater, m.names.Schema, m.bare("ring"), m.bare("delivered_0"), m.bare("outbox_write_row"), m.bare("inbox_claim"))
 	if err := row.Scan(&last); err != nil {
 		return fmt.Errorf("list of functions: %w", err)
 	}
-	for version := int64(firstLater); version <= last; version++ {
+	for version := firstLater; version <= last; version++ {
 		applied[version] = true
 	}
 	return nil

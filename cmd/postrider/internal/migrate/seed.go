@@ -4,9 +4,9 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
-
-	"github.com/pressly/goose/v3/database"
 
 	"github.com/postrider/postrider/internal/db/sql/schema"
 )
@@ -33,17 +33,18 @@ var traces = []trace{
 }
 
 type trace struct {
-	migration int64
+	migration int
 	table     string
 	version   int
 }
 
 // applied returns the applied migrations: the recorded ones, or those that the catalog shows
 // if nothing is recorded or the role may not read the record, as the relay's role may not.
-func (m *Migrator) applied(ctx context.Context, f schema.Catalog) (applied map[int64]bool, recorded bool, err error) {
-	applied, err = m.record.versions(ctx, m.db, f.Has("outbox_schema"))
+func (m *Migrator) applied(ctx context.Context, f schema.Catalog) (applied map[int]bool, recorded bool, err error) {
+	applied, err = f.Recorded(ctx, schema.SQL{Conn: m.db})
+	delete(applied, schema.Begun)
 	if m.sql.IsDenied(err) && f.Complete() {
-		applied, err = map[int64]bool{}, nil
+		applied, err = map[int]bool{}, nil
 	}
 	if err != nil || len(applied) > 0 || !f.Complete() {
 		return applied, len(applied) > 0, err
@@ -53,8 +54,8 @@ func (m *Migrator) applied(ctx context.Context, f schema.Catalog) (applied map[i
 }
 
 // traced returns the migrations that the catalog shows, and the schema version that they leave.
-func (m *Migrator) traced(ctx context.Context, f schema.Catalog) (applied map[int64]bool, version int, err error) {
-	applied = map[int64]bool{}
+func (m *Migrator) traced(ctx context.Context, f schema.Catalog) (applied map[int]bool, version int, err error) {
+	applied = map[int]bool{}
 	if f.HasOurInbox() {
 		applied[schema.InboxVersion] = true
 	}
@@ -103,14 +104,8 @@ func (m *Migrator) restoreRecord(ctx context.Context, f schema.Catalog) (restore
 	if err != nil || recorded || !f.Has("outbox_schema") || len(applied) == 0 {
 		return false, err
 	}
-	if err := m.record.Insert(ctx, m.db, database.InsertRequest{Version: 0}); err != nil {
-		return false, fmt.Errorf("record of migrations: %w", err)
-	}
-	var versions []int64
-	for version := range applied {
-		versions = append(versions, version)
-	}
-	return true, m.insertMissing(ctx, "outbox_schema", "version", versions)
+	applied[schema.Begun] = true
+	return true, m.insertMissing(ctx, "outbox_schema", "version", slices.Collect(maps.Keys(applied)))
 }
 
 // missingSeeds says whether rows of the lanes or the row of the schema version are missing.
@@ -137,9 +132,9 @@ func (m *Migrator) restoreSeeds(ctx context.Context) (restored bool, err error) 
 		return false, err
 	}
 	if lanes {
-		all := make([]int64, m.sql.Lanes)
+		all := make([]int, m.sql.Lanes)
 		for i := range all {
-			all[i] = int64(i)
+			all[i] = i
 		}
 		if err := m.insertMissing(ctx, "lane", "lane", all); err != nil {
 			return false, err
@@ -162,7 +157,7 @@ func (m *Migrator) restoreSeeds(ctx context.Context) (restored bool, err error) 
 		if err != nil {
 			return false, err
 		}
-		if err := m.insertMissing(ctx, "version", "version", []int64{int64(newest)}); err != nil {
+		if err := m.insertMissing(ctx, "version", "version", []int{newest}); err != nil {
 			return false, err
 		}
 	}
@@ -171,7 +166,7 @@ func (m *Migrator) restoreSeeds(ctx context.Context) (restored bool, err error) 
 }
 
 // insertMissing inserts, in one statement, the keys that a table does not have.
-func (m *Migrator) insertMissing(ctx context.Context, token, column string, keys []int64) error {
+func (m *Migrator) insertMissing(ctx context.Context, token, column string, keys []int) error {
 	values := make([]string, len(keys))
 	for i, key := range keys {
 		values[i] = fmt.Sprintf("(%d)", key)

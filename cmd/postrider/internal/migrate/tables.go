@@ -13,11 +13,7 @@ func (m *Migrator) look(ctx context.Context) (schema.Catalog, error) {
 	if m.unknown != nil {
 		return schema.Catalog{}, m.unknown
 	}
-	f, err := schema.ReadCatalog(ctx, schema.SQL{Conn: m.db}, m.sql, m.names)
-	if err != nil {
-		return f, fmt.Errorf("list of tables: %w", err)
-	}
-	return f, nil
+	return schema.ReadCatalog(ctx, schema.SQL{Conn: m.db}, m.sql, m.names)
 }
 
 func (m *Migrator) bare(token string) string { return sqldialect.BareName(m.names, token) }

@@ -3,6 +3,7 @@ package schema
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
@@ -23,10 +24,13 @@ type Catalog struct {
 func ReadCatalog(ctx context.Context, s Session, d *sqldialect.Dialect, names outbox.Names) (Catalog, error) {
 	c := Catalog{d, names, map[string]string{}}
 	tables, err := s.Query(ctx, d.ListTables, names.Schema)
+	if err != nil {
+		return c, fmt.Errorf("list the tables: %w", err)
+	}
 	for _, row := range tables {
 		c.columns[c.fold(row[0])] = row[1]
 	}
-	return c, err
+	return c, nil
 }
 
 // fold makes table names comparable.
@@ -51,6 +55,13 @@ func (c Catalog) Columns(token string) string {
 // HasOurInbox reports whether the inbox exists and has Postrider's columns.
 func (c Catalog) HasOurInbox() bool { return c.Columns("inbox") == "applied_at,consumer,identity" }
 
+// hasWholeInbox reports whether another outbox or tool has created the inbox. Without transactional
+// DDL, a run that was interrupted in that migration has left only its first tables.
+func (c Catalog) hasWholeInbox(applied map[int]bool) bool {
+	interrupted := !c.dialect.TransactionalDDL && !c.Has("inbox_dead") && !applied[InboxVersion+1]
+	return c.HasOurInbox() && !interrupted
+}
+
 // firstTables are the tables that the first migration creates.
 var firstTables = []string{"outbox", "delivered", "dead", "relay", "lane", "control", "version"}
 
@@ -73,42 +84,43 @@ func (c Catalog) Complete() bool {
 		has("generation") && has("held") && has("queued_at")
 }
 
-// recorded returns the versions in the table of applied migrations.
-func (c Catalog) recorded(ctx context.Context, s Session) (map[string]bool, error) {
-	applied := map[string]bool{}
+// Recorded returns the versions in the table of applied migrations.
+func (c Catalog) Recorded(ctx context.Context, s Session) (map[int]bool, error) {
+	applied := map[int]bool{}
 	if !c.Has("outbox_schema") {
 		return applied, nil
 	}
-	versions, err := s.Query(ctx, c.names.Expand(c.dialect.Name, "SELECT version FROM {{outbox_schema}}"))
+	rows, err := s.Query(ctx, c.names.Expand(c.dialect.Name, "SELECT version FROM {{outbox_schema}}"))
 	if err != nil {
 		return nil, fmt.Errorf("read %s_schema: %w", c.names.Prefix, err)
 	}
-	for _, row := range versions {
-		applied[row[0]] = true
+	for _, row := range rows {
+		version, err := strconv.Atoi(row[0])
+		if err != nil {
+			return nil, fmt.Errorf("read %s_schema: %w", c.names.Prefix, err)
+		}
+		applied[version] = true
 	}
 	return applied, nil
 }
 
-// refuseForeign returns an error if a table has one of our names and no migration created it.
-func (c Catalog) refuseForeign(applied map[string]bool) error {
-	prefix := c.names.Prefix
-	if c.Has("inbox") && !c.HasOurInbox() && !applied["2"] {
-		return errclass.Hint(fmt.Errorf("table %q exists and is not a Postrider inbox", c.names.Inbox), "choose another name with Names.Inbox")
+// RefuseForeign returns an error if a table has one of our names and no migration created it.
+func (c Catalog) RefuseForeign(applied map[int]bool) error {
+	if c.Has("inbox") && !c.HasOurInbox() && !applied[InboxVersion] {
+		return errclass.Hint(fmt.Errorf("table %q exists and is not a Postrider inbox", c.names.Inbox),
+			"choose another name with the database's setting inbox, or with Names.Inbox in Go")
 	}
-	hasRecord, hasVersion := c.Has("outbox_schema"), c.Has("version")
-	switch {
-	case applied["1"]:
+	switch taken, _ := c.Taken(); {
+	case applied[1], len(taken) == 0:
 		return nil
-	case !c.dialect.TransactionalDDL && applied["0"] && !c.Has("hold"):
+	case !c.dialect.TransactionalDDL && applied[Begun] && !c.Has("hold"):
 		return nil // the first migration was interrupted, and the database kept the tables that it had created
-	case hasVersion && hasRecord:
-		return errclass.Hint(fmt.Errorf("the tables of prefix %q exist, but %s_schema records no migration", prefix, prefix),
+	case !c.Complete():
+		return errclass.Hint(fmt.Errorf("table %q exists and is not a Postrider table", taken[0]),
+			`choose other names with --prefix, or with Names.Prefix in Go; "postrider adopt" uses an existing outbox`)
+	case c.Has("outbox_schema") && !applied[Begun]:
+		return errclass.Hint(fmt.Errorf("the tables of prefix %q exist, but %[1]s_schema records no migration", c.names.Prefix),
 			`after a schema-only dump or a test cleaner, "postrider migrate up" restores the missing rows`)
-	case c.Complete():
-		return nil // another tool created the tables, and the migrations skip what it has applied
 	}
-	if tables, _ := c.Taken(); len(tables) > 0 {
-		return errclass.Hint(fmt.Errorf("table %q exists and is not a Postrider table", tables[0]), "choose other names with Names.Prefix")
-	}
-	return nil
+	return nil // another tool created the tables, and the migrations skip what it has applied
 }

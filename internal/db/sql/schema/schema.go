@@ -1,29 +1,25 @@
-// Package schema applies the migrations of the outbox module for programs that embed
-// Postrider.
+// Package schema applies the migrations of the outbox module, for "postrider migrate up" and for
+// each store's Migrate.
 //
-// It uses the same record table and the same lock as "postrider migrate up", so either can
-// continue where the other stopped, and both can run at the same time. The command uses goose,
-// which must not become a dependency of applications. This package needs no SQL parser,
-// because every store's connection accepts a whole script.
+// The table <prefix>_schema records the applied migrations. It lies beside the other tables, so
+// several outboxes can share a database. A run continues wherever another has stopped, and runs
+// can start at the same time. The package has no SQL parser: a [Session] accepts a whole script.
 package schema
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"io/fs"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
-// LockWait is how long a run waits for another run on the same tables.
-const LockWait = time.Minute
+// Begun is recorded before the first migration starts.
+const Begun = 0
 
 // InboxVersion is the migration that creates the inbox. The outboxes of one schema share it.
 const InboxVersion = 2
@@ -32,7 +28,7 @@ const InboxVersion = 2
 // commits. A consumer's does not, because its order is the broker's.
 func OrdersCommits(names outbox.Names) bool { return !strings.HasPrefix(names.Prefix, "consume_") }
 
-// Session is a database connection that holds the migration lock.
+// Session is a database connection or a transaction.
 type Session interface {
 	// Exec runs a script of one or more statements.
 	Exec(ctx context.Context, script string) error
@@ -44,46 +40,43 @@ type Session interface {
 // transactional DDL, step runs in one transaction.
 type Locked func(step func(Session) error) error
 
-// LockKey identifies the migration lock. It must not change: every release has to take the
-// same lock.
-func LockKey(names outbox.Names) int64 {
-	sum := sha256.Sum256([]byte("postrider migrate\x00" + names.Schema + "\x00" + names.Prefix))
-	return int64(binary.BigEndian.Uint64(sum[:8]) >> 1)
+// Migration is one numbered file of the outbox module, with the names filled in.
+type Migration struct {
+	Version  int
+	Name     string
+	Up, Down string // Down does not look whether events wait.
 }
 
-// ErrLocked means that another run held the lock for all of LockWait. Try again later.
-var ErrLocked = fmt.Errorf("another run has been migrating these tables for more than %s", LockWait)
-
-type migration struct {
-	version int
-	name    string
-	up      string
-}
-
-// Up applies the migrations that are not recorded yet, one in each call of locked. The names
-// must have their defaults filled in.
-func Up(ctx context.Context, dialect outbox.Dialect, names outbox.Names, o outbox.MigrationOptions, locked Locked) error {
+// Up applies the migrations that are not recorded yet, one in each call of locked, and returns
+// their names. The names of the tables must have their defaults filled in.
+func Up(ctx context.Context, dialect outbox.Dialect, names outbox.Names, o outbox.MigrationOptions, locked Locked) (ran []string, err error) {
 	d, err := sqldialect.Lookup(dialect)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	all, err := load(dialect, names, o)
+	all, err := Load(dialect, names, o)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for done := false; !done; {
+	for {
+		var name string
 		err := locked(func(s Session) (err error) {
-			done, err = next(ctx, s, d, names, all)
+			name, err = applyNext(ctx, s, d, names, all)
 			return err
 		})
 		if err != nil {
-			return fmt.Errorf("migrate: %w", err)
+			return ran, fmt.Errorf("migrate: %w", err)
 		}
+		if name == "" {
+			return ran, nil
+		}
+		ran = append(ran, name)
 	}
-	return nil
 }
 
-func load(d outbox.Dialect, names outbox.Names, o outbox.MigrationOptions) ([]migration, error) {
+// Load returns the migrations of a dialect in their order.
+func Load(d outbox.Dialect, names outbox.Names, o outbox.MigrationOptions) ([]Migration, error) {
+	o.DropEvents = true
 	dir, err := outbox.Migrations(d, names, o)
 	if err != nil {
 		return nil, err
@@ -92,7 +85,7 @@ func load(d outbox.Dialect, names outbox.Names, o outbox.MigrationOptions) ([]mi
 	if err != nil {
 		return nil, err
 	}
-	all := make([]migration, len(files))
+	all := make([]Migration, len(files))
 	for i, file := range files {
 		text, err := fs.ReadFile(dir, file)
 		if err != nil {
@@ -103,52 +96,47 @@ func load(d outbox.Dialect, names outbox.Names, o outbox.MigrationOptions) ([]mi
 		if err != nil {
 			return nil, fmt.Errorf("migration %s: %w", file, err)
 		}
-		up, _, found := strings.Cut(string(text), "\n-- +goose Down\n")
+		up, down, found := strings.Cut(string(text), "\n-- +goose Down\n")
 		if !found {
 			return nil, fmt.Errorf("migration %s: no Down marker", file)
 		}
-		all[i] = migration{version, file, strings.TrimSpace(up)}
+		all[i] = Migration{version, file, strings.TrimSpace(up), strings.TrimSpace(down)}
 	}
 	return all, nil
 }
 
-// next applies the first missing migration. It reports done if none was missing.
-func next(ctx context.Context, s Session, d *sqldialect.Dialect, names outbox.Names, all []migration) (done bool, err error) {
+// applyNext applies the first missing migration and returns its name, or "" if none was missing.
+func applyNext(ctx context.Context, s Session, d *sqldialect.Dialect, names outbox.Names, all []Migration) (string, error) {
 	c, err := ReadCatalog(ctx, s, d, names)
 	if err != nil {
-		return false, fmt.Errorf("list the tables: %w", err)
+		return "", err
 	}
-	applied, err := c.recorded(ctx, s)
+	applied, err := c.Recorded(ctx, s)
 	if err != nil {
-		return false, err
+		return "", err
 	}
-	if err := c.refuseForeign(applied); err != nil {
-		return false, errclass.Misconfigured(err)
+	if err := c.RefuseForeign(applied); err != nil {
+		return "", errclass.Misconfigured(err)
 	}
 	for _, m := range all {
-		if applied[strconv.Itoa(m.version)] || m.version == InboxVersion && c.HasOurInbox() {
+		if applied[m.Version] || m.Version == InboxVersion && c.hasWholeInbox(applied) {
 			continue
 		}
 		var scripts []string
 		if !c.Has("outbox_schema") {
-			scripts = append(scripts, names.Expand(d.Name, CreateRecord(d)))
+			scripts = append(scripts, names.Expand(d.Name, "CREATE TABLE {{outbox_schema}} (version bigint PRIMARY KEY, applied_at "+d.AppliedAt+")"))
 		}
-		if !applied["0"] { // goose records version 0 for the empty table
-			scripts = append(scripts, names.Expand(d.Name, record(0)))
+		if !applied[Begun] {
+			scripts = append(scripts, names.Expand(d.Name, record(Begun)))
 		}
-		for _, script := range append(scripts, m.up, names.Expand(d.Name, record(m.version))) {
+		for _, script := range append(scripts, m.Up, names.Expand(d.Name, record(m.Version))) {
 			if err := s.Exec(ctx, script); err != nil {
-				return false, fmt.Errorf("migration %s: %w", m.name, err)
+				return "", fmt.Errorf("migration %s: %w", m.Name, err)
 			}
 		}
-		return false, nil
+		return m.Name, nil
 	}
-	return true, nil
-}
-
-// CreateRecord creates the table of applied migrations, unless a concurrent run has created it.
-func CreateRecord(d *sqldialect.Dialect) string {
-	return "CREATE TABLE IF NOT EXISTS {{outbox_schema}} (version bigint PRIMARY KEY, applied_at " + d.AppliedAt + ")"
+	return "", nil
 }
 
 func record(version int) string {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -19,8 +20,10 @@ import (
 
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/internal/db/sql/schema"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/mysql"
 	"github.com/postrider/postrider/store/postgres"
@@ -233,7 +236,7 @@ func TestUp_LeavesForeignTablesAlone(t *testing.T) {
 			{[]string{"outbox"}, "not a Postrider table"},
 			{[]string{"inbox"}, "not a Postrider inbox"},
 			{[]string{"outbox", "outbox_version"}, "not a Postrider table"},
-			{[]string{"outbox", "outbox_version", "outbox_schema"}, "records no migration"},
+			{[]string{"outbox", "outbox_version", "outbox_schema"}, "not a Postrider table"},
 		} {
 			for _, table := range c.tables {
 				d.exec(t, "CREATE TABLE "+table+" (version integer)")
@@ -276,4 +279,83 @@ func TestUp_DoesNotTakeAnApplicationsTableForALaterMigration(t *testing.T) {
 		testutil.Must(t, d.migrate(t, outbox.Names{}))
 		d.exec(t, "SELECT 1 FROM outbox_operation, outbox_audit")
 	}
+}
+
+func TestUp_RefusesAnEmptiedRecord(t *testing.T) {
+	t.Parallel()
+	d := openSQLite(t)
+	t.Cleanup(func() { d.Close() })
+	testutil.Must(t, d.migrate(t, outbox.Names{}))
+	d.exec(t, "DELETE FROM outbox_schema")
+	if err := d.migrate(t, outbox.Names{}); err == nil || !strings.Contains(err.Error(), "records no migration") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
+func TestUp_OutboxesThatStartTogetherShareTheInbox(t *testing.T) {
+	t.Parallel()
+	each(t, func(t *testing.T, open func() database) {
+		d := open()
+		var all sync.WaitGroup
+		for _, prefix := range []string{"outbox", "mail", "reports"} {
+			all.Go(func() {
+				if err := d.migrate(t, outbox.Names{Prefix: prefix}); err != nil {
+					t.Errorf("prefix %s: %v", prefix, err)
+				}
+			})
+		}
+		all.Wait()
+		const creators = `SELECT count(*) FROM (SELECT version FROM outbox_schema UNION ALL SELECT version FROM mail_schema
+			UNION ALL SELECT version FROM reports_schema) AS records WHERE version = 2`
+		if got := d.rows(t, creators); got != "[[1]]" {
+			t.Errorf("%s outboxes have created the inbox, want one", got)
+		}
+	})
+}
+
+// stopAt leaves a database as a run does that was killed in a migration. Only MySQL keeps a part of that migration.
+func (d database) stopAt(t *testing.T, version int) {
+	t.Helper()
+	all, err := schema.Load(d.dialect, outbox.Names{}, outbox.MigrationOptions{})
+	testutil.Must(t, err)
+	d.exec(t, "CREATE TABLE outbox_schema (version bigint PRIMARY KEY, applied_at "+sqldialect.For(d.dialect).AppliedAt+")",
+		"INSERT INTO outbox_schema (version) VALUES (0)")
+	for _, m := range all {
+		if m.Version < version {
+			d.exec(t, m.Up, fmt.Sprintf("INSERT INTO outbox_schema (version) VALUES (%d)", m.Version))
+		} else if m.Version == version && d.dialect == outbox.MySQL {
+			d.exec(t, firstTable.FindString(m.Up))
+		}
+	}
+}
+
+var firstTable = regexp.MustCompile(`(?ms)^CREATE TABLE .*?;$`)
+
+func TestUp_FinishesAnInterruptedRun(t *testing.T) {
+	t.Parallel()
+	program := testenv.Command(t)
+	each(t, func(t *testing.T, open func() database) {
+		whole := open()
+		testutil.Must(t, whole.migrate(t, outbox.Names{}))
+		want := whole.describe(t)
+		for _, version := range []int{1, schema.InboxVersion, 12} {
+			t.Run(fmt.Sprint("migration ", version), func(t *testing.T) {
+				if version != schema.InboxVersion {
+					tier.Full(t)
+				}
+				library, command := open(), open()
+				library.stopAt(t, version)
+				testutil.Must(t, library.migrate(t, outbox.Names{}))
+				command.stopAt(t, version)
+				if out, err := exec.Command(program, "migrate", "up", "--database", command.url).CombinedOutput(); err != nil {
+					t.Fatalf("%v\n%s", err, out)
+				}
+				for name, d := range map[string]database{"Migrate": library, "the command": command} {
+					if got := d.describe(t); got != want {
+						t.Errorf("%s left\n%s\nwant\n%s", name, got, want)
+					}
+				}
+			})
+		}
+	})
 }

@@ -34,7 +34,7 @@ func TestEntryPoints_RefuseAnUnknownDialect(t *testing.T) {
 			"operate.Deliveries": second(operated.Deliveries(ctx, time.Now(), time.Now(), 1)),
 			"inspect.Find":       second(inspected.Find(ctx, "1")),
 			"inspect.Health":     second(inspected.Health(ctx)),
-			"schema.Up":          schema.Up(ctx, d, outbox.Names{}, outbox.MigrationOptions{}, nil),
+			"schema.Up":          second(schema.Up(ctx, d, outbox.Names{}, outbox.MigrationOptions{}, nil)),
 			"doctor.Examine":     errors.New(doctor.Examine(ctx, doctor.Database{Checker: sqldoctor.Server{Dialect: d}}).Findings[0].Problem),
 			"consumer.New":       second(consumer.New(consumer.Config{Name: "a", Client: client, Dialect: d, Handler: consumer.SQL(db, nil)})),
 			"adopted.New":        second(adopted.New(adopted.Config{Dialect: d})),

@@ -75,7 +75,7 @@ func TestRelay_DatabaseThatCannotBeServed(t *testing.T) {
 		d := clitest.NewPG(t)
 		d.Exec(t, "CREATE TABLE outbox (id bigserial PRIMARY KEY, event_type text, payload jsonb)")
 		clitest.Complains(t, append(d.Env(), broker), clitest.ExitFailed, []string{"hint: "}, "relay")
-		clitest.Complains(t, d.Env(), clitest.ExitFailed, []string{"not a table of Postrider's", "--prefix"}, "migrate", "up")
+		clitest.Complains(t, d.Env(), clitest.ExitFailed, []string{"not a Postrider table", "--prefix"}, "migrate", "up")
 		clitest.Must(t, d.Env(), "migrate", "up", "--prefix", "pr")
 		clitest.Must(t, append(d.Env(), broker), "relay", "--once", "--prefix", "pr")
 	})

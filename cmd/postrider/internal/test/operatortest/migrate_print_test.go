@@ -6,9 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/fstest"
-
-	"github.com/pressly/goose/v3"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -80,48 +77,6 @@ func TestMigratePrint_PlainSQLUpgradesAndCanBeRepeated(t *testing.T) {
 	})
 }
 
-// runGoose returns goose with the printed migrations and its own record.
-func runGoose(t *testing.T, d clitest.Database, flags ...string) *goose.Provider {
-	t.Helper()
-	dir := fstest.MapFS{}
-	for _, file := range strings.Split(clitest.Must(t, d.Env(), append([]string{"migrate", "print"}, flags...)...), "-- file: ")[1:] {
-		name, text, _ := strings.Cut(file, "\n")
-		dir[name] = &fstest.MapFile{Data: []byte(text)}
-	}
-	scheme, _, _ := strings.Cut(d.URL, ":")
-	dialects := map[string]goose.Dialect{"postgres": goose.DialectPostgres, "mysql": goose.DialectMySQL, "sqlite": goose.DialectSQLite3}
-	provider, err := goose.NewProvider(dialects[scheme], d.Connect(t), dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return provider
-}
-
-func TestMigratePrint_GooseAndTheCommandTakeTurns(t *testing.T) {
-	t.Parallel()
-	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
-		provider := runGoose(t, d.Migrated(t), "--drop-events")
-		clitest.Must(t, d.Env(), "write", "--topic", "t", "--payload", "x")
-		thenTheCommand := func(_ []*goose.MigrationResult, err error) {
-			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
-			clitest.Must(t, d.Env(), "migrate", "up")
-			isCurrent(t, d)
-			clitest.Contains(t, clitest.Must(t, d.Env(), "status"), "pending 1")
-		}
-		thenTheCommand(provider.UpTo(t.Context(), 4))            // the files of an earlier release
-		d.Exec(t, "DELETE FROM outbox_schema WHERE version > 4") // the record of an earlier release
-		thenTheCommand(provider.Up(t.Context()))
-		if _, err := runGoose(t, d).DownTo(t.Context(), 0); err == nil || !strings.Contains(err.Error(), "would be lost") {
-			t.Fatalf("goose goes down with %v, want a refusal", err)
-		}
-		thenTheCommand(provider.DownTo(t.Context(), 4))
-		thenTheCommand(provider.Up(t.Context()))
-	})
-}
-
 func TestMigratePrint_TheCommandUpgradesTheTablesOfEachFormat(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
@@ -150,26 +105,6 @@ func isCurrent(t *testing.T, d clitest.Database) {
 		d.Exec(t, "SELECT 1 FROM outbox FORCE INDEX (outbox_key)")
 	}
 	clitest.Contains(t, clitest.Must(t, nil, "version"), "schema "+strings.Join(d.Texts(t, "SELECT version FROM outbox_version"), " ")+",")
-}
-
-func TestMigratePrint_GooseRunsBothDirections(t *testing.T) {
-	t.Parallel()
-	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
-		d.CreateFile(t)
-		provider := runGoose(t, d)
-		for range 2 {
-			if _, err := provider.Up(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			clitest.Must(t, d.Env(), "migrate", "status")
-			if _, err := provider.DownTo(t.Context(), 0); err != nil {
-				t.Fatal(err)
-			}
-			if out := clitest.Exits(t, clitest.ExitFailed, d.Env(), "migrate", "status").Out; strings.Contains(out, "applied") {
-				t.Errorf("after down:\n%s", out)
-			}
-		}
-	})
 }
 
 func TestMigratePrint_ANameCannotEndTheCommentAroundDown(t *testing.T) {

@@ -204,3 +204,12 @@ func TestMigrate_SeveralPrefixesAtOnceShareTheInbox(t *testing.T) {
 		runs.Wait()
 	})
 }
+
+func TestMigrateDown_RefusesTheTablesOfALaterRelease(t *testing.T) {
+	t.Parallel()
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+		d.Migrated(t).Exec(t, "INSERT INTO outbox_schema (version) VALUES (99)")
+		clitest.Complains(t, d.Env(), clitest.ExitFailed, []string{"cannot undo migration 99", "newer release"}, "migrate", "down")
+		clitest.Must(t, d.Env(), "migrate", "status")
+	})
+}
