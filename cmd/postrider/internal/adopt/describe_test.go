@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"github.com/postrider/postrider/internal/db/sql/usertable"
 )
 
 // events makes an outbox with an id, a topic, a payload and further columns.
@@ -42,12 +44,12 @@ func (t *Table) rows(groups ...string) *Table {
 }
 
 func (t *Table) index(where string, columns ...string) *Table {
-	t.Indexes = append(t.Indexes, Index{Columns: columns, Where: where})
+	t.Indexes = append(t.Indexes, usertable.Index{Columns: columns, Where: where})
 	return t
 }
 
 func (t *Table) key(columns ...string) *Table {
-	t.Indexes = []Index{{Columns: columns, Unique: true, Primary: true}}
+	t.Indexes = []usertable.Index{{Columns: columns, Unique: true, Primary: true}}
 	return t
 }
 

@@ -51,7 +51,7 @@ func (f *idFinder) find() error {
 		})
 		return nil
 	}
-	f.draft.OrderBy = f.pool.takeIf(func(c *Column) bool { return c.kind == kindInt && c.Sequence })
+	f.draft.OrderBy = f.pool.takeIf(func(c *Column) bool { return c.kind == kindInt && c.Serial })
 	if id == nil {
 		f.draft.EventID = f.pool.takeIf(func(c *Column) bool { return c.kind == kindUUID && plain(c.Name) == "id" })
 	} else if id.kind == kindText && len(f.table.Sample.rows()) > 0 && !f.table.Sample.any(func(r Row) bool {
@@ -75,8 +75,8 @@ func (f *idFinder) uniqueKey() []string {
 	usable := is(kindInt, kindUUID, kindText, kindBytes, kindOther)
 	primary := func(c *Column) bool { return slices.Equal(f.table.primary(), []string{c.Name}) }
 	for _, test := range []func(*Column) bool{
-		func(c *Column) bool { return c.kind == kindInt && c.Sequence && primary(c) },
-		func(c *Column) bool { return c.kind == kindInt && c.Sequence },
+		func(c *Column) bool { return c.kind == kindInt && c.Serial && primary(c) },
+		func(c *Column) bool { return c.kind == kindInt && c.Serial },
 		primary,
 		func(c *Column) bool { return slices.Contains(ids, plain(c.Name)) },
 		func(c *Column) bool { return !c.Nullable && f.table.primary() == nil },
@@ -106,7 +106,7 @@ func (f *idFinder) timeOf(key []string) int {
 	for i := range key {
 		at, id := f.table.column(key[i]), f.table.column(key[len(key)-1-i])
 		if len(key) == 2 && at != nil && id != nil && !f.table.dynamicTypes() && at.kind == kindTime && is(kindInt, kindUUID)(id) &&
-			(id.Sequence || slices.Contains(ids, plain(id.Name))) {
+			(id.Serial || slices.Contains(ids, plain(id.Name))) {
 			return i
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/usertable"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -14,11 +14,8 @@ const (
 	mysqlTable = `SELECT table_schema, table_name, coalesce(database(), ''), current_user(), coalesce(create_options, '') LIKE '%partitioned%'
 		FROM information_schema.tables
 		WHERE table_schema = coalesce(nullif(?, ''), database()) AND table_name = ? AND table_type = 'BASE TABLE'`
-	mysqlColumns = `SELECT column_name, column_type, coalesce(collation_name, ''), is_nullable = 'YES', coalesce(column_default, ''),
-			extra LIKE '%auto_increment%', coalesce(generation_expression, '') <> '', privileges
-		FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`
-	mysqlIndexes = `SELECT index_name, non_unique = 0, coalesce(column_name, ''), sub_part IS NOT NULL
-		FROM information_schema.statistics WHERE table_schema = ? AND table_name = ? ORDER BY index_name, seq_in_index`
+	mysqlRights = `SELECT privileges FROM information_schema.columns WHERE table_schema = ? AND table_name = ?
+		ORDER BY ordinal_position DESC LIMIT 1`
 	mysqlNeighbours = `SELECT table_name, column_name, column_type FROM information_schema.columns
 		WHERE table_schema = ? AND table_name <> ? ORDER BY table_name, ordinal_position`
 	mysqlZone = `SELECT @@global.time_zone,
@@ -44,24 +41,8 @@ func lookMySQL(ctx context.Context, db *sql.DB, schema, name string) (*Table, er
 	if err != nil {
 		return nil, err
 	}
-	rights := ""
-	err = sqldialect.Each(ctx, db, mysqlColumns, []any{t.Schema, t.Name}, func(scan func(...any) error) error {
-		var c Column
-		var collation string
-		if err := scan(&c.Name, &c.Type, &collation, &c.Nullable, &c.Default, &c.Sequence, &c.Generated, &rights); err != nil {
-			return err
-		}
-		c.kind = mysqlKind(c.Type, collation)
-		if strings.HasPrefix(c.Type, "enum(") {
-			c.Labels = literals(tokenize(c.Type)[1:])
-		}
-		if c.Default == "NULL" { // MariaDB's spelling of no default
-			c.Default = ""
-		}
-		t.Columns = append(t.Columns, c)
-		return nil
-	})
-	if err != nil {
+	var rights string
+	if err := db.QueryRowContext(ctx, mysqlRights, t.Schema, t.Name).Scan(&rights); err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return nil, err
 	}
 	for _, right := range []string{"SELECT", "UPDATE"} {
@@ -75,25 +56,11 @@ func lookMySQL(ctx context.Context, db *sql.DB, schema, name string) (*Table, er
 	if db.QueryRowContext(ctx, "SHOW CREATE TABLE "+t.sql().qualified(t.Name)).Scan(new(string), &create) == nil {
 		t.Checks = []string{create}
 	}
-	last := ""
-	return t, sqldialect.Each(ctx, db, mysqlIndexes, []any{t.Schema, t.Name}, func(scan func(...any) error) error {
-		var name, column string
-		var unique, cut bool
-		if err := scan(&name, &unique, &column, &cut); err != nil {
-			return err
-		}
-		if name != last {
-			t.Indexes, last = append(t.Indexes, Index{Unique: unique, Primary: name == "PRIMARY"}), name
-		}
-		index := &t.Indexes[len(t.Indexes)-1]
-		index.Columns = append(index.Columns, column)
-		index.Unique = index.Unique && !cut // the beginnings of two values may be the same
-		return nil
-	})
+	return t, nil
 }
 
-func mysqlKind(typ, collation string) kind {
-	typ = strings.ToLower(typ)
+func mysqlKind(c usertable.Column) kind {
+	typ := strings.ToLower(c.Type)
 	base, _, _ := strings.Cut(strings.Fields(typ)[0], "(")
 	switch {
 	case base == "uuid", typ == "char(36)", typ == "char(32)", typ == "binary(16)":
@@ -104,7 +71,7 @@ func mysqlKind(typ, collation string) kind {
 		return kindInt
 	case base == "datetime", base == "timestamp", base == "date":
 		return kindTime
-	case base == "json", base == "longtext" && collation == "utf8mb4_bin": // MariaDB's JSON is that
+	case base == "json", base == "longtext" && c.Collation == "utf8mb4_bin": // MariaDB's JSON is that
 		return kindJSON
 	case strings.HasSuffix(base, "char"), strings.HasSuffix(base, "text"), base == "enum":
 		return kindText

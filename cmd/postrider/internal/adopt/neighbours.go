@@ -59,7 +59,7 @@ func (t *Table) readNeighbours(ctx context.Context, db *sql.DB) error {
 		if len(t.Neighbours) == 0 || t.Neighbours[len(t.Neighbours)-1].Name != table {
 			t.Neighbours = append(t.Neighbours, Neighbour{Name: table})
 		}
-		c.kind = queries.kindOf(c.Type)
+		c.kind = queries.kindOf(c.Column)
 		n := &t.Neighbours[len(t.Neighbours)-1]
 		n.Columns = append(n.Columns, c)
 		return nil

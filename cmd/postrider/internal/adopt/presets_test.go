@@ -20,7 +20,7 @@ func TestPresets(t *testing.T) {
 	}
 	watermill := func(groups ...string) *Table {
 		log := table("watermill_orders", "offset bigint", "uuid varchar(36)!", "created_at timestamp!", "payload json", "metadata json", "transaction_id xid8!").key("transaction_id", "offset")
-		log.Columns[0].Sequence = true
+		log.Columns[0].Serial = true
 		return log.rows("3").beside(table("watermill_offsets_orders", "consumer_group text", "offset_acked bigint", "last_processed_transaction_id xid8!").rows(groups...))
 	}
 	const acked = "1 offset_acked=2 last_processed_transaction_id=900"

@@ -96,7 +96,7 @@ func (f *progressFinder) unmarked() {
 func (f *progressFinder) couldHoldProgress(c *Column) bool {
 	w, role := split(c.Name), f.table.role(c)
 	switch {
-	case slices.Contains(f.draft.IDOf, c.Name) || c.Generated || c.Sequence || slices.Contains(headerTexts, plain(c.Name)) || isHeaders(c):
+	case slices.Contains(f.draft.IDOf, c.Name) || c.Generated || c.Serial || slices.Contains(headerTexts, plain(c.Name)) || isHeaders(c):
 		return false
 	case slices.Contains(payloads, plain(c.Name)) || w.has(payloadWords):
 		return c.Nullable && f.table.Sample.progresses(func(r Row) bool { return !isSet(c)(r) }) // emptied once it was sent

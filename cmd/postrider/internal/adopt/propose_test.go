@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/db/sql/usertable"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -23,10 +24,10 @@ func table(name string, columns ...string) *Table {
 		typ, initial, _ := strings.Cut(typ, " = ")
 		typ = strings.Replace(typ, "varchar", "character varying", 1)
 		typ, required := strings.CutSuffix(typ, "!")
-		t.Columns = append(t.Columns, Column{Name: name, Type: typ, kind: postgresKind(typ), Nullable: !required, Default: initial})
+		t.Columns = append(t.Columns, Column{Name: name, Type: typ, kind: postgresKind(usertable.Column{Type: typ}), Nullable: !required, Default: initial})
 	}
 	t.Columns[0].Nullable = false
-	t.Indexes = []Index{{Columns: []string{t.Columns[0].Name}, Unique: true, Primary: true}}
+	t.Indexes = []usertable.Index{{Columns: []string{t.Columns[0].Name}, Unique: true, Primary: true}}
 	return t
 }
 
@@ -60,8 +61,8 @@ func TestPropose(t *testing.T) {
 }
 
 func withSequence(t *Table, name string) *Table {
-	t.column(name).Sequence = true
-	t.Indexes = append(t.Indexes, Index{Columns: []string{name}, Unique: true})
+	t.column(name).Serial = true
+	t.Indexes = append(t.Indexes, usertable.Index{Columns: []string{name}, Unique: true})
 	return t
 }
 
@@ -197,7 +198,7 @@ func TestPropose_AsksAboutLeftovers(t *testing.T) {
 		return table("outbox", append([]string{"id uuid", "payload text!", sent}, columns...)...)
 	}
 	unique := func(t *Table, name string) *Table {
-		t.Indexes = append(t.Indexes, Index{Columns: []string{name}, Unique: true})
+		t.Indexes = append(t.Indexes, usertable.Index{Columns: []string{name}, Unique: true})
 		return t
 	}
 	checkShapes(t, map[string]shape{

@@ -189,7 +189,7 @@ func (t *Table) isFlag(c *Column) bool {
 	if c.kind != kindInt || t.isTime(c) {
 		return c.kind == kindBool
 	}
-	return !c.Sequence && !split(c.Name).has(attemptWords, names("count id version code")) &&
+	return !c.Serial && !split(c.Name).has(attemptWords, names("count id version code")) &&
 		!t.Sample.any(func(r Row) bool { v := r[c.Name]; return v != "" && v != "0" && v != "1" })
 }
 

@@ -5,10 +5,9 @@ import (
 	"database/sql"
 	"errors"
 	"path/filepath"
-	"regexp"
 	"strings"
 
-	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/usertable"
 )
 
 // The queries for a table's neighbours. ?1 schema, ?2 name.
@@ -20,8 +19,7 @@ const (
 		WHERE s.type = 'table' AND ?2 IN (s.name, k."table")`
 )
 
-// lookSQLite describes a table of a file. Its types are what the CREATE TABLE says:
-// SQLite itself puts anything anywhere.
+// lookSQLite describes a table of a file.
 func lookSQLite(ctx context.Context, db *sql.DB, schema, name string) (*Table, error) {
 	t := &Table{Schema: schema, Name: name, Rights: []string{"SELECT", "UPDATE", "DELETE"}}
 	var create, file string
@@ -35,70 +33,11 @@ func lookSQLite(ctx context.Context, db *sql.DB, schema, name string) (*Table, e
 	}
 	t.Database = strings.TrimSuffix(filepath.Base(file), filepath.Ext(file))
 	t.Checks = []string{create}
-	var primary []string
-	err = sqldialect.Each(ctx, db, `SELECT name, type, "notnull", coalesce(dflt_value, ''), pk, hidden > 1 FROM pragma_table_xinfo(?) WHERE hidden <> 1 ORDER BY cid`, []any{t.Name}, func(scan func(...any) error) error {
-		var c Column
-		var required bool
-		var key int
-		if err := scan(&c.Name, &c.Type, &required, &c.Default, &key, &c.Generated); err != nil {
-			return err
-		}
-		c.Nullable, c.kind = !required && key == 0, sqliteKind(c.Type)
-		if key > 0 {
-			primary = append(primary, c.Name)
-		}
-		t.Columns = append(t.Columns, c)
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	if len(primary) > 0 {
-		t.Indexes = append(t.Indexes, Index{Columns: primary, Unique: true, Primary: true})
-	}
-	if c := t.column(first(primary)); len(primary) == 1 && strings.EqualFold(c.Type, "INTEGER") {
-		c.Sequence = autoincrement.MatchString(create)
-	}
-	return t, readSQLiteIndexes(ctx, db, t)
+	return t, nil
 }
 
-var autoincrement = regexp.MustCompile(`(?i)\bAUTOINCREMENT\b`)
-
-func first(list []string) string {
-	if len(list) == 0 {
-		return ""
-	}
-	return list[0]
-}
-
-// partial takes the condition out of a CREATE INDEX.
-var partial = regexp.MustCompile(`(?is)\)\s*WHERE\s+(.+)$`)
-
-func readSQLiteIndexes(ctx context.Context, db *sql.DB, t *Table) error {
-	last := ""
-	return sqldialect.Each(ctx, db, `SELECT l.name, l."unique", coalesce(s.sql, ''), coalesce(i.name, '')
-		FROM pragma_index_list(?) l JOIN pragma_index_info(l.name) i LEFT JOIN sqlite_schema s ON s.name = l.name
-		ORDER BY l.seq, i.seqno`, []any{t.Name}, func(scan func(...any) error) error {
-		var name, create, column string
-		var unique bool
-		if err := scan(&name, &unique, &create, &column); err != nil {
-			return err
-		}
-		if name != last {
-			index := Index{Unique: unique}
-			if where := partial.FindStringSubmatch(create); where != nil {
-				index.Where = where[1]
-			}
-			t.Indexes, last = append(t.Indexes, index), name
-		}
-		index := &t.Indexes[len(t.Indexes)-1]
-		index.Columns = append(index.Columns, column)
-		return nil
-	})
-}
-
-func sqliteKind(typ string) kind {
-	typ = strings.ToUpper(typ)
+func sqliteKind(c usertable.Column) kind {
+	typ := strings.ToUpper(c.Type)
 	for _, k := range []struct {
 		word string
 		kind kind

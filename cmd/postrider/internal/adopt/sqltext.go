@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/usertable"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -261,7 +262,7 @@ func (c *Column) constantDefault() (value string, ok bool) {
 	if len(tokens) != 1 {
 		return "", false
 	}
-	// MySQL shows a text without quotes.
+	// SQLite allows a text without quotes.
 	t := tokens[0]
 	bare := c.kind == kindText && !strings.Contains(c.Default, "(") && !t.is("null") && !strings.HasPrefix(strings.ToLower(t.text), "current_")
 	return t.text, t.constant || bare
@@ -298,7 +299,7 @@ func (t *Table) indexed(c *Column) (values []string) {
 
 // searched reports whether the team has an index for finding rows by a column.
 func (t *Table) searched(c *Column) bool {
-	return slices.ContainsFunc(t.Indexes, func(i Index) bool { return first(i.Columns) == c.Name || mentions(i.Where, c.Name) })
+	return slices.ContainsFunc(t.Indexes, func(i usertable.Index) bool { return first(i.Columns) == c.Name || mentions(i.Where, c.Name) })
 }
 
 // distinct keeps the first occurrence of each value.

@@ -189,7 +189,7 @@ func (s *sampler) readSorted(ctx context.Context, by string, limit int) ([]Row, 
 // ageColumn returns a column that grows as rows are written, or "".
 func (s *sampler) ageColumn() string {
 	for _, test := range []func(*Column) bool{
-		func(c *Column) bool { return c.Sequence },
+		func(c *Column) bool { return c.Serial },
 		func(c *Column) bool { return c.kind == kindInt && slices.Equal(s.primary(), []string{c.Name}) },
 		func(c *Column) bool { return c.Name == s.answers.CreatedAt },
 		func(c *Column) bool { return s.role(c) == roleCreated },

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/usertable"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -19,7 +20,7 @@ type Table struct {
 	Database     string         // its name there
 	Schema, Name string
 	Columns      []Column
-	Indexes      []Index
+	Indexes      []usertable.Index
 	Partitioned  bool
 	Unlogged     bool
 	Secured      bool // row-level security hides rows from this role
@@ -40,21 +41,8 @@ type Table struct {
 
 // Column is a column of a table.
 type Column struct {
-	Name, Type string
-	Nullable   bool
-	Default    string   // an expression, "" if there is none
-	Sequence   bool     // its numbers are drawn from one
-	Generated  bool     // the database computes it
-	Labels     []string // the values of an enum
-	kind       kind
-}
-
-// Index is a valid index.
-type Index struct {
-	Columns []string
-	Unique  bool
-	Primary bool
-	Where   string // the condition of a partial index
+	usertable.Column
+	kind kind
 }
 
 // kind is what a column can hold, as far as its type says.
@@ -77,18 +65,19 @@ var ErrNotFound = errors.New("no such table")
 
 // catalog reads the catalog of one database.
 type catalog struct {
+	// look reads what concerns the table as a whole.
 	look func(ctx context.Context, db *sql.DB, schema, name string) (*Table, error)
 	// neighbours lists the columns of the other tables, and references the foreign keys to and
 	// from the table. Both take its schema and name.
 	neighbours, references string
 	// zone selects the name of the zone of new sessions, and its [seasons] in seconds.
 	zone   string
-	kindOf func(typ string) kind
+	kindOf func(usertable.Column) kind
 }
 
 var catalogs = map[outbox.Dialect]catalog{
 	outbox.Postgres: {lookPostgres, postgresNeighbours, postgresReferences, postgresZone, postgresKind},
-	outbox.MySQL:    {lookMySQL, mysqlNeighbours, mysqlReferences, mysqlZone, func(typ string) kind { return mysqlKind(typ, "") }},
+	outbox.MySQL:    {lookMySQL, mysqlNeighbours, mysqlReferences, mysqlZone, mysqlKind},
 	outbox.SQLite:   {lookSQLite, sqliteNeighbours, sqliteReferences, sqliteZone, sqliteKind},
 }
 
@@ -102,14 +91,22 @@ func Look(ctx context.Context, db *sql.DB, dialect outbox.Dialect, schema, name 
 	if err != nil {
 		return nil, err
 	}
-	t.Dialect = dialect
+	read, err := usertable.Read(ctx, db, dialect, usertable.Name{Schema: t.Schema, Name: t.Name})
+	if err != nil {
+		return nil, err
+	}
+	t.Dialect, t.Indexes = dialect, read.Indexes
+	for _, column := range read.Columns {
+		column.Nullable = column.Nullable && !column.Primary // SQLite allows it, but no application means it
+		t.Columns = append(t.Columns, Column{column, c.kindOf(column)})
+	}
 	return t, nil
 }
 
 // unique reports whether some unique index has these columns and no others.
 func (t *Table) unique(columns ...string) bool {
-	return slices.ContainsFunc(t.Indexes, func(i Index) bool {
-		if !i.Unique || i.Where != "" || len(i.Columns) != len(columns) {
+	return slices.ContainsFunc(t.Indexes, func(i usertable.Index) bool {
+		if !i.IsKey() || len(i.Columns) != len(columns) {
 			return false
 		}
 		return !slices.ContainsFunc(columns, func(c string) bool { return !slices.Contains(i.Columns, c) })
@@ -163,6 +160,13 @@ func (t *Table) nameOf(name string) string {
 
 func is(kinds ...kind) func(*Column) bool {
 	return func(c *Column) bool { return slices.Contains(kinds, c.kind) }
+}
+
+func first(list []string) string {
+	if len(list) == 0 {
+		return ""
+	}
+	return list[0]
 }
 
 func always(*Column) bool { return true }

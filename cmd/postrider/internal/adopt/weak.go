@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/db/sql/usertable"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted"
 )
@@ -151,7 +152,7 @@ func (w *weak) index() {
 	if w.m.Sent.As == adopted.SentDelete {
 		marks = nil
 	}
-	if slices.ContainsFunc(w.Indexes, func(i Index) bool { return serves(i, marks, by[0]) }) {
+	if slices.ContainsFunc(w.Indexes, func(i usertable.Index) bool { return serves(i, marks, by[0]) }) {
 		return
 	}
 	partial := len(marks) > 0
@@ -176,7 +177,7 @@ func (w *weak) index() {
 }
 
 // serves reports whether an index has the unsent rows, by one of the marks, in the order of a column.
-func serves(i Index, marks []string, order string) bool {
+func serves(i usertable.Index, marks []string, order string) bool {
 	if first(i.Columns) == order {
 		return len(marks) == 0 || slices.ContainsFunc(marks, func(mark string) bool { return mentions(i.Where, mark) })
 	}

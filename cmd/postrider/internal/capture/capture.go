@@ -26,6 +26,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/usertable"
 	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -55,7 +56,7 @@ type Database struct {
 // kind is the SQL of one kind of database.
 type kind struct {
 	// The queries, whose columns are those that their only callers scan.
-	defaultSchema, tables, columns, triggers, newest, caughtUp string
+	defaultSchema, tables, triggers, newest, caughtUp string
 	// mayHaveReader is the query for the field of that name in [Log].
 	mayHaveReader string
 	// seesTriggers is the query for whether the user can see a table's triggers, if not all users can.
@@ -64,12 +65,12 @@ type kind struct {
 	children string
 	// position is the query for the end of the log, if caughtUp needs it.
 	position string
-	// parseDefault fills in the Default or Computed of a column from the catalog's expression.
-	parseDefault func(c *Column, expression string)
+	// lacksUnicode is the query for whether some texts have no form in UTF-8, and would fail a trigger's insert.
+	lacksUnicode string
+	// finishColumn fills in what depends on the database's spelling, such as the default.
+	finishColumn func(c *Column, read usertable.Column)
 	// body returns the trigger's code as the catalog shows it. into is its name for the outbox.
 	body func(outbox TableName, into string, r row) string
-	// plainBody returns the code of an earlier release's trigger, which fails if a column is missing.
-	plainBody func(into string, r row) string
 	// writesTo reports whether a trigger's code writes to an outbox. home is the schema of that code.
 	writesTo func(body, home string, outbox TableName) bool
 	// unmapped is the query of [Database.Unmapped], and remedy the hint for its findings.
@@ -244,11 +245,6 @@ func triggerName(body, definer string) string {
 	return fmt.Sprintf("postrider_capture_%08x", crc32.ChecksumIEEE([]byte(body+definer)))
 }
 
-// isPlain reports whether t is the trigger that an earlier release installs for a row.
-func (d *Database) isPlain(t trigger, schema string, r row) bool {
-	return t.table == r.table && t.body == d.kind.plainBody(d.outboxFrom(r.table, schema), r)
-}
-
 // difference is what separates the installed triggers from the wanted ones.
 type difference struct {
 	schema                         string
@@ -377,7 +373,7 @@ func (d *Database) Check(ctx context.Context, tables []config.Capture) (found do
 		return found, err
 	}
 	for _, t := range diff.missing {
-		if i := slices.IndexFunc(diff.surplus, t.sameTable); i >= 0 && diff.surplus[i].enabled && !d.isPlain(diff.surplus[i], diff.schema, diff.rows[t.table]) {
+		if i := slices.IndexFunc(diff.surplus, t.sameTable); i >= 0 && diff.surplus[i].enabled {
 			add(outdated(t.table), install)
 		}
 	}

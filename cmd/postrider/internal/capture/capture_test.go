@@ -149,7 +149,7 @@ func TestCopyRows_WritesTheEventsOfTheTrigger(t *testing.T) {
 }
 
 // BenchmarkInsert reports the server's CPU time for a transaction that inserts one row of 300 bytes: without
-// a trigger, with the plain trigger of an earlier release, and with the present one. The three take turns,
+// a trigger, with one that only copies the row, and with the present one. The three take turns,
 // so that other work on the machine weighs on them alike. It needs Linux.
 func BenchmarkInsert(b *testing.B) {
 	const turn = 250

@@ -2,7 +2,6 @@ package capture
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/usertable"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -52,6 +52,8 @@ type Column struct {
 	// Default is the text of a constant default, or nil. Computed says that the default is an expression.
 	Default  *string
 	Computed bool
+	// Primary says that it is in the primary key, and Serial that the database numbers it.
+	Primary, Serial bool
 }
 
 // Binary reports whether the column holds bytes. MySQL's spatial types do, and have the Type "spatial blob".
@@ -108,7 +110,7 @@ func (d *Database) Columns(ctx context.Context, table TableName) (map[string]*Co
 		return columns, nil
 	}
 	columns := map[string]*Column{}
-	err := d.eachColumn(ctx, []TableName{table}, func(_ TableName, c *Column) { columns[c.Name] = c })
+	err := d.eachColumn(ctx, []usertable.Name{usertable.Name(table)}, func(_ TableName, c *Column) { columns[c.Name] = c })
 	if err == nil && len(columns) == 0 {
 		if err = fmt.Errorf("table %s was not found%s", table, d.kind.visibility); d.kind.visibility == "" {
 			err = mismatch{err}
@@ -131,9 +133,9 @@ func (d *Database) withColumns(ctx context.Context, schema string, tables []conf
 	read := *d
 	read.columns = map[TableName]map[string]*Column{}
 	for chunk := range slices.Chunk(tables, chunkTables) {
-		var names []TableName
+		var names []usertable.Name
 		for _, c := range chunk {
-			names = append(names, tableOf(c, schema))
+			names = append(names, usertable.Name(tableOf(c, schema)))
 		}
 		err := d.eachColumn(ctx, names, func(table TableName, c *Column) {
 			if read.columns[table] == nil {
@@ -149,32 +151,29 @@ func (d *Database) withColumns(ctx context.Context, schema string, tables []conf
 }
 
 // eachColumn reads every table that has the schema of one of these tables and the name of one.
-func (d *Database) eachColumn(ctx context.Context, tables []TableName, see func(TableName, *Column)) error {
-	var args []any
-	list := func(part func(TableName) string) string {
-		marks := make([]string, len(tables))
-		for i, t := range tables {
-			args = append(args, part(t))
-			marks[i] = fmt.Sprint("$", len(args))
-		}
-		return strings.Join(marks, ", ")
+func (d *Database) eachColumn(ctx context.Context, names []usertable.Name, see func(TableName, *Column)) error {
+	tables, err := usertable.ReadColumns(ctx, d.db, d.dialect, names...)
+	if err != nil || len(tables) == 0 {
+		return err
 	}
-	schemas, names := list(func(t TableName) string { return t.Schema }), list(func(t TableName) string { return t.Name })
-	query, args := d.sql.Bind(strings.NewReplacer("{schemas}", schemas, "{names}", names).Replace(d.kind.columns), args)
-	return sqldialect.Each(ctx, d.db, query, args, func(scan sqldialect.Scan) error {
-		var table TableName
-		var c Column
-		var byDefault, obstacle sql.NullString
-		if err := scan(&table.Schema, &table.Name, &c.Name, &c.Number, &c.Type, &c.Precision, &c.Scale, &c.Labels, &c.NotNull, &byDefault, &obstacle); err != nil {
+	if d.kind.lacksUnicode != "" {
+		var lacks bool
+		if err := d.db.QueryRowContext(ctx, d.kind.lacksUnicode).Scan(&lacks); err != nil {
 			return err
 		}
-		if obstacle.Valid {
-			return mismatch{fmt.Errorf("table %s cannot be captured: %s", table, obstacle.String)}
+		if lacks {
+			return mismatch{fmt.Errorf("table %s cannot be captured: the encoding of the database is not UTF8", TableName(tables[0].Name))}
 		}
-		if byDefault.Valid {
-			d.kind.parseDefault(&c, byDefault.String)
+	}
+	for _, t := range slices.DeleteFunc(tables, func(t usertable.Table) bool { return t.Virtual }) {
+		for _, read := range t.Columns {
+			c := &Column{
+				Name: read.Name, Number: read.Number, Type: read.Base, Precision: read.Precision, Scale: read.Scale,
+				Labels: strings.Join(read.Labels, ","), NotNull: !read.Nullable, Primary: read.Primary, Serial: read.Serial,
+			}
+			d.kind.finishColumn(c, read)
+			see(TableName(t.Name), c)
 		}
-		see(table, &c)
-		return nil
-	})
+	}
+	return nil
 }

@@ -174,18 +174,13 @@ func (d Coverage) Record(ctx context.Context, h Health) error {
 	return first
 }
 
-// Examine is [Database.Check] and [Database.Upgrades] for a setting that may have patterns. It also reports missed rows.
+// Examine is [Database.Check] for a setting that may have patterns. It also reports missed rows.
 func (d Coverage) Examine(ctx context.Context, entries []config.Capture) (doctor.Findings, error) {
 	s, err := d.Select(ctx, entries)
 	if err != nil {
 		return nil, err
 	}
 	found, checkErr := d.Check(ctx, s.Tables)
-	if checkErr == nil {
-		var upgrades doctor.Findings
-		upgrades, checkErr = d.Upgrades(ctx, s.Tables)
-		found = append(found, upgrades...)
-	}
 	h, err := d.Health(ctx, entries)
 	for _, f := range slices.Concat(h.Uncaptured, h.Missed) {
 		if f := (doctor.Finding{Severity: doctor.Action, Problem: f.Problem, Hint: f.Hint}); !slices.Contains(found, f) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/usertable"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -16,15 +17,6 @@ var mysqlKind = kind{
 	tables: `
 SELECT table_schema, table_name, table_schema, table_name FROM information_schema.tables
 WHERE table_type = 'BASE TABLE' AND table_schema NOT IN ('mysql', 'sys', 'performance_schema') ORDER BY 1, 2`,
-	// MariaDB quotes a constant default. The query does the same for MySQL, which marks the others.
-	columns: `
-SELECT table_schema, table_name, column_name, ordinal_position, CONCAT(IF(data_type REGEXP 'geom|point|linestring|polygon', 'spatial blob', data_type), IF(column_type LIKE '%int% unsigned%', ' unsigned', '')),
-       COALESCE(datetime_precision, numeric_precision, -1), COALESCE(numeric_scale, 0),
-       IF(data_type = 'enum', REPLACE(SUBSTRING(column_type, 7, CHAR_LENGTH(column_type) - 8), ''',''', ','), ''),
-       is_nullable = 'NO',
-       IF(VERSION() LIKE '%MariaDB%' OR extra LIKE '%DEFAULT_GENERATED%', column_default, CONCAT('''', REPLACE(column_default, '''', ''''''), '''')),
-       NULL
-FROM information_schema.columns WHERE table_schema IN ({schemas}) AND table_name IN ({names})`,
 	triggers: `
 SELECT event_object_schema, event_object_table, trigger_name, COALESCE(action_statement, ''), TRUE, trigger_schema, COALESCE(definer, '')
 FROM information_schema.triggers WHERE trigger_name LIKE 'postrider_capture_%' ORDER BY 1, 2`,
@@ -45,9 +37,8 @@ FROM {{outbox}} WHERE ` + mysqlUnmapped + ` GROUP BY 1, 2 ORDER BY 1, 2`,
 	caughtUp: `
 SELECT COALESCE(state, '') LIKE '%has sent all binlog%' FROM information_schema.processlist WHERE user = ? AND command LIKE 'Binlog Dump%'`,
 	mayHaveReader: `SELECT @@log_bin + 0`,
-	parseDefault:  mysqlDefault,
+	finishColumn:  mysqlColumn,
 	body:          mysqlBody,
-	plainBody:     mysqlPlainBody,
 	writesTo:      mysqlWritesTo,
 	complete:      mysqlComplete,
 	inherit:       mysqlInherit,
@@ -66,12 +57,20 @@ SELECT COALESCE(state, '') LIKE '%has sent all binlog%' FROM information_schema.
 
 var mysqlConstant = regexp.MustCompile(`(?s)^(?:'?b'+([01])'+|'(.*)'|(-?[\d.]+))$`)
 
-// mysqlDefault leaves quotes doubled, as Debezium does.
-func mysqlDefault(c *Column, expression string) {
-	m := mysqlConstant.FindStringSubmatch(expression)
+var mysqlSpatial = regexp.MustCompile(`geom|point|linestring|polygon`)
+
+// mysqlColumn leaves quotes doubled, as Debezium does.
+func mysqlColumn(c *Column, read usertable.Column) {
+	if mysqlSpatial.MatchString(c.Type) {
+		c.Type = "spatial blob"
+	} else if strings.HasSuffix(c.Type, "int") && strings.Contains(read.Type, " unsigned") {
+		c.Type += " unsigned"
+	}
+	c.Labels = strings.ReplaceAll(c.Labels, "'", "''")
+	m := mysqlConstant.FindStringSubmatch(read.Default)
 	switch {
 	case m == nil:
-		c.Computed = expression != "NULL"
+		c.Computed = read.Default != ""
 	case !c.Binary() && !strings.HasPrefix(m[2], "0000-00-00"):
 		c.Default = new(m[1] + m[2] + m[3])
 	}
@@ -144,7 +143,7 @@ func mysqlCopyRows(into, from string, r row, generation, where, order string) st
 	return insertRows(into, mysqlColumns, mysqlValues(r, mysqlNew(r)), from, generation, where, order)
 }
 
-func mysqlPlainBody(into string, r row) string {
+func mysqlInsert(into string, r row) string {
 	return "INSERT INTO " + into + " " + mysqlColumns + " VALUES (\n    " + strings.Join(mysqlValues(r, mysqlNew(r)), ",\n    ") + ")"
 }
 

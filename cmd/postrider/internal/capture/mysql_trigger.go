@@ -81,7 +81,7 @@ func mysqlBody(_ TableName, into string, r row) string {
 		}
 	}
 	return strings.NewReplacer(
-		"{fits}", strings.Join(fits, "\n        AND "), "{insert}", mysqlPlainBody(into, r), "{into}", into,
+		"{fits}", strings.Join(fits, "\n        AND "), "{insert}", mysqlInsert(into, r), "{into}", into,
 		"{source}", mysqlLiteral(SourceHeader)+", "+mysqlLiteral(r.source), "{reads}", reads.String(),
 	).Replace(mysqlTrigger)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/usertable"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -18,20 +19,7 @@ SELECT n.nspname, c.relname, rn.nspname, r.relname
 FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
 JOIN pg_class r ON r.oid = coalesce(pg_partition_root(c.oid), c.oid) JOIN pg_namespace rn ON rn.oid = r.relnamespace
 WHERE c.relkind IN ('r', 'p') AND n.nspname !~ '^(pg_|information_schema$)' ORDER BY 1, 2`,
-	// In other encodings, some texts have no form in UTF-8, and would fail the insert.
-	columns: `
-SELECT n.nspname, c.relname, a.attname, a.attnum, CASE WHEN t.typtype = 'e' THEN 'enum' ELSE t.typname END,
-       CASE WHEN t.typname = 'numeric' THEN (m - 4) >> 16 WHEN m < 0 AND t.typcategory = 'D' THEN 6 ELSE m END, (m - 4) & 65535,
-       coalesce((SELECT string_agg(enumlabel, ',' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid), ''),
-       a.attnotnull, pg_get_expr(d.adbin, d.adrelid),
-       CASE WHEN getdatabaseencoding() NOT IN ('UTF8', 'LATIN1') THEN 'the encoding of the database is not UTF8' END
-FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
-JOIN pg_type own ON own.oid = a.atttypid JOIN pg_type t ON t.oid = (
-    WITH RECURSIVE b (oid, base) AS (SELECT own.oid, own.typbasetype UNION ALL SELECT p.oid, p.typbasetype FROM pg_type p JOIN b ON p.oid = b.base)
-    SELECT oid FROM b WHERE base = 0)
-LEFT JOIN pg_attrdef d ON d.adrelid = c.oid AND d.adnum = a.attnum, greatest(a.atttypmod, own.typtypmod) m
-WHERE n.nspname IN ({schemas}) AND c.relname IN ({names}) AND c.relkind IN ('r', 'p')`,
+	lacksUnicode: `SELECT getdatabaseencoding() NOT IN ('UTF8', 'LATIN1')`,
 	// Each partition or chunk has a copy of the trigger, which can be disabled by itself.
 	triggers: `
 SELECT n.nspname, c.relname, t.tgname, p.prosrc,
@@ -57,9 +45,8 @@ FROM pg_replication_slots s JOIN pg_stat_replication r ON r.pid = s.active_pid
 WHERE s.slot_name = $1 AND s.database = current_database() AND r.state IS NOT NULL`,
 	mayHaveReader: `
 SELECT EXISTS (SELECT FROM pg_replication_slots WHERE database = current_database()) OR EXISTS (SELECT FROM pg_publication)`,
-	parseDefault: postgresDefault,
+	finishColumn: postgresColumn,
 	body:         postgresBody,
-	plainBody:    postgresPlainBody,
 	writesTo:     postgresWritesTo,
 	complete:     postgresComplete,
 	printed:      func(statement string) string { return statement + ";" },
@@ -76,11 +63,11 @@ SELECT EXISTS (SELECT FROM pg_replication_slots WHERE database = current_databas
 
 var postgresConstant = regexp.MustCompile(`^(?:'((?:[^']|'')*)'|\(?(-?[\d.]+|true|false)\)?)(?:::[\w ."]+(?:\([\d,]+\)[\w ]*)?)*$`)
 
-func postgresDefault(c *Column, expression string) {
-	m := postgresConstant.FindStringSubmatch(expression)
+func postgresColumn(c *Column, read usertable.Column) {
+	m := postgresConstant.FindStringSubmatch(read.Default)
 	switch {
 	case m == nil:
-		c.Computed = !strings.HasPrefix(expression, "NULL::")
+		c.Computed = read.Default != "" && !strings.HasPrefix(read.Default, "NULL::")
 	case !c.Binary():
 		c.Default = new(strings.ReplaceAll(m[1], "''", "'") + m[2])
 	}
@@ -150,19 +137,6 @@ func postgresValues(r row, from reader) []string {
 
 func postgresCopyRows(into, from string, r row, generation, where, order string) string {
 	return insertRows(into, postgresColumns, postgresValues(r, postgresNew(r)), from, generation, where, order)
-}
-
-func postgresPlainBody(into string, r row) string {
-	values := postgresValues(r, postgresNew(r))
-	if r.id != nil && r.id.Type == "uuid" {
-		values[0] = "coalesce(NEW." + postgres.Quote(r.id.Name) + ", gen_random_uuid())"
-	}
-	return fmt.Sprintf(`
-BEGIN
-    INSERT INTO %s %s VALUES (
-        %s);
-    RETURN NULL;
-END `, into, postgresColumns, strings.Join(values, ",\n        "))
 }
 
 // postgresWritesTo ignores the schema in the code, which may have been renamed since.

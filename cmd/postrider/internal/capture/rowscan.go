@@ -3,13 +3,13 @@ package capture
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"maps"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
-	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 )
 
 // rowScan reads the rows of a captured table in the order of their insertion.
@@ -41,30 +41,21 @@ func newRowScan(ctx context.Context, d *Database, table TableName, c config.Capt
 	var primaryKey []*Column
 	var numbered, created, id, lastTerm string
 	s := d.surveyor()
-	err = sqldialect.Each(ctx, d.db, s.keys, []any{table.Schema, table.Name}, func(scan sqldialect.Scan) error {
-		var name string
-		var inKey, isNumbered bool
-		if err := scan(&name, &inKey, &isNumbered); err != nil || columns[name] == nil {
-			return cmp.Or(err, errors.New("its columns have just changed"))
+	for _, column := range slices.SortedFunc(maps.Values(columns), func(a, b *Column) int { return a.Number - b.Number }) {
+		if column.Primary {
+			primaryKey = append(primaryKey, column)
 		}
-		if inKey {
-			primaryKey = append(primaryKey, columns[name])
-		}
-		if columns[name].Type == "json" {
+		if column.Type == "json" {
 			lastTerm = s.sortsResult
 		}
-		switch quoted := d.sql.Quote(name); {
-		case isNumbered:
+		switch quoted := d.sql.Quote(column.Name); {
+		case column.Serial:
 			numbered = cmp.Or(numbered, quoted)
-		case timeType.MatchString(columns[name].Type) && creationTime.MatchString(name):
+		case timeType.MatchString(column.Type) && creationTime.MatchString(column.Name):
 			created = cmp.Or(created, quoted)
-		case name == c.ID && integerType.MatchString(columns[name].Type):
+		case column.Name == c.ID && integerType.MatchString(column.Type):
 			id = quoted
 		}
-		return nil
-	})
-	if err != nil {
-		return nil, err
 	}
 	r := &rowScan{table: table, address: s.address(primaryKey), where: "(" + where + "\n)"}
 	order := nonEmpty(cmp.Or(orderBy, numbered))

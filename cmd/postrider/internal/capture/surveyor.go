@@ -24,8 +24,6 @@ type surveyor struct {
 	// NULL payload. Both are nil if triggers record no misses.
 	missedRow     func(id, payload *Column) string
 	payloadDigest func(*Column) string
-	// keys is the query for a table's columns that are in its primary key or are numbered by the database.
-	keys string
 	// address returns the means to find a row again within one transaction. isolation keeps them valid.
 	address   func(primaryKey []*Column) address
 	isolation sql.IsolationLevel

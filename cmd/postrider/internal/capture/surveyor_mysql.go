@@ -24,10 +24,7 @@ var mysqlSurveyor = surveyor{
 		return mysqlKeptText(id) + ", IF(" + mysqlKept(mysqlPayloadHeader(payload)) + " = 'n', '', SHA2(payload, 256))"
 	},
 	payloadDigest: func(c *Column) string { return "COALESCE(SHA2(" + mysqlNew(row{payload: c}).payload + ", 256), '')" },
-	keys: `
-SELECT column_name, column_key = 'PRI', extra LIKE '%auto_increment%'
-FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`,
-	address: mysqlAddress,
+	address:       mysqlAddress,
 	// A large JSON value does not fit into the sort buffer. With this, MySQL sorts the statement's result in place of the rows.
 	sortsResult: "0 * RAND()",
 	// At a higher level, INSERT … SELECT would lock the application's rows.

@@ -21,12 +21,6 @@ var postgresSurveyor = surveyor{
 	},
 	text:   func(column string) string { return column + "::text" },
 	digest: "encode(sha256({}), 'hex')",
-	keys: `
-SELECT a.attname, FALSE, a.attidentity <> '' OR coalesce(pg_get_expr(d.adbin, d.adrelid) LIKE 'nextval(%', FALSE)
-FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
-LEFT JOIN pg_attrdef d ON d.adrelid = c.oid AND d.adnum = a.attnum
-WHERE n.nspname = $1 AND c.relname = $2 ORDER BY a.attnum`,
 	// In one snapshot a row keeps its place, so no primary key is needed.
 	address: func([]*Column) address {
 		const of = "(tableoid::text || ctid::text)"

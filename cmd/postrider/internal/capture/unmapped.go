@@ -20,7 +20,6 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
-	"github.com/postrider/postrider/internal/operate/doctor"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -116,26 +115,9 @@ func (d *Database) Misfits(ctx context.Context, tables []config.Capture) ([]rela
 			unread = err
 		case err != nil:
 			return found, err
-		case !own[0].fits(d.wanted(diff.schema, r)) && !d.isPlain(own[0], diff.schema, r):
+		case !own[0].fits(d.wanted(diff.schema, r)):
 			found = append(found, relay.Finding{Problem: outdated(table), Hint: install})
 		}
 	}
 	return found, unread
-}
-
-// Upgrades reports the triggers of an earlier release. They work for as long as their table stays as it is.
-func (d *Database) Upgrades(ctx context.Context, tables []config.Capture) (found doctor.Findings, _ error) {
-	diff, err := d.compare(ctx, tables)
-	if _, wrong := errors.AsType[mismatch](err); wrong { // Check reports it
-		return nil, nil
-	}
-	for _, t := range diff.surplus {
-		if r, listed := diff.rows[t.table]; listed && d.isPlain(t, diff.schema, r) {
-			found = append(found, doctor.Finding{
-				Severity: doctor.Note, Hint: install,
-				Problem: fmt.Sprintf("the trigger on table %s is from an earlier release, and would fail the inserts after a change to a captured column", t.table),
-			})
-		}
-	}
-	return found, err
 }

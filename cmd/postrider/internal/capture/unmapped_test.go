@@ -162,13 +162,7 @@ func TestInstallation_ReplacesThePlainTrigger(t *testing.T) {
 		const insert = "INSERT INTO events VALUES ('f8e3bb2d-7a54-4de4-906b-701c6959d501', 't', 'k', 'p', '2026-03-01 10:00:02')"
 		d.Exec("CREATE TABLE events (id char(36), t text, k text, p text, h timestamp)")
 		testutil.Must(t, d.InstallPlain(t.Context(), events("h")))
-		reports(t, d, "", events("h"))
-		if found, err := d.Check(t.Context(), []config.Capture{events("h")}); err != nil || len(found) > 0 {
-			t.Errorf("check: %v, %v", found, err)
-		}
-		if found, err := d.Upgrades(t.Context(), []config.Capture{events("h")}); err != nil || len(found) != 1 {
-			t.Errorf("upgrades: %v, %v", found, err)
-		}
+		reports(t, d, "does not match", events("h"))
 		d.Exec(insert + "; ALTER TABLE events RENAME COLUMN h TO at")
 		reports(t, d, `no column "h"`, events("h"))
 		reports(t, d, "does not match", events("at"))

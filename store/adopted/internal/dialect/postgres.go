@@ -3,7 +3,6 @@ package dialect
 import (
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -11,10 +10,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/postrider/postrider/internal/db/postgres/pgcatalog"
 	"github.com/postrider/postrider/internal/db/postgres/pgpolicy"
 	"github.com/postrider/postrider/internal/db/sql/silence"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/usertable"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted/internal/xslices"
 	"github.com/postrider/postrider/store/internal/rowlock"
@@ -302,82 +301,40 @@ func (postgres) Refused(err error) bool {
 // postgresTable reads the catalog alone, so that it works without rights on the
 // table. $1 schema, $2 table.
 const postgresTable = `
-SELECT json_build_object(
-	'columns', (SELECT json_agg(json_build_object('name', a.attname, 'nullable', NOT a.attnotnull,
-			'type', format_type(coalesce(nullif(y.typbasetype, 0), y.oid), CASE WHEN y.typbasetype = 0 THEN a.atttypmod ELSE y.typtypmod END),
-			'category', y.typcategory, 'domain', y.typbasetype <> 0,
-			'default', (SELECT pg_get_expr(d.adbin, d.adrelid) FROM pg_attrdef d WHERE d.adrelid = c.oid AND d.adnum = a.attnum), 'identity', a.attidentity <> '',
-			'rising', (SELECT bool_and(q.seqcache = 1 AND (q.seqincrement = 1 OR q.seqincrement > 1 AND a.attidentity = 'a')) FROM pg_sequence q WHERE q.seqrelid IN (
-				SELECT objid FROM pg_depend WHERE refclassid = 'pg_class'::regclass AND refobjid = c.oid AND refobjsubid = a.attnum AND deptype = 'i'
-				UNION ALL SELECT p.refobjid FROM pg_attrdef d JOIN pg_depend p ON p.classid = 'pg_attrdef'::regclass AND p.objid = d.oid
-				WHERE d.adrelid = c.oid AND d.adnum = a.attnum)),
-			'labels', (SELECT json_agg(e.enumlabel ORDER BY e.enumsortorder) FROM pg_enum e WHERE e.enumtypid IN (y.oid, y.typbasetype))) ORDER BY a.attnum)
-		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped),
-	'unique', (SELECT json_agg((SELECT json_agg(a.attname ORDER BY array_position(i.indkey::int2[], a.attnum)) FROM pg_attribute a
-			WHERE a.attrelid = c.oid AND a.attnum = ANY((i.indkey::int2[])[0:i.indnkeyatts - 1])))
-		FROM pg_index i WHERE i.indrelid = c.oid AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL),
-	'predicates', (SELECT json_object_agg(a.attname, (SELECT json_agg(coalesce(pg_get_expr(i.indpred, c.oid), '')) FROM pg_index i
-			WHERE i.indrelid = c.oid AND i.indkey[0] = a.attnum))
-		FROM pg_attribute a WHERE a.attrelid = c.oid),
-	'heads', (SELECT json_agg((SELECT json_agg(a.attname ORDER BY a.attnum = i.indkey[1]) FROM pg_attribute a
-			WHERE a.attrelid = c.oid AND a.attnum IN (i.indkey[0], i.indkey[1])))
-		FROM pg_index i WHERE i.indrelid = c.oid AND i.indisvalid AND i.indpred IS NULL AND i.indnkeyatts > 1),
-	'unlockable', NOT has_any_column_privilege(c.oid, 'UPDATE'),
-	'restricted', ` + pgpolicy.Restricted + `,
-	'lanes', (SELECT pg_encoding_to_char(encoding) = 'UTF8' FROM pg_database WHERE datname = current_database()),
-	'inserts', coalesce(pg_stat_get_tuples_inserted(c.oid), 0),
-	'deletes', coalesce(pg_stat_get_tuples_deleted(c.oid), 0)
-)::text
-FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-WHERE n.nspname = $1 AND c.relname = $2 AND c.relkind IN ('r', 'p', 'f', 'v') AND ` + pgcatalog.PlainNames
+SELECT NOT has_any_column_privilege(c.oid, 'UPDATE'), coalesce(` + pgpolicy.Restricted + `, ''), getdatabaseencoding() = 'UTF8',
+	coalesce(pg_stat_get_tuples_inserted(c.oid), 0), coalesce(pg_stat_get_tuples_deleted(c.oid), 0)
+FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE n.nspname = $1 AND c.relname = $2`
 
 func (postgres) Describe(ctx context.Context, q sqldialect.Querier, schema, name string) (*Table, error) {
-	rows, err := sqldialect.Collect(ctx, q, postgresTable, []any{schema, name}, sqldialect.Value[string])
-	if err != nil || len(rows) == 0 {
+	read, err := usertable.Read(ctx, q, outbox.Postgres, usertable.Name{Schema: schema, Name: name})
+	if err != nil || len(read.Columns) == 0 {
 		return &Table{}, err
 	}
-	var found struct {
-		Columns []struct {
-			Name, Type, Category, Default string
-			Nullable, Domain, Identity    bool
-			Rising                        bool
-			Labels                        []string
+	t := newTable(read, postgresKind)
+	t.Predicates = map[string][]string{}
+	for _, index := range read.Indexes {
+		if first := index.Columns[0]; first != "" {
+			t.Predicates[first] = append(t.Predicates[first], index.Where)
 		}
-		Unique, Heads    [][]string
-		Unlockable       bool
-		Predicates       map[string][]string
-		Restricted       string
-		Lanes            bool
-		Inserts, Deletes int64
-	}
-	if err := json.Unmarshal([]byte(rows[0]), &found); err != nil {
-		return nil, fmt.Errorf("catalog of PostgreSQL: %w", err)
-	}
-	t := &Table{
-		Columns: map[string]Column{}, Unique: found.Unique, Restricted: strings.Split(found.Restricted, ","), Lanes: found.Lanes,
-		Inserts: found.Inserts, Deletes: found.Deletes, Predicates: found.Predicates, Heads: found.Heads, Unlockable: found.Unlockable,
-	}
-	for _, c := range found.Columns {
-		kind, largest := postgresKind(c.Type)
-		described := Column{Name: c.Name, Type: c.Type, Kind: kind, Nullable: c.Nullable, Max: largest, Character: c.Category == "S", Enum: c.Category == "E"}
-		described.Domain, described.Labels = c.Domain, c.Labels
-		described.Default, described.Serial = c.Default, c.Identity || strings.HasPrefix(c.Default, "nextval(")
-		described.Rising = described.Serial && c.Rising // with a larger step, clients share out blocks of ids
-		if _, size, sized := strings.Cut(c.Type, "("); sized && described.Character {
-			described.Width, _ = strconv.Atoi(strings.TrimSuffix(size, ")"))
+		if index.Where == "" && len(index.Columns) > 1 {
+			t.Heads = append(t.Heads, index.Columns[:2])
 		}
-		t.Columns[c.Name] = described
 	}
-	return t, nil
+	return t, sqldialect.Each(ctx, q, postgresTable, []any{schema, name}, func(scan sqldialect.Scan) error {
+		var restricted string
+		err := scan(&t.Unlockable, &restricted, &t.Lanes, &t.Inserts, &t.Deletes)
+		t.Restricted = strings.Split(restricted, ",")
+		return err
+	})
 }
 
-func postgresKind(typ string) (k Kind, largest int64) {
-	switch base, _, _ := strings.Cut(typ, "("); base {
-	case "smallint":
+func postgresKind(c usertable.Column) (k Kind, largest int64) {
+	switch c.Base {
+	case "int2":
 		return KindInt, math.MaxInt16
-	case "integer":
+	case "int4":
 		return KindInt, math.MaxInt32
-	case "bigint":
+	case "int8":
 		return KindInt, math.MaxInt64
 	case "uuid":
 		return KindUUID, 0
@@ -385,21 +342,18 @@ func postgresKind(typ string) (k Kind, largest int64) {
 		return KindBytes, 0
 	case "json", "jsonb":
 		return KindJSON, 0
-	case "boolean":
+	case "bool":
 		return KindBool, 0
 	case "oid":
 		return KindLarge, 0
 	case "date":
 		return KindDate, 0
-	default:
-		switch {
-		case strings.HasPrefix(typ, "timestamp") && strings.HasSuffix(typ, "with time zone"):
-			return KindTime, 0
-		case strings.HasPrefix(typ, "timestamp"):
-			return KindLocalTime, 0
-		}
-		return KindText, 0
+	case "timestamptz":
+		return KindTime, 0
+	case "timestamp":
+		return KindLocalTime, 0
 	}
+	return KindText, 0
 }
 
 // postgresWriters lists the transactions that hold a write lock on table $1, on one of its

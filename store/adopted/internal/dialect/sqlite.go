@@ -6,12 +6,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/internal/db/sql/silence"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/db/sql/usertable"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -37,58 +37,30 @@ func (sqlite) Cascades(ctx context.Context, q sqldialect.Querier, name, _ string
 	return sqldialect.Collect(ctx, q, text, []any{name}, sqldialect.Value[bool])
 }
 
-const (
-	sqliteColumns = `SELECT name, type, "notnull" = 0 AND (pk = 0 OR type <> 'INTEGER'), coalesce(dflt_value, ''),
-		pk > 0 AND NOT EXISTS (SELECT 1 FROM pragma_index_list(?1) WHERE origin = 'pk') FROM pragma_table_info(?1)`
-	sqliteReuses = `SELECT upper(sql) NOT LIKE '%AUTOINCREMENT%' FROM sqlite_master WHERE type = 'table' AND name = ?1`
-	// The primary key of a rowid table named INTEGER has no index of its own.
-	sqliteUnique = `SELECT json_group_array(name) FROM (SELECT name FROM pragma_table_info(?1) WHERE pk > 0 ORDER BY pk)
-		UNION ALL SELECT (SELECT json_group_array(i.name) FROM pragma_index_info(l.name) i)
-		FROM pragma_index_list(?1) l WHERE l."unique" AND NOT l.partial`
-)
-
-// sqliteCharacter matches the types whose columns store numbers as texts.
-var sqliteCharacter = regexp.MustCompile(`(?i)CHAR|CLOB|TEXT`)
+const sqliteReuses = `SELECT upper(sql) NOT LIKE '%AUTOINCREMENT%' FROM sqlite_master WHERE type = 'table' AND name = ?1`
 
 func (sqlite) Describe(ctx context.Context, q sqldialect.Querier, _, name string) (*Table, error) {
-	columns, err := sqldialect.Collect(ctx, q, sqliteColumns, []any{name}, func(scan func(...any) error) (c Column, err error) {
-		err = scan(&c.Name, &c.Type, &c.Nullable, &c.Default, &c.Rising)
-		c.Kind, c.Max = sqliteKind(c.Type), math.MaxInt64
-		c.Character = c.Kind == KindText && sqliteCharacter.MatchString(c.Type)
-		return c, err
-	})
-	if err != nil || len(columns) == 0 {
-		return &Table{}, err
-	}
-	t := &Table{Columns: map[string]Column{}}
-	for _, c := range columns {
-		t.Columns[c.Name] = c
-	}
-	reuses, err := sqldialect.Collect(ctx, q, sqliteReuses, []any{name}, sqldialect.Value[bool])
+	read, err := usertable.Read(ctx, q, outbox.SQLite, usertable.Name{Name: name})
 	if err != nil {
 		return nil, err
 	}
+	for i := range read.Columns {
+		read.Columns[i].Serial = false // ReusesIDs says that here, and the ids of events depend on it
+	}
+	t := newTable(read, sqliteKind)
+	reuses, err := sqldialect.Collect(ctx, q, sqliteReuses, []any{name}, sqldialect.Value[bool])
 	t.ReusesIDs = slices.Contains(reuses, true)
-	t.Unique, err = sqldialect.Collect(ctx, q, sqliteUnique, []any{name}, func(scan func(...any) error) (names []string, err error) {
-		var text string
-		if err := scan(&text); err != nil {
-			return nil, err
-		}
-		err = json.Unmarshal([]byte(text), &names)
-		return names, err
-	})
 	return t, err
 }
 
-func sqliteKind(typ string) Kind {
-	typ = strings.ToUpper(typ)
-	switch {
+func sqliteKind(c usertable.Column) (k Kind, largest int64) {
+	switch typ := strings.ToUpper(c.Type); {
 	case strings.Contains(typ, "INT"), strings.Contains(typ, "BOOL"):
-		return KindInt
+		return KindInt, math.MaxInt64
 	case strings.Contains(typ, "BLOB"), strings.Contains(typ, "BINARY"):
-		return KindBytes
+		return KindBytes, math.MaxInt64
 	}
-	return KindText
+	return KindText, math.MaxInt64
 }
 
 func (sqlite) Text(expr string, k Kind) string {

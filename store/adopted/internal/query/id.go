@@ -386,7 +386,7 @@ func (k IDSQL) encodeRefs(refs []storeapi.Ref) (ids, times []string) {
 // JoinList begins a statement that looks up each of the rows by itself. It returns nil where
 // [IDSQL.Among] is enough.
 func (k IDSQL) JoinList(verb string, refs []storeapi.Ref) *dialect.Stmt {
-	if k.t.Indexes == nil {
+	if !k.d.JoinsLists || k.t.Unique == nil {
 		return nil
 	}
 	ids, times := k.encodeRefs(refs)
