@@ -2,12 +2,14 @@ package postrider
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"slices"
 	"time"
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/internal/receive/local"
 	"github.com/postrider/postrider/relay"
 )
@@ -70,12 +72,13 @@ func (s *Service[T]) useLocal() (relay.Config, error) {
 		rc.Lease = cmp.Or(rc.Lease, max(2*rc.PublishTimeout, shortestLease))
 	}
 
-	cfg.Client = broker
+	cfg.Client = noSource{}
 	cfg.Timeout = rc.PublishTimeout
 	c, err := consumer.New(cfg)
 	if err != nil {
 		return rc, err
 	}
+	broker.Start(attempt.Of(c))
 	s.local = &localHandlers[T]{subscription: &Subscription[T]{Mux: mux, Consumer: c, name: cfg.Name}, broker: broker}
 	box, prunes := s.db.(local.Inbox)
 	if prunes && len(rc.Databases) == 1 { // it cannot tell what waits in another outbox
@@ -86,3 +89,12 @@ func (s *Service[T]) useLocal() (relay.Config, error) {
 
 // prunes reports whether there are local handlers with an inbox to prune.
 func (l *localHandlers[T]) prunes() bool { return l != nil && l.pruner != nil && l.broker.UsesInbox() }
+
+// noSource is the client of the local handlers' consumer, which only reports and is not to be run.
+type noSource struct{}
+
+func (noSource) Close(context.Context) error { return nil }
+
+func (noSource) Receive(context.Context, int) ([]consumer.Delivery, error) {
+	return nil, errors.New("local handlers get their events from the relay (hint: run the service, and not its consumer)")
+}

@@ -42,9 +42,9 @@ type checkpointer struct {
 	trail trail
 	gate  *gate
 
-	log       sourcelog.Log[Delivery]
+	log       sourcelog.Log
 	positions sourcelog.Positions
-	earliest  sourcelog.Positions // the first that this process saw
+	earliest  sourcelog.Earliest
 	// acked has the group's positions at the last two checkpoints, the older first.
 	acked  map[string][2]int64
 	warned bool
@@ -53,8 +53,8 @@ type checkpointer struct {
 }
 
 // sourceLog returns nil if the consumer keeps no positions.
-func (c *Consumer) sourceLog() sourcelog.Log[Delivery] {
-	source, ok := c.cfg.Client.(sourcelog.Source[Delivery])
+func (c *Consumer) sourceLog() sourcelog.Log {
+	source, ok := c.cfg.Client.(sourcelog.Source)
 	if !ok || c.cfg.IgnorePositions {
 		return nil
 	}
@@ -67,8 +67,8 @@ func (c *Consumer) sourceLog() sourcelog.Log[Delivery] {
 	return log
 }
 
-func newCheckpointer(c *Consumer, log sourcelog.Log[Delivery], begin func(*job)) *checkpointer {
-	return &checkpointer{c: c, log: log, begin: begin, gate: newGate(c.recovered), earliest: sourcelog.Positions{}, acked: map[string][2]int64{}}
+func newCheckpointer(c *Consumer, log sourcelog.Log, begin func(*job)) *checkpointer {
+	return &checkpointer{c: c, log: log, begin: begin, gate: newGate(c.recovered), earliest: sourcelog.Earliest{}, acked: map[string][2]int64{}}
 }
 
 func (k *checkpointer) run(ctx context.Context) {
@@ -144,13 +144,10 @@ func (k *checkpointer) survey(ctx context.Context, arrived sourcelog.Place) ([]s
 	return all, nil
 }
 
-// acknowledged returns the position before which the group needs no message.
-func acknowledged(p sourcelog.Partition) int64 { return min(max(p.First, p.Acked), p.End) }
-
 func (k *checkpointer) checkAll(ctx context.Context) error {
 	all, err := k.survey(ctx, sourcelog.Place{})
 	for _, p := range all {
-		to, h := acknowledged(p), k.gate.holdOf(p.Name)
+		to, h := p.Acknowledged(), k.gate.holdOf(p.Name)
 		before, known := k.acked[p.Name]
 		k.acked[p.Name] = [2]int64{before[1], to}
 		if k.stopped {
@@ -196,17 +193,12 @@ func (k *checkpointer) reload(ctx context.Context, names ...string) error {
 	}
 	for _, name := range names {
 		if delete(k.positions, name); stored.Has(name) {
-			k.remember(name, stored[name])
+			k.positions[name] = stored[name]
 			k.gate.confirm(name, stored[name])
 		}
 	}
+	k.earliest.Note(k.positions)
 	return nil
-}
-
-func (k *checkpointer) remember(name string, at int64) {
-	if k.positions[name] = at; !k.earliest.Has(name) {
-		k.earliest[name] = at
-	}
 }
 
 // load reads the positions, and creates those of new and recreated partitions. It restores any that
@@ -224,13 +216,7 @@ func (k *checkpointer) load(ctx context.Context, all []sourcelog.Partition, arri
 			if stored, err = tx.Positions(ctx, names); err != nil {
 				return err
 			}
-			var lost []sourcelog.Move
-			for _, name := range names {
-				if k.earliest.Has(name) && !stored.Has(name) {
-					lost = append(lost, stored.MoveTo(name, k.earliest[name]))
-				}
-			}
-			stored.Apply(lost)
+			lost := k.earliest.Restore(stored, names)
 			aligned = stored.Align(all, arrived)
 			stored.Apply(aligned)
 			for _, m := range append(lost, aligned...) {
@@ -247,10 +233,8 @@ func (k *checkpointer) load(ctx context.Context, all []sourcelog.Partition, arri
 	k.stopped = stored[sourcelog.Stopped] > 0
 	delete(stored, sourcelog.Stopped)
 	before := k.positions
-	k.positions = sourcelog.Positions{}
-	for name, at := range stored {
-		k.remember(name, at)
-	}
+	k.positions = stored
+	k.earliest.Note(stored)
 	for _, p := range all {
 		epoch := p.Name + sourcelog.Epoch
 		realigned := slices.ContainsFunc(aligned, func(m sourcelog.Move) bool { return m.Name == p.Name && m.From != sourcelog.Absent })
@@ -297,7 +281,7 @@ func (k *checkpointer) advance(ctx context.Context, p sourcelog.Partition, to in
 	return nil
 }
 
-func (k *checkpointer) read(ctx context.Context, p sourcelog.Partition, from, to int64, limit int) ([]sourcelog.Record[Delivery], int64, error) {
+func (k *checkpointer) read(ctx context.Context, p sourcelog.Partition, from, to int64, limit int) ([]sourcelog.Record, int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	return k.log.Read(ctx, p, from, to, min(limit, checkpointEvents))
@@ -320,17 +304,17 @@ func (k *checkpointer) readEvents(ctx context.Context, p sourcelog.Partition, fr
 func (k *checkpointer) transact(ctx context.Context, do func(context.Context, transaction) error) error {
 	for failed := false; ; {
 		began, pause := time.Now(), outage.Jitter(50*time.Millisecond)
-		err := k.c.inTransaction(ctx, do)
+		err := k.c.attempts.InTransaction(ctx, do)
 		if ctx.Err() != nil {
 			return err
 		}
-		if err == nil || k.c.db.Classify(err) == inboxdb.Refused {
+		if err == nil || k.c.attempts.DB.Classify(err) == inboxdb.Refused {
 			if failed {
 				k.c.database.Succeed()
 			}
 			return err
 		}
-		if k.c.db.Classify(err) == inboxdb.Unavailable {
+		if k.c.attempts.DB.Classify(err) == inboxdb.Unavailable {
 			failed, pause = true, k.c.database.Fail(began, err)
 		}
 		if !wait(ctx, nil, pause) {

@@ -43,8 +43,8 @@ func (l *memoryLog) locked(do func()) {
 	do()
 }
 
-func (l *memoryLog) Log() sourcelog.Log[consumer.Delivery] { return logReader{l} }
-func (*memoryLog) Close(context.Context) error             { return nil }
+func (l *memoryLog) Log() sourcelog.Log        { return logReader{l} }
+func (*memoryLog) Close(context.Context) error { return nil }
 
 func (l *memoryLog) Receive(ctx context.Context, limit int) (all []consumer.Delivery, _ error) {
 	for len(all) == 0 && ctx.Err() == nil {
@@ -97,12 +97,12 @@ func (l logReader) Partitions(context.Context) ([]sourcelog.Partition, error) {
 	return []sourcelog.Partition{p}, nil
 }
 
-func (l logReader) Read(_ context.Context, _ sourcelog.Partition, from, to int64, limit int) (all []sourcelog.Record[consumer.Delivery], next int64, err error) {
+func (l logReader) Read(_ context.Context, _ sourcelog.Partition, from, to int64, limit int) (all []sourcelog.Record, next int64, err error) {
 	if l.locked(func() { err = l.unreadable }); err != nil {
 		return nil, 0, err
 	}
 	for next = from; next < to && len(all) < limit; next++ {
-		all = append(all, sourcelog.Record[consumer.Delivery]{Delivery: numbered(next, nil), Offset: next})
+		all = append(all, sourcelog.Record{Delivery: numbered(next, nil), Offset: next})
 	}
 	l.locked(func() { l.read += len(all) })
 	return all, next, nil

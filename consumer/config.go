@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/failurepolicy"
+	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -89,9 +90,6 @@ func (c Config) withDefaults() Config {
 	c.Memory = cmp.Or(c.Memory, 64<<20)
 	c.Timeout = cmp.Or(c.Timeout, 5*time.Minute)
 	c.DrainTimeout = cmp.Or(c.DrainTimeout, 20*time.Second)
-	if c.Decode == nil {
-		c.Decode = decodeCloudEvent
-	}
 	if c.Trace == nil {
 		c.Trace = func(ctx context.Context, _ Event) (context.Context, func(bool, error)) {
 			return ctx, func(bool, error) {}
@@ -101,6 +99,17 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	return c
+}
+
+func (c Config) forAttempts() attempt.Config {
+	cfg := attempt.Config{
+		Name: c.Name, Inbox: c.Inbox, IDsPerSource: c.IDsPerSource, Decode: c.Decode,
+		Timeout: c.Timeout, Trace: c.Trace, Logger: c.Logger, PlainKeys: c.PlainKeys,
+	}
+	if c.Limit != nil {
+		cfg.Slots = c.Limit.slots
+	}
+	return cfg
 }
 
 func (c Config) policy() failurepolicy.Policy {
@@ -121,7 +130,7 @@ func (c Config) validate() error {
 	if c.Client == nil {
 		bad("client: none given")
 	}
-	if inboxdb.Handler[Event](c.Handler).IsZero() {
+	if inboxdb.Handler(c.Handler).IsZero() {
 		bad("handler: none given (hint: consumer.SQL or consumer.Pgx makes one)")
 	}
 	if c.Inbox.Versions == inbox.VersionsInSequence {

@@ -10,21 +10,24 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/outage"
 )
 
+type holder = attempt.Holder
+
 // Consumer applies what one client receives.
 type Consumer struct {
-	cfg    Config
-	db     inboxdb.DB[Event]
-	hand   *hand
-	places places
-	tries  tries
-	counts counters
+	holder
+	cfg      Config
+	attempts *attempt.Attempts
+	hand     *hand
+	places   places
+	tries    tries
+	counts   counters
 
-	started   time.Time
-	ownDecode bool // the user's Decode alone chooses the keys
+	started time.Time
 
 	checkpoints *checkpointer  // nil for a queue
 	recovered   *hand          // the messages that were read again from the log
@@ -40,12 +43,11 @@ type Consumer struct {
 // New returns a consumer. It touches neither the broker nor the database; an error is
 // one of the configuration.
 func New(cfg Config) (*Consumer, error) {
-	ownDecode := cfg.Decode != nil
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	db, err := inboxdb.Handler[Event](cfg.Handler).Open(inboxdb.Config{
+	db, err := inboxdb.Handler(cfg.Handler).Open(inboxdb.Config{
 		Consumer: cfg.Name, Dialect: cfg.Dialect, Inbox: cfg.Inbox, CountsCrashes: cfg.MaxCrashes > 0,
 	})
 	if err != nil {
@@ -53,8 +55,9 @@ func New(cfg Config) (*Consumer, error) {
 	}
 	log := cfg.Logger.With("consumer", cfg.Name)
 	cfg.Logger = log
-	c := &Consumer{
-		cfg: cfg, db: db, started: time.Now(), ownDecode: ownDecode,
+	attempts := attempt.New(db, cfg.forAttempts())
+	return &Consumer{
+		cfg: cfg, attempts: attempts, holder: attempt.Hold(attempts), started: time.Now(),
 		hand:   newHand(cfg.Messages, cfg.Memory),
 		places: newPlaces(cfg.Concurrency),
 		tries:  tries{of: map[string]int{}},
@@ -62,11 +65,7 @@ func New(cfg Config) (*Consumer, error) {
 		recovered: newHand(cfg.Messages, cfg.Memory), recovery: outage.Tracker{What: "the source's log", Log: log},
 		// A source that has nothing to say is no trouble, so both begin well.
 		source: outage.Tracker{What: "source", Log: log}, database: outage.Tracker{What: "database", Log: log},
-	}
-	if caller, ok := cfg.Client.(inboxdb.Caller[Delivery, Event]); ok {
-		c.attach(caller)
-	}
-	return c, nil
+	}, nil
 }
 
 // Run consumes until ctx ends. Then it receives no more, hands back what has not
@@ -144,7 +143,7 @@ func (c *Consumer) receive(ctx context.Context, begin func(*job)) {
 }
 
 func (c *Consumer) admit(h *hand, j *job, begin func(*job)) {
-	c.counts.received.Add(1)
+	c.attempts.Counts.Received.Add(1)
 	if j.hand = h; h.put(j) {
 		begin(j)
 	}
@@ -153,8 +152,8 @@ func (c *Consumer) admit(h *hand, j *job, begin func(*job)) {
 // newJob needs the lock admitting.
 func (c *Consumer) newJob(d Delivery) *job {
 	j := &job{Delivery: d}
-	j.event, j.formerID, j.foreign = c.decode(&d)
-	if !c.ownDecode && !strings.HasPrefix(j.event.Source, "postrider/") { // a relay orders by the subject
+	j.event, j.formerID, j.foreign = c.attempts.Decode(&d)
+	if c.cfg.Decode == nil && !strings.HasPrefix(j.event.Source, "postrider/") { // a relay orders by the subject
 		j.producerKey = cmp.Or(d.Key, j.event.Headers["ce-partitionkey"])
 	}
 	return j
@@ -211,19 +210,13 @@ func (c *Consumer) extend(ctx context.Context, e Extender) {
 
 func text(err error) string { return errclass.CleanText(err.Error(), 1000) }
 
-// checkID is the id that a check inserts into the inbox.
-const checkID = "postrider:check"
-
-// errChecked ends the transaction of a check, so that nothing of it stays.
-var errChecked = errors.New("checked")
-
 // check writes to the tables as the consumer will, and rolls back. It waits while
 // the database is away, and returns an error if it answers that it cannot be used.
 func (c *Consumer) check(ctx context.Context) error {
-	e := Event{ID: checkID, Topic: "check"}
+	e := Event{ID: attempt.CheckID, Topic: "check"}
 	for ctx.Err() == nil {
 		began := time.Now()
-		_, err := c.transact(ctx, &e, witness{}, func(ctx context.Context, tx transaction) error {
+		_, err := c.attempts.Transact(ctx, &e, attempt.PlainClaim, func(ctx context.Context, tx transaction) error {
 			err := tx.AddDead(ctx, inboxdb.DeadLetter{Message: inboxdb.Message{Topic: e.Topic}, ID: e.ID, Class: "check", Cause: "check"})
 			if err == nil {
 				err = c.checkNotes(ctx, tx, e)
@@ -231,17 +224,15 @@ func (c *Consumer) check(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			return errclass.Rejected(errChecked)
+			return errclass.Rejected(attempt.ErrChecked)
 		})
-		if errors.Is(err, errChecked) {
+		if errors.Is(err, attempt.ErrChecked) {
 			c.database.Succeed()
 			return nil
 		}
-		if r, ok := errors.AsType[*refusal](err); ok {
-			err = r.err
-		}
-		if c.db.Classify(err) == inboxdb.Refused && ctx.Err() == nil {
-			return fmt.Errorf("consumer %q: database cannot be used: %w", c.cfg.Name, c.db.Explain(err))
+		err = attempt.Cause(err)
+		if c.attempts.DB.Classify(err) == inboxdb.Refused && ctx.Err() == nil {
+			return fmt.Errorf("consumer %q: database cannot be used: %w", c.cfg.Name, c.attempts.DB.Explain(err))
 		}
 		wait(ctx, nil, c.database.Fail(began, err))
 	}
@@ -252,7 +243,7 @@ func (c *Consumer) check(ctx context.Context) error {
 // handlers are done with them. database/sql does so unless it is told otherwise, and a login
 // costs many times what an event does. The pool is the application's, and is not changed.
 func (c *Consumer) watchPool() (check func()) {
-	s, ok := c.db.(*sqlInbox)
+	s, ok := c.attempts.DB.(*sqlInbox)
 	if !ok || s.pool == nil {
 		return func() {}
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/postrider/postrider/internal/receive/attempt"
 )
 
 // # An event that kills the process
@@ -36,12 +38,12 @@ const returnsToClear = 3
 var errSuspect = errors.New("an earlier try did not return")
 
 // tryNoted is try, between a note and its removal where the event needs one.
-func (c *Consumer) tryNoted(ctx context.Context, j *job, dead *refusal) error {
+func (c *Consumer) tryNoted(ctx context.Context, j *job, dead *attempt.Refusal) error {
 	if c.cfg.MaxCrashes == 0 || j.event.Created.After(c.started) {
 		return c.try(ctx, j, dead)
 	}
 	if j.crashes > c.cfg.MaxCrashes {
-		dead = &refusal{classCrash, fmt.Errorf("the process ended in %d tries of this event, %d of them alone", j.crashes, j.crashes-1)}
+		dead = &attempt.Refusal{Class: attempt.Crash, Err: fmt.Errorf("the process ended in %d tries of this event, %d of them alone", j.crashes, j.crashes-1)}
 	}
 	if dead == nil {
 		if err := c.onNotes(ctx, j, c.note); err != nil {
@@ -66,12 +68,9 @@ func (c *Consumer) tryNoted(ctx context.Context, j *job, dead *refusal) error {
 
 // onNotes runs do in a transaction of its own, whose failure is never the event's.
 func (c *Consumer) onNotes(ctx context.Context, j *job, do func(context.Context, transaction, *job) error) error {
-	err := c.inTransaction(ctx, func(ctx context.Context, tx transaction) error { return do(ctx, tx, j) })
-	if r, ok := errors.AsType[*refusal](err); ok {
-		err = r.err
-	}
+	err := c.attempts.InTransaction(ctx, func(ctx context.Context, tx transaction) error { return do(ctx, tx, j) })
 	if err != nil {
-		return fmt.Errorf("count crashes: %w", err)
+		return fmt.Errorf("count crashes: %w", attempt.Cause(err))
 	}
 	return nil
 }
@@ -88,7 +87,7 @@ func (c *Consumer) note(ctx context.Context, tx transaction, j *job) error {
 	j.crashes, j.counted = crashes, true
 	if j.crashes > 0 {
 		c.cfg.Logger.Warn("an earlier try of an event did not return: it is handled alone", "topic", j.event.Topic,
-			"key", c.safeKey(&j.event), "event", j.event.ID, "crashes", j.crashes)
+			"key", c.attempts.SafeKey(&j.event), "event", j.event.ID, "crashes", j.crashes)
 		return errSuspect
 	}
 	return nil

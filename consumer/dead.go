@@ -7,56 +7,40 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/internal/protocol/property"
+	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/wire"
 )
 
-// class says why an event is a dead letter: the column of that name.
-type class string
-
-const (
-	classRejected  class = "rejected"  // its handler refused it as often as MaxAttempts allows
-	classPermanent class = "permanent" // its handler said that no other try will help
-	classPanic     class = "panic"     // its handler panicked
-	classCrash     class = "crash"     // the process ended in its handler as often as MaxCrashes allows
-	classForeign   class = "foreign"   // it is no event of Postrider's
-)
-
 // buried writes a dead letter. Its error is never the event's: it is tried again until
 // it succeeds, and the message is not acknowledged before. The inbox row commits with it, so a
 // redelivery is an ordinary duplicate.
-func (c *Consumer) buried(ctx context.Context, j *job, r *refusal) error {
-	e, cause := &j.event, conceal(r, &j.event)
+func (c *Consumer) buried(ctx context.Context, j *job, r *attempt.Refusal) error {
+	e, cause := &j.event, attempt.Conceal(r, &j.event)
 	attempts := c.tries.get(e.ID) + j.crashes
 	bury := func(ctx context.Context, tx transaction) error {
 		return tx.AddDead(ctx, inboxdb.DeadLetter{
 			Message: inboxdb.Message{Topic: e.Topic, ContentType: j.ContentType, Headers: property.Pack(j.Headers, j.Properties), Payload: j.Payload},
-			ID:      e.ID, Key: e.Key, Type: e.Type, Attempts: attempts, Class: string(r.class), Cause: cause,
+			ID:      e.ID, Key: e.Key, Type: e.Type, Attempts: attempts, Class: string(r.Class), Cause: cause,
 		})
 	}
-	buried, err := c.transact(ctx, e, witness{}, bury)
-	if err == nil && !buried && j.torn {
-		buried, err = true, c.inTransaction(ctx, bury)
-	}
-	if own, ok := errors.AsType[*refusal](err); ok {
-		err = own.err
+	buried, err := c.attempts.Transact(ctx, e, attempt.PlainClaim, bury)
+	if err == nil && !buried && j.Torn {
+		buried, err = true, c.attempts.InTransaction(ctx, bury)
 	}
 	if err != nil {
-		return fmt.Errorf("write a dead letter: %w", err)
+		return fmt.Errorf("write a dead letter: %w", attempt.Cause(err))
 	}
 	if !buried { // a copy of it was, or was applied
-		c.counts.repeated.Add(1)
+		c.attempts.Counts.Repeated.Add(1)
 		return nil
 	}
 	c.counts.dead.Add(1)
-	c.cfg.Logger.Error("dead letter", "topic", e.Topic, "key", c.safeKey(e), "event", e.ID,
-		"class", string(r.class), "attempts", attempts, "error", cause)
+	c.cfg.Logger.Error("dead letter", "topic", e.Topic, "key", c.attempts.SafeKey(e), "event", e.ID,
+		"class", string(r.Class), "attempts", attempts, "error", cause)
 	return nil
 }
-
-// inheritedMark is appended to a former id once a message has inherited its entry.
-const inheritedMark = " inherited"
 
 // inheritClaim records a message as handled, if the inbox has it under its former id. Several
 // messages can have the same former id. The entry stands for one of them: the first that meets it.
@@ -65,11 +49,11 @@ func (c *Consumer) inheritClaim(ctx context.Context, j *job) error {
 	if former == "" || former == j.event.ID {
 		return nil
 	}
-	err := c.inTransaction(ctx, func(ctx context.Context, tx transaction) error {
+	err := c.attempts.InTransaction(ctx, func(ctx context.Context, tx transaction) error {
 		for _, step := range []struct {
 			id    string
 			isNew bool
-		}{{former, false}, {former + inheritedMark, true}, {j.event.ID, true}} {
+		}{{former, false}, {former + attempt.InheritedMark, true}, {j.event.ID, true}} {
 			isNew := false
 			_, err := tx.Process(ctx, inbox.Message{ID: step.id, Topic: j.event.Topic}, func(context.Context) error {
 				isNew = true
@@ -85,10 +69,7 @@ func (c *Consumer) inheritClaim(ctx context.Context, j *job) error {
 		j.formerID = ""
 		return nil
 	}
-	if own, ok := errors.AsType[*refusal](err); ok {
-		return own.err
-	}
-	return err
+	return attempt.Cause(err)
 }
 
 // errNothingToInherit rolls the transaction of [Consumer.inheritClaim] back.
@@ -105,7 +86,7 @@ var ErrNotDead = inboxdb.ErrNotDead
 // The database's role needs SELECT and DELETE on inbox_dead for it.
 func (c *Consumer) Revive(ctx context.Context, id string) error {
 	end := func(bool, error) {}
-	err := c.inTransaction(ctx, func(ctx context.Context, tx transaction) error {
+	err := c.attempts.InTransaction(ctx, func(ctx context.Context, tx transaction) error {
 		e, err := c.readDead(ctx, tx, id)
 		if err != nil {
 			return err
@@ -116,14 +97,14 @@ func (c *Consumer) Revive(ctx context.Context, id string) error {
 		}
 		ctx, end = c.cfg.Trace(ctx, e)
 		return tx.Guard(ctx, func(ctx context.Context) error {
-			return c.protect(func() error { return tx.Apply(ctx, e) })
+			return c.attempts.Protect(func() error { return tx.Apply(ctx, e) })
 		})
 	})
 	end(err == nil, err)
 	if err != nil {
 		return fmt.Errorf("revive event %q: %w", id, err)
 	}
-	c.counts.applied.Add(1)
+	c.attempts.Counts.Applied.Add(1)
 	c.cfg.Logger.Info("dead letter revived", "event", id)
 	return nil
 }
@@ -137,7 +118,7 @@ func (c *Consumer) readDead(ctx context.Context, tx transaction, id string) (Eve
 	var d Delivery
 	d.Topic, d.ContentType, d.Payload = m.Topic, m.ContentType, m.Payload
 	d.Headers, d.Properties = property.Unpack(m.Headers)
-	e, _, err := c.decode(&d)
+	e, _, err := c.attempts.Decode(&d)
 	if errors.Is(err, wire.ErrForeign) {
 		return e, fmt.Errorf("it cannot be applied: %w", err)
 	}

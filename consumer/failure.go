@@ -6,63 +6,46 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
-	"github.com/postrider/postrider/internal/contract/mask"
-	"github.com/postrider/postrider/internal/contract/naming"
-	"github.com/postrider/postrider/internal/protocol/property"
+	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
-	"github.com/postrider/postrider/internal/receive/outage"
-	"github.com/postrider/postrider/relay/driver"
 )
 
 // refused counts an event's refusal. It returns how long to wait before the next try,
 // or the refusal itself when there is none to be made: the event is dead.
-func (c *Consumer) refused(j *job, r *refusal) (dead *refusal, delay time.Duration) {
-	c.counts.rejected.Add(1)
+func (c *Consumer) refused(j *job, r *attempt.Refusal) (dead *attempt.Refusal, delay time.Duration) {
+	c.attempts.Counts.Rejected.Add(1)
 	attempts := c.tries.add(j.event.ID)
-	if r.class != classRejected || c.cfg.policy().IsLast(attempts) {
-		if p, ok := errors.AsType[*panicError](r); ok {
-			c.cfg.Logger.Error("handler panicked", "event", j.event.ID, "stack", string(p.stack))
+	if r.Class != attempt.Rejected || c.cfg.policy().IsLast(attempts) {
+		if p, ok := errors.AsType[*attempt.PanicError](r); ok {
+			c.cfg.Logger.Error("handler panicked", "event", j.event.ID, "stack", string(p.Stack))
 		}
 		return r, 0
 	}
 	delay = backoff(attempts)
-	c.cfg.Logger.Warn("event rejected: its key waits", "topic", j.event.Topic, "key", c.safeKey(&j.event), "event", j.event.ID,
-		"attempts", attempts, "retry_in", delay.Round(time.Millisecond), "error", conceal(r, &j.event))
+	c.cfg.Logger.Warn("event rejected: its key waits", "topic", j.event.Topic, "key", c.attempts.SafeKey(&j.event), "event", j.event.ID,
+		"attempts", attempts, "retry_in", delay.Round(time.Millisecond), "error", attempt.Conceal(r, &j.event))
 	return nil, delay
 }
 
 // hindered is for a try that failed for reasons that are not the event's.
 func (c *Consumer) hindered(j *job, began time.Time, err error) time.Duration {
-	c.counts.hindered.Add(1)
+	c.attempts.Counts.Hindered.Add(1)
 	switch {
 	case errclass.IsUnavailable(err): // the handler's word on something else than the database
-		j.hindered++
-		if j.hindered&(j.hindered-1) == 0 { // the first, second, fourth … time
-			c.cfg.Logger.Warn("event waits for what its handler needs", "topic", j.event.Topic, "key", c.safeKey(&j.event), "event", j.event.ID,
-				"error", conceal(err, &j.event))
+		j.Hindered++
+		if j.Hindered&(j.Hindered-1) == 0 { // the first, second, fourth … time
+			c.cfg.Logger.Warn("event waits for what its handler needs", "topic", j.event.Topic, "key", c.attempts.SafeKey(&j.event), "event", j.event.ID,
+				"error", attempt.Conceal(err, &j.event))
 		}
-		return max(errclass.RetryDelay(err), min(backoff(j.hindered), longestWait))
-	case c.db.Classify(err) == inboxdb.Busy:
-		j.hindered++ // somebody may have a lock for an hour
-		return outage.Jitter(min(5*time.Millisecond<<min(j.hindered, 10), time.Second))
+		return max(errclass.RetryDelay(err), min(backoff(j.Hindered), longestWait))
+	case c.attempts.DB.Classify(err) == inboxdb.Busy:
+		return j.ConflictWait()
 	}
-	return c.database.Fail(began, errors.New(conceal(err, &j.event)))
+	return c.database.Fail(began, errors.New(attempt.Conceal(err, &j.event)))
 }
 
 // longestWait bounds the wait for what a handler needs.
 const longestWait = 10 * time.Second
-
-func (c *Consumer) safeKey(e *Event) string {
-	if c.cfg.PlainKeys {
-		return e.Key
-	}
-	return naming.HashKey(e.Key)
-}
-
-// conceal is an error's text without what it quotes of the event.
-func conceal(err error, e *Event) string {
-	return mask.Conceal(err, &driver.Event{Key: e.Key, Payload: e.Payload, Headers: property.Beside(e.Headers, e.Properties)})
-}
 
 // tries counts rejections by event, so that they survive a message that was handed
 // back and came again. They do not survive the process.

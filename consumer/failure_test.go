@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/outbox"
 )
@@ -25,7 +26,7 @@ func (slow) Receive(context.Context, int) ([]Delivery, error) {
 func TestSource_SlowToFail(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := &Consumer{cfg: Config{Client: slow{}}, hand: newHand(1, 1), recovered: newHand(1, 1), source: outage.Tracker{What: "source", Log: slog.New(slog.DiscardHandler)}}
+		c := &Consumer{attempts: new(attempt.Attempts), cfg: Config{Client: slow{}}, hand: newHand(1, 1), recovered: newHand(1, 1), source: outage.Tracker{What: "source", Log: slog.New(slog.DiscardHandler)}}
 		c.receive(t.Context(), nil)
 		if c.Status().Source == "" {
 			t.Error("an outage is not seen")
@@ -55,7 +56,7 @@ func TestSource_QuietIsNotAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		c := &Consumer{cfg: Config{Client: &quiet{}}, hand: newHand(1, 1), recovered: newHand(1, 1), source: outage.Tracker{What: "source", Log: slog.New(slog.DiscardHandler)}}
+		c := &Consumer{attempts: new(attempt.Attempts), cfg: Config{Client: &quiet{}}, hand: newHand(1, 1), recovered: newHand(1, 1), source: outage.Tracker{What: "source", Log: slog.New(slog.DiscardHandler)}}
 		c.receive(ctx, nil)
 		if c.Status().Source == "" {
 			t.Error("an outage is not seen")
@@ -78,7 +79,7 @@ func (lockError) SQLState() string { return "55P03" }
 // and less often the longer somebody else has it.
 func TestHindered_ALockThatStays(t *testing.T) {
 	t.Parallel()
-	c, j := &Consumer{db: &sqlInbox{dialect: sqldialect.For(outbox.Postgres)}}, &job{}
+	c, j := &Consumer{attempts: &attempt.Attempts{DB: &sqlInbox{dialect: sqldialect.For(outbox.Postgres)}}}, &job{}
 	if d := c.hindered(j, time.Now(), lockError{}); d > 50*time.Millisecond {
 		t.Errorf("the first wait takes %v", d)
 	}

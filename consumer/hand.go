@@ -5,11 +5,14 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/internal/receive/attempt"
 )
 
 // job is one message in hand.
 type job struct {
 	Delivery
+	attempt.Past
 	hand  *hand
 	event Event
 	// formerID is what an older version has called the event, until the inbox was searched for it.
@@ -22,11 +25,6 @@ type job struct {
 	behind int
 	// foreign is why the message is no event; nil for one that is.
 	foreign error
-	// hindered counts the tries that failed for want of what the handler needs.
-	hindered int
-	// torn says that the transaction of a try ended under its handler. That may have been a
-	// commit, so an inbox row no longer proves that the whole event was applied.
-	torn bool
 	// crashes is the number of earlier tries that did not return, once it is counted.
 	crashes int
 	counted bool

@@ -7,14 +7,18 @@ import (
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
+	"github.com/postrider/postrider/internal/receive/received"
 	"github.com/postrider/postrider/outbox"
 )
 
 // Handler applies events in transactions of one database. Make one with [SQL] or
 // [Pgx].
-type Handler inboxdb.Handler[Event]
+type Handler inboxdb.Handler
 
-type transaction = inboxdb.Tx[Event]
+// Event is what a handler applies. Its fields are documented at [received.Event].
+type Event = received.Event
+
+type transaction = inboxdb.Tx
 
 // SQL makes a handler for database/sql. apply makes its changes with tx, which the
 // consumer commits if apply returns nil and rolls back if not. Any other change, and

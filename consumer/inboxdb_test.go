@@ -120,9 +120,9 @@ type memoryDB struct {
 	begin, wait func(context.Context) error
 }
 
-func (db *memoryDB) open(inboxdb.Config) (inboxdb.DB[consumer.Event], error) { return db, nil }
+func (db *memoryDB) open(inboxdb.Config) (inboxdb.DB, error) { return db, nil }
 
-func (db *memoryDB) Begin(ctx context.Context) (inboxdb.Tx[consumer.Event], error) {
+func (db *memoryDB) Begin(ctx context.Context) (inboxdb.Tx, error) {
 	if db.begin != nil {
 		if err := db.begin(ctx); err != nil {
 			return nil, err

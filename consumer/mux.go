@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/internal/receive/typetable"
 )
 
@@ -67,8 +68,6 @@ func (m *Mux[T]) Apply(ctx context.Context, tx T, e Event) error {
 	return errclass.Permanent(fmt.Errorf("no handler for event type %q (hint: register one, or ignore the type)", e.Type))
 }
 
-var errUndecodable = errors.New("cannot decode the payload")
-
 // On registers a handler that gets the payload decoded from JSON into a P. It chooses events
 // and panics as [Mux.Handle] does.
 //
@@ -82,7 +81,7 @@ func On[T, P any](m *Mux[T], eventType string, handler func(ctx context.Context,
 	m.Handle(eventType, func(ctx context.Context, tx T, e Event) error {
 		var payload P
 		if err := decodeJSON(e.Payload, &payload); err != nil {
-			return errclass.Permanent(fmt.Errorf("%w of event type %q into %v: %w", errUndecodable, e.Type, reflect.TypeFor[P](), err))
+			return errclass.Permanent(fmt.Errorf("%w of event type %q into %v: %w", attempt.ErrUndecodable, e.Type, reflect.TypeFor[P](), err))
 		}
 		return handler(ctx, tx, payload, e)
 	})

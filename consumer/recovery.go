@@ -53,7 +53,8 @@ func (k *checkpointer) release(ctx context.Context) (failure error) {
 // needsNoLog reports whether a partition has never had a position, or its position covers the gaps.
 func (k *checkpointer) needsNoLog(name string, h hold) bool {
 	uncovered := func(g gap) bool { return g.to > k.positions[name] }
-	return !k.earliest.Has(name) || !h.lost && !h.reading && !slices.ContainsFunc(h.gaps, uncovered)
+	_, hasPosition := k.earliest[name]
+	return !hasPosition || !h.lost && !h.reading && !slices.ContainsFunc(h.gaps, uncovered)
 }
 
 func (k *checkpointer) open(ctx context.Context, p sourcelog.Partition, h hold) error {
@@ -74,7 +75,7 @@ func (k *checkpointer) open(ctx context.Context, p sourcelog.Partition, h hold) 
 // begins with a checkpoint, after which the position is the witness of its events.
 func (k *checkpointer) checkGaps(ctx context.Context, p sourcelog.Partition, h hold) error {
 	if len(h.gaps) > 0 && h.gaps[0].from <= k.positions[p.Name] {
-		if err := k.check(ctx, p, acknowledged(p)); err != nil {
+		if err := k.check(ctx, p, p.Acknowledged()); err != nil {
 			return err
 		}
 	}

@@ -33,7 +33,7 @@ type sqlInbox struct {
 type beginFunc func(context.Context, *sqldialect.Dialect) (*sqlTx, error)
 
 func sqlHandler(pool *sql.DB, begin beginFunc) Handler {
-	return Handler(inboxdb.NewHandler(func(cfg inboxdb.Config) (inboxdb.DB[Event], error) {
+	return Handler(inboxdb.NewHandler(func(cfg inboxdb.Config) (inboxdb.DB, error) {
 		box, err := inbox.New(cfg.Dialect, cfg.Inbox)
 		if err != nil {
 			return nil, err

@@ -33,7 +33,7 @@ func failingTx(t *testing.T, dialect outbox.Dialect, left *int) transaction {
 			row: func(context.Context, string, ...any) row { return scanResult{next()} },
 		}, nil
 	})
-	db, err := inboxdb.Handler[Event](handler).Open(inboxdb.Config{Consumer: "billing", Dialect: dialect})
+	db, err := inboxdb.Handler(handler).Open(inboxdb.Config{Consumer: "billing", Dialect: dialect})
 	testutil.Must(t, err)
 	tx, err := db.Begin(t.Context())
 	testutil.Must(t, err)

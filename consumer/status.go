@@ -38,24 +38,20 @@ type Status struct {
 	ApplySeconds, LagSeconds driver.HistogramSnapshot `json:"-"`
 }
 
-type counters struct {
-	received, applied, repeated, dead, rejected, hindered, returned atomic.Int64
-	// waiting is a gauge.
-	waiting        atomic.Int64
-	applyTime, lag driver.Histogram
-}
+// counters are those beside [attempt.Counts]. waiting is a gauge.
+type counters struct{ dead, returned, waiting atomic.Int64 }
 
 // Status reports. It asks neither broker nor database.
 func (c *Consumer) Status() Status {
 	messages, bytes := c.hand.size()
 	recovered, recoveredBytes := c.recovered.size()
-	n := &c.counts
+	n := &c.attempts.Counts
 	return Status{
 		Name: c.cfg.Name, Source: cmp.Or(c.source.Cause(), c.recovery.Cause(), c.acks.Cause()), Database: c.database.Cause(),
-		InHand: messages + recovered, Memory: bytes + recoveredBytes, Waiting: int(n.waiting.Load()),
-		Received: n.received.Load(), Applied: n.applied.Load(), Repeated: n.repeated.Load(), Dead: n.dead.Load(),
-		Rejected: n.rejected.Load(), Hindered: n.hindered.Load(), Returned: n.returned.Load(),
-		ApplySeconds: n.applyTime.Snapshot(), LagSeconds: n.lag.Snapshot(),
+		InHand: messages + recovered, Memory: bytes + recoveredBytes, Waiting: int(c.counts.waiting.Load()),
+		Received: n.Received.Load(), Applied: n.Applied.Load(), Repeated: n.Repeated.Load(), Dead: c.counts.dead.Load(),
+		Rejected: n.Rejected.Load(), Hindered: n.Hindered.Load(), Returned: c.counts.returned.Load(),
+		ApplySeconds: n.ApplyTime.Snapshot(), LagSeconds: n.Lag.Snapshot(),
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/outbox/inbox"
 )
 
@@ -25,8 +26,7 @@ func (w witness) process(ctx context.Context, tx transaction, m inbox.Message, f
 	if err := w.find(ctx, tx); err != nil {
 		return err
 	}
-	_, err := tx.Process(ctx, m, fn)
-	return err
+	return attempt.PlainClaim(ctx, tx, m, fn)
 }
 
 func (w witness) find(ctx context.Context, tx transaction) error {

@@ -28,7 +28,7 @@ import (
 // transaction. It must also finish within the server's transactionLifetimeLimitSeconds, by
 // default 60. Two such aborts of an event use one attempt.
 func Handler(db *mongo.Database, apply func(ctx context.Context, tx *mongo.Session, e consumer.Event) error) consumer.Handler {
-	return consumer.Handler(inboxdb.NewHandler(func(cfg inboxdb.Config) (inboxdb.DB[consumer.Event], error) {
+	return consumer.Handler(inboxdb.NewHandler(func(cfg inboxdb.Config) (inboxdb.DB, error) {
 		if db == nil {
 			return nil, mongoapp.ErrNoDatabase
 		}

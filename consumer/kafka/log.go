@@ -14,12 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
 
-	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 // Log lets a consumer read messages again. Its result is internal to Postrider.
-func (c *Client) Log() sourcelog.Log[consumer.Delivery] { return &topicLog{client: c, cfg: c.cfg} }
+func (c *Client) Log() sourcelog.Log { return &topicLog{client: c, cfg: c.cfg} }
 
 // topicLog reads without joining the group.
 type topicLog struct {
@@ -228,7 +227,7 @@ func (l *topicLog) Locate(ctx context.Context, p sourcelog.Partition, t time.Tim
 
 // Read waits out a quota, under which the leader answers with a pause instead of records. The
 // connection observes that pause before its next request.
-func (l *topicLog) Read(ctx context.Context, p sourcelog.Partition, from, to int64, limit int) ([]sourcelog.Record[consumer.Delivery], int64, error) {
+func (l *topicLog) Read(ctx context.Context, p sourcelog.Partition, from, to int64, limit int) ([]sourcelog.Record, int64, error) {
 	for throttled := false; ; throttled = true {
 		records, next, err := l.fetch(ctx, p, from, to, limit, sourcelog.ReadBytes)
 		if err != nil && ctx.Err() != nil && throttled {
@@ -241,7 +240,7 @@ func (l *topicLog) Read(ctx context.Context, p sourcelog.Partition, from, to int
 }
 
 // fetch sends the request itself, because polling does not tell when a range has no more records.
-func (l *topicLog) fetch(ctx context.Context, p sourcelog.Partition, from, to int64, limit int, size int32) (records []sourcelog.Record[consumer.Delivery], _ int64, _ error) {
+func (l *topicLog) fetch(ctx context.Context, p sourcelog.Partition, from, to int64, limit int, size int32) (records []sourcelog.Record, _ int64, _ error) {
 	at, want := l.addresses[p.Name], kmsg.NewFetchRequestTopicPartition()
 	want.Partition, want.FetchOffset, want.PartitionMaxBytes = at.id, from, size
 	req := kmsg.NewPtrFetchRequest()
@@ -267,7 +266,7 @@ func (l *topicLog) fetch(ctx context.Context, p sourcelog.Partition, from, to in
 		if r.Offset >= to || len(records) == limit {
 			return records, min(r.Offset, to), nil
 		}
-		records = append(records, sourcelog.Record[consumer.Delivery]{Delivery: decode(r), Offset: r.Offset})
+		records = append(records, sourcelog.Record{Delivery: decode(r), Offset: r.Offset})
 	}
 	return records, min(next, to), nil
 }

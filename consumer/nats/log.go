@@ -10,12 +10,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 // Log lets a consumer read messages again. Its result is internal to Postrider.
-func (c *Client) Log() sourcelog.Log[consumer.Delivery] { return &streamLog{client: c} }
+func (c *Client) Log() sourcelog.Log { return &streamLog{client: c} }
 
 // streamLog gets single messages from the stream, and so needs no consumer of its own.
 type streamLog struct {

@@ -8,14 +8,13 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
 // mostStretches bounds the requests in flight.
 const mostStretches = 64
 
-type record = sourcelog.Record[consumer.Delivery]
+type record = sourcelog.Record
 
 // stretch is a range of the stream that one goroutine reads. It has all messages before from.
 type stretch struct {

@@ -15,7 +15,7 @@ import (
 )
 
 // Log lets a consumer read messages again. Its result is internal to Postrider.
-func (c *Client) Log() sourcelog.Log[consumer.Delivery] { return &streamLog{client: c, cfg: c.cfg} }
+func (c *Client) Log() sourcelog.Log { return &streamLog{client: c, cfg: c.cfg} }
 
 // streamLog reads ranges of the stream.
 type streamLog struct {
@@ -46,9 +46,9 @@ func (c Config) partitionName() string {
 	return "redis/" + url.PathEscape(c.Stream) + "/" + c.Group
 }
 
-func (c Config) record(entry any) sourcelog.Record[consumer.Delivery] {
+func (c Config) record(entry any) sourcelog.Record {
 	id := at[string](entry, 0)
-	r := sourcelog.Record[consumer.Delivery]{Delivery: consumer.Delivery{Message: decode(at[[]any](entry, 1)), Topic: c.Stream, Position: id}, Offset: offsetOf(id)}
+	r := sourcelog.Record{Delivery: consumer.Delivery{Message: decode(at[[]any](entry, 1)), Topic: c.Stream, Position: id}, Offset: offsetOf(id)}
 	r.Delivery.Properties = repeated(at[[]any](entry, 1), r.Delivery.Message)
 	if r.Offset != sourcelog.Unknown {
 		r.Delivery.Time = time.UnixMilli(r.Offset >> sequenceBits)
@@ -127,7 +127,7 @@ while #entries < tonumber(ARGV[3]) and size < tonumber(ARGV[4]) do
 end
 return entries`
 
-func (l *streamLog) Read(ctx context.Context, _ sourcelog.Partition, from, to int64, limit int) (records []sourcelog.Record[consumer.Delivery], next int64, _ error) {
+func (l *streamLog) Read(ctx context.Context, _ sourcelog.Partition, from, to int64, limit int) (records []sourcelog.Record, next int64, _ error) {
 	entries, err := l.eval(ctx, rangeSource, idAt(from), idAt(to-1), min(limit, maxRead), sourcelog.ReadBytes)
 	next = to
 	for _, entry := range entries {

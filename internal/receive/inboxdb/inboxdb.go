@@ -4,8 +4,6 @@
 //
 // consumer.SQL and consumer.Pgx implement it with SQL. Any other database implements [DB] and
 // offers its users consumer.Handler(inboxdb.NewHandler(open)).
-//
-// The type parameter E is always consumer.Event, which this package cannot import.
 package inboxdb
 
 import (
@@ -13,23 +11,24 @@ import (
 	"errors"
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/receive/received"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
 )
 
 // Handler converts to consumer.Handler. That lets packages of this module make a handler
 // without a public constructor.
-type Handler[E any] struct{ open func(Config) (DB[E], error) }
+type Handler struct{ open func(Config) (DB, error) }
 
 // NewHandler returns a handler that calls open once for each consumer. open validates the
 // configuration and does no I/O.
-func NewHandler[E any](open func(Config) (DB[E], error)) Handler[E] { return Handler[E]{open} }
+func NewHandler(open func(Config) (DB, error)) Handler { return Handler{open} }
 
 // IsZero reports whether the handler is unset.
-func (h Handler[E]) IsZero() bool { return h.open == nil }
+func (h Handler) IsZero() bool { return h.open == nil }
 
 // Open returns the database of one consumer.
-func (h Handler[E]) Open(cfg Config) (DB[E], error) { return h.open(cfg) }
+func (h Handler) Open(cfg Config) (DB, error) { return h.open(cfg) }
 
 // Config is the part of a consumer's configuration that concerns its database.
 type Config struct {
@@ -40,9 +39,9 @@ type Config struct {
 }
 
 // DB is the database of one consumer. It is safe for concurrent use and never retries.
-type DB[E any] interface {
+type DB interface {
 	// Begin starts a transaction, which the consumer ends with one Commit or one Rollback.
-	Begin(ctx context.Context) (Tx[E], error)
+	Begin(ctx context.Context) (Tx, error)
 	// Classify sorts an error of the database. An unknown error is Refused.
 	Classify(err error) Class
 	// ClassifyHandler sorts an error of the handler, which may come from the database, from another
@@ -63,7 +62,7 @@ const (
 )
 
 // Tx is a transaction. All its changes, including the handler's, commit together or not at all.
-type Tx[E any] interface {
+type Tx interface {
 	// Process records m in the inbox and runs fn as Guard does. For a duplicate or a stale
 	// version it returns false without running fn. Of two transactions that record the same
 	// message, at most one may commit.
@@ -74,7 +73,7 @@ type Tx[E any] interface {
 	// not report that, Guard returns inbox.ErrTransactionEnded.
 	Guard(ctx context.Context, fn func(context.Context) error) error
 	// Apply calls the user's handler in this transaction and returns its error unchanged.
-	Apply(ctx context.Context, e E) error
+	Apply(ctx context.Context, e received.Event) error
 	Commit(ctx context.Context) error
 	Rollback(ctx context.Context) error
 

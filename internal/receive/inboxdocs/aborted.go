@@ -43,7 +43,7 @@ func isAborted(err error) bool {
 }
 
 // aborted wraps the error of an aborted transaction, and remembers the event until it commits or is blamed.
-func (t *transaction[E]) aborted(err error) error {
+func (t *transaction) aborted(err error) error {
 	_, again := t.abortedOnce.LoadAndDelete(t.event)
 	if !again {
 		t.abortedOnce.Store(t.event, nil)
@@ -87,7 +87,7 @@ func (e *elections) current(ctx context.Context, db *mongo.Database) (bson.Objec
 }
 
 // requireSamePrimary reports an outage unless the transaction's primary is still in office.
-func (t *transaction[E]) requireSamePrimary(ctx context.Context) error {
+func (t *transaction) requireSamePrimary(ctx context.Context) error {
 	id, err := t.elections.current(ctx, t.db)
 	if err != nil {
 		return errclass.Unavailable(err)
@@ -100,7 +100,7 @@ func (t *transaction[E]) requireSamePrimary(ctx context.Context) error {
 
 // hiddenAbort returns the error with which a sharded cluster has ended the transaction, if the
 // handler has failed without passing one on.
-func (t *transaction[E]) hiddenAbort(ctx context.Context) error {
+func (t *transaction) hiddenAbort(ctx context.Context) error {
 	if !t.unexplained || !t.elections.latest.Load().routed {
 		return nil
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/internal/db/mongodb/mongobase"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
+	"github.com/postrider/postrider/internal/receive/received"
 	"github.com/postrider/postrider/outbox/inbox"
 )
 
@@ -23,29 +24,29 @@ import (
 type Source func(context.Context) (*mongo.Database, error)
 
 // Apply makes a handler's changes. ctx carries the transaction.
-type Apply[E any] func(ctx context.Context, db *mongo.Database, e E) error
+type Apply func(ctx context.Context, db *mongo.Database, e received.Event) error
 
 // database implements [inboxdb.DB].
-type database[E any] struct {
+type database struct {
 	inbox  *Inbox
 	cfg    inboxdb.Config
 	source Source
-	apply  Apply[E]
+	apply  Apply
 
 	elections   elections
 	abortedOnce sync.Map // by event id
 }
 
 // Open returns the database of one consumer. It does no I/O.
-func Open[E any](source Source, cfg inboxdb.Config, apply Apply[E]) (inboxdb.DB[E], error) {
+func Open(source Source, cfg inboxdb.Config, apply Apply) (inboxdb.DB, error) {
 	box, err := New(cfg.Inbox)
 	if err != nil {
 		return nil, err
 	}
-	return &database[E]{inbox: box, cfg: cfg, source: source, apply: apply}, nil
+	return &database{inbox: box, cfg: cfg, source: source, apply: apply}, nil
 }
 
-func (d *database[E]) Begin(ctx context.Context) (inboxdb.Tx[E], error) {
+func (d *database) Begin(ctx context.Context) (inboxdb.Tx, error) {
 	db, err := d.source(ctx)
 	if err != nil {
 		return nil, err
@@ -58,7 +59,7 @@ func (d *database[E]) Begin(ctx context.Context) (inboxdb.Tx[E], error) {
 	if err != nil {
 		return nil, err
 	}
-	return &transaction[E]{database: d, db: db, session: session, electionID: electionID}, nil
+	return &transaction{database: d, db: db, session: session, electionID: electionID}, nil
 }
 
 // The server's error codes that get special treatment.
@@ -73,9 +74,9 @@ const (
 // shard without a primary, and a database that moves.
 var outageCodes = []int{6, 7, 18, 50, 64, 89, 91, 133, 134, 189, 262, 319, 9001, 10107, 11600, 11601, 11602, 13435, 13436, 14031, noSuchTransaction, lifetimeExceeded}
 
-func (*database[E]) Classify(err error) inboxdb.Class { return Classify(err) }
+func (*database) Classify(err error) inboxdb.Class { return Classify(err) }
 
-func (*database[E]) ClassifyHandler(err error) inboxdb.Class {
+func (*database) ClassifyHandler(err error) inboxdb.Class {
 	return classify(err, new(sqldialect.Dialect).ClassifyHandler) // the handler may talk to other servers
 }
 
@@ -99,7 +100,7 @@ func classify(err error, otherwise func(error) inboxdb.Class) inboxdb.Class {
 	return otherwise(err)
 }
 
-func (d *database[E]) Explain(err error) error {
+func (d *database) Explain(err error) error {
 	switch {
 	case errors.Is(err, mongoapp.ErrNotMigrated):
 		return err
@@ -110,8 +111,8 @@ func (d *database[E]) Explain(err error) error {
 }
 
 // transaction implements [inboxdb.Tx].
-type transaction[E any] struct {
-	*database[E]
+type transaction struct {
+	*database
 	db         *mongo.Database
 	session    *mongo.Session
 	electionID bson.ObjectID // from before the transaction began
@@ -120,16 +121,16 @@ type transaction[E any] struct {
 	unexplained bool
 }
 
-func (t *transaction[E]) in(ctx context.Context) context.Context {
+func (t *transaction) in(ctx context.Context) context.Context {
 	return mongo.NewSessionContext(ctx, t.session)
 }
 
-func (t *transaction[E]) Process(ctx context.Context, m inbox.Message, fn func(context.Context) error) (bool, error) {
+func (t *transaction) Process(ctx context.Context, m inbox.Message, fn func(context.Context) error) (bool, error) {
 	t.event = m.ID
 	return t.inbox.Process(t.in(ctx), t.db, t.cfg.Consumer, m, fn)
 }
 
-func (t *transaction[E]) Version(ctx context.Context, topic, key string) (int64, error) {
+func (t *transaction) Version(ctx context.Context, topic, key string) (int64, error) {
 	var doc struct{ Version int64 }
 	err := t.versions().FindOne(t.in(ctx), bySubject(t.cfg.Consumer, topic, key)).Decode(&doc)
 	if errors.Is(err, mongo.ErrNoDocuments) {
@@ -138,12 +139,12 @@ func (t *transaction[E]) Version(ctx context.Context, topic, key string) (int64,
 	return doc.Version, mongoapp.Conceal(err)
 }
 
-func (t *transaction[E]) Guard(ctx context.Context, fn func(context.Context) error) error {
+func (t *transaction) Guard(ctx context.Context, fn func(context.Context) error) error {
 	return guard(t.in(ctx), fn)
 }
 
 // Apply blames the handler for an aborted transaction. After an election, Rollback overrules that.
-func (t *transaction[E]) Apply(ctx context.Context, e E) error {
+func (t *transaction) Apply(ctx context.Context, e received.Event) error {
 	t.unexplained = true
 	err := t.apply(t.in(ctx), t.db, e)
 	t.unexplained = err != nil && mongobase.Code(err) == 0
@@ -155,7 +156,7 @@ func (t *transaction[E]) Apply(ctx context.Context, e E) error {
 
 // Commit waits for a majority even after a duplicate, which wrote nothing: a failover could
 // still undo the claim that the duplicate has met.
-func (t *transaction[E]) Commit(ctx context.Context) error {
+func (t *transaction) Commit(ctx context.Context) error {
 	defer t.session.EndSession(ctx)
 	err := t.session.CommitTransaction(ctx)
 	if !isAborted(err) {
@@ -170,25 +171,25 @@ func (t *transaction[E]) Commit(ctx context.Context) error {
 
 // Rollback reports whether the same primary answers. The driver hides the errors of an abort, but
 // the consumer must learn of an outage that the handler has disguised as its own error.
-func (t *transaction[E]) Rollback(ctx context.Context) error {
+func (t *transaction) Rollback(ctx context.Context) error {
 	hidden := t.hiddenAbort(ctx)
 	t.session.EndSession(ctx)
 	return cmp.Or(t.requireSamePrimary(ctx), hidden)
 }
 
-func (t *transaction[E]) crashes() *mongo.Collection { return t.db.Collection(t.inbox.name + "_crash") }
+func (t *transaction) crashes() *mongo.Collection { return t.db.Collection(t.inbox.name + "_crash") }
 
-func (t *transaction[E]) InitCrashes(ctx context.Context, id string) (int, error) {
+func (t *transaction) InitCrashes(ctx context.Context, id string) (int, error) {
 	n, _, err := upsertNumber(t.in(ctx), t.crashes(), byEvent(t.cfg.Consumer, id), "$setOnInsert", "crashes", int32(1))
 	return int(n), err
 }
 
-func (t *transaction[E]) SetCrashes(ctx context.Context, id string, n int) error {
+func (t *transaction) SetCrashes(ctx context.Context, id string, n int) error {
 	_, _, err := upsertNumber(t.in(ctx), t.crashes(), byEvent(t.cfg.Consumer, id), "$set", "crashes", int32(n))
 	return err
 }
 
-func (t *transaction[E]) RemoveCrashes(ctx context.Context, id string) error {
+func (t *transaction) RemoveCrashes(ctx context.Context, id string) error {
 	_, err := t.crashes().DeleteOne(t.in(ctx), byEvent(t.cfg.Consumer, id))
 	return err
 }

@@ -26,9 +26,9 @@ const (
 	summaryText = 1024 // the most bytes of a topic, key or type in a summary
 )
 
-func (t *transaction[E]) dead() *mongo.Collection { return t.db.Collection(t.inbox.name + "_dead") }
+func (t *transaction) dead() *mongo.Collection { return t.db.Collection(t.inbox.name + "_dead") }
 
-func (t *transaction[E]) byPart(id string, part int64) bson.M {
+func (t *transaction) byPart(id string, part int64) bson.M {
 	return bson.M{"_id": append(eventID(t.cfg.Consumer, id), bson.E{Key: "part", Value: part})}
 }
 
@@ -48,7 +48,7 @@ func summary(d inboxdb.DeadLetter, text func(string) string) bson.D {
 	}
 }
 
-func (t *transaction[E]) AddDead(ctx context.Context, d inboxdb.DeadLetter) error {
+func (t *transaction) AddDead(ctx context.Context, d inboxdb.DeadLetter) error {
 	own := byEvent(t.cfg.Consumer, d.ID)
 	if err := t.dead().FindOne(t.in(ctx), own).Err(); !errors.Is(err, mongo.ErrNoDocuments) {
 		return mongoapp.Conceal(err) // an existing letter stays
@@ -79,7 +79,7 @@ func (t *transaction[E]) AddDead(ctx context.Context, d inboxdb.DeadLetter) erro
 }
 
 // putDead creates or replaces a document, and adds the server's time.
-func (t *transaction[E]) putDead(ctx context.Context, filter bson.M, fields any) error {
+func (t *transaction) putDead(ctx context.Context, filter bson.M, fields any) error {
 	stamped := bson.M{"$mergeObjects": bson.A{bson.M{"$literal": fields}, bson.M{"_id": "$_id", "died_at": "$$NOW"}}}
 	_, err := t.dead().UpdateOne(t.in(ctx), filter, bson.A{bson.M{"$replaceWith": stamped}}, upsert())
 	return mongoapp.Conceal(err)
@@ -90,7 +90,7 @@ func storable(s string) string {
 	return strings.ReplaceAll(strings.ToValidUTF8(s, "\uFFFD"), "\x00", "\uFFFD")
 }
 
-func (t *transaction[E]) FindDead(ctx context.Context, id string) (inboxdb.Message, error) {
+func (t *transaction) FindDead(ctx context.Context, id string) (inboxdb.Message, error) {
 	doc, err := t.dead().FindOne(t.in(ctx), byEvent(t.cfg.Consumer, id)).Raw()
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return inboxdb.Message{}, inboxdb.ErrNotDead
@@ -114,7 +114,7 @@ func (t *transaction[E]) FindDead(ctx context.Context, id string) (inboxdb.Messa
 	return m, err
 }
 
-func (t *transaction[E]) joinParts(ctx context.Context, id string, parts int64) (whole bson.Raw, _ error) {
+func (t *transaction) joinParts(ctx context.Context, id string, parts int64) (whole bson.Raw, _ error) {
 	for part := range parts {
 		doc, err := t.dead().FindOne(t.in(ctx), t.byPart(id, part)).Raw()
 		if err != nil {
@@ -126,7 +126,7 @@ func (t *transaction[E]) joinParts(ctx context.Context, id string, parts int64) 
 	return whole, nil
 }
 
-func (t *transaction[E]) RemoveDead(ctx context.Context, id string) error {
+func (t *transaction) RemoveDead(ctx context.Context, id string) error {
 	doc, err := t.dead().FindOneAndDelete(t.in(ctx), byEvent(t.cfg.Consumer, id)).Raw()
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		return inboxdb.ErrNotDead

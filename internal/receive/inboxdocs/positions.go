@@ -45,23 +45,23 @@ func Move(ctx context.Context, versions *mongo.Collection, consumer string, m so
 	return err
 }
 
-func (t *transaction[E]) versions() *mongo.Collection {
+func (t *transaction) versions() *mongo.Collection {
 	return t.db.Collection(t.inbox.name + "_version")
 }
 
-func (t *transaction[E]) Positions(ctx context.Context, _ []string) (sourcelog.Positions, error) {
+func (t *transaction) Positions(ctx context.Context, _ []string) (sourcelog.Positions, error) {
 	return Positions(t.in(ctx), t.versions(), t.cfg.Consumer)
 }
 
-func (t *transaction[E]) Peek(ctx context.Context, name string) (int64, error) {
+func (t *transaction) Peek(ctx context.Context, name string) (int64, error) {
 	return t.Version(ctx, sourcelog.PositionTopic, name)
 }
 
-func (t *transaction[E]) Move(ctx context.Context, m sourcelog.Move) error {
+func (t *transaction) Move(ctx context.Context, m sourcelog.Move) error {
 	return Move(t.in(ctx), t.versions(), t.cfg.Consumer, m)
 }
 
-func (t *transaction[E]) Claim(ctx context.Context, ids []string) (int, error) {
+func (t *transaction) Claim(ctx context.Context, ids []string) (int, error) {
 	fresh, err := t.inbox.Claim(t.in(ctx), t.db, t.cfg.Consumer, ids)
 	return len(fresh), err
 }

@@ -1,9 +1,9 @@
 // Package local delivers a relay's events to handlers in the same process.
 //
-//	outbox ──► relay ──► Broker ──► a place ──► consumer ──► handler
+//	outbox ──► relay ──► Broker ──► a place ──► attempt ──► handler
 //
 // The relay keeps the order, the retries and the dead letters, as it does for any broker. Package
-// consumer makes one attempt, with or without a transaction. An event leaves the outbox only after
+// attempt calls the handler once, with or without a transaction. An event leaves the outbox only after
 // its handler has succeeded. If the process ends in between, the event comes again, and the inbox
 // hides it from a handler that has committed.
 package local
@@ -18,19 +18,19 @@ import (
 	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/stored/selfreport"
+	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/internal/receive/calls"
-	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/typetable"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )
 
-// Broker is a relay's broker and a consumer's client. T is the type of the handlers' transactions.
-// It is safe for concurrent use once consumer.New has got it.
+// Broker is a relay's broker that calls handlers. T is the type of the handlers' transactions.
+// It is safe for concurrent use after [Broker.Start].
 type Broker[T any] struct {
 	handlers    *typetable.Table[func(context.Context, T, consumer.Event) error]
 	concurrency int
-	direct      inboxdb.Direct[consumer.Delivery, consumer.Event]
+	attempts    *attempt.Attempts
 	runner      *runner
 	turns       *turns // nil unless the database has a single writer
 }
@@ -44,15 +44,10 @@ func NewBroker[T any](mux *consumer.Mux[T], concurrency int, singleWriter bool) 
 	return b
 }
 
-// Attach implements [inboxdb.Caller].
-func (b *Broker[T]) Attach(d inboxdb.Direct[consumer.Delivery, consumer.Event]) {
-	b.direct = d
-	b.runner = newRunner(b.concurrency, d.Slots())
-}
-
-// Receive implements [consumer.Client]. It always fails.
-func (b *Broker[T]) Receive(context.Context, int) ([]consumer.Delivery, error) {
-	return nil, errors.New("local handlers get their events from the relay (hint: run the service, and not its consumer)")
+// Start gives the broker the means to call its handlers. It does no I/O.
+func (b *Broker[T]) Start(attempts *attempt.Attempts) {
+	b.attempts = attempts
+	b.runner = newRunner(b.concurrency, attempts.CedeSlots())
 }
 
 // UsesInbox reports whether any handler runs in a transaction.
@@ -63,7 +58,7 @@ func (b *Broker[T]) CheckInbox(ctx context.Context) error {
 	if !b.UsesInbox() {
 		return nil
 	}
-	return b.direct.Check(ctx)
+	return b.attempts.Check(ctx)
 }
 
 // Types implements [brokerapi.Handler].
@@ -99,7 +94,8 @@ var errTask = errclass.Unavailable(errclass.Hint(errors.New("the handler does no
 func (b *Broker[T]) deliver(ctx context.Context, sent *driver.Event) error {
 	// A handler may change or keep its payload, and the relay needs its own for a retry.
 	message := wire.Message{Headers: sent.Headers, ContentType: sent.ContentType, Payload: bytes.Clone(sent.Payload)}
-	e, err := b.direct.Decode(consumer.Delivery{Message: message, Topic: sent.Destination, Key: sent.Key})
+	b.attempts.Counts.Received.Add(1)
+	e, _, err := b.attempts.Decode(&consumer.Delivery{Message: message, Topic: sent.Destination, Key: sent.Key})
 	if err != nil {
 		return errclass.Rejected(err)
 	}
@@ -110,8 +106,8 @@ func (b *Broker[T]) deliver(ctx context.Context, sent *driver.Event) error {
 	if !found { // in a rolling update, a new instance writes the type while an old one still relays
 		return errclass.Rejected(errclass.Hint(fmt.Errorf("no handler for event type %q", e.Type), "register one, or ignore the type"))
 	}
-	attempt := brokerapi.AttemptOf(ctx)
-	e.Attempt, e.LastAttempt = attempt.Used+1, attempt.Last
+	this := brokerapi.AttemptOf(ctx)
+	e.Attempt, e.LastAttempt = this.Used+1, this.Last
 	name := sent.Database + "\x00" + sent.DedupID + "\x00" + sent.Topic + "\x00" + sent.Key // a replay has another
 	request := calls.Request{Name: name, Topic: sent.Destination, Type: e.Type, InTx: !entry.WithoutTx, Ignored: entry.Ignored}
 	return b.runner.run(ctx, request, func(ctx context.Context) error {
@@ -119,13 +115,13 @@ func (b *Broker[T]) deliver(ctx context.Context, sent *driver.Event) error {
 			return b.transact(ctx, e)
 		}
 		var noTx T
-		return b.direct.TryWithoutTx(ctx, e, func(ctx context.Context) error { return entry.Handler(ctx, noTx, e) })
+		return b.attempts.TryWithoutTx(ctx, e, func(ctx context.Context) error { return entry.Handler(ctx, noTx, e) })
 	})
 }
 
 func (b *Broker[T]) transact(ctx context.Context, e consumer.Event) error {
 	if b.turns == nil {
-		return b.direct.Try(ctx, e)
+		return b.attempts.Try(ctx, e)
 	}
-	return b.turns.run(ctx, func() error { return b.direct.Try(ctx, e) })
+	return b.turns.run(ctx, func() error { return b.attempts.Try(ctx, e) })
 }

@@ -9,23 +9,9 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/relay/driver"
 )
-
-// acceptsAll is a consumer that reads one event from every delivery, and whose attempts all succeed.
-type acceptsAll struct {
-	event      consumer.Event
-	unreadable error
-}
-
-func (a acceptsAll) Decode(consumer.Delivery) (consumer.Event, error) { return a.event, a.unreadable }
-func (acceptsAll) Slots() chan struct{}                               { return nil }
-func (acceptsAll) Check(context.Context) error                        { return nil }
-func (acceptsAll) Try(context.Context, consumer.Event) error          { return nil }
-
-func (acceptsAll) TryWithoutTx(context.Context, consumer.Event, func(context.Context) error) error {
-	return nil
-}
 
 func TestPublish_AcceptsOnlyWhatWasHandled(t *testing.T) {
 	errUnreadable := errors.New("unreadable")
@@ -40,10 +26,15 @@ func TestPublish_AcceptsOnlyWhatWasHandled(t *testing.T) {
 	} {
 		var mux consumer.Mux[int]
 		mux.Ignore(c.eventType)
-		direct := acceptsAll{unreadable: c.unreadable}
-		direct.event.Type, direct.event.ContentType = c.eventType, c.contentType
 		b := NewBroker(&mux, 1, false)
-		b.Attach(direct)
+		b.Start(attempt.New(nil, attempt.Config{
+			Decode: func(consumer.Delivery) (consumer.Event, error) {
+				return consumer.Event{ID: "1", Type: c.eventType, ContentType: c.contentType}, c.unreadable
+			},
+			Trace: func(ctx context.Context, _ consumer.Event) (context.Context, func(bool, error)) {
+				return ctx, func(bool, error) {}
+			},
+		}))
 		results := b.Publish(brokerapi.WithRequestTimeout(t.Context(), timeout), make([]driver.Event, 2))
 		if !errors.Is(results[0], c.want) || !errors.Is(results[1], errclass.ErrNotSent) {
 			t.Errorf("%s: %v, want %v and an unsent event", name, results, c.want)

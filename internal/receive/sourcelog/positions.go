@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // Positions are a consumer's stored positions, as one process last saw them. A partition without
@@ -67,6 +68,31 @@ func (p Positions) Has(name string) bool {
 	return ok
 }
 
+// Earliest has the first value that a process saw of each position. A database that is put back to
+// before a position was created must not start anew at the broker's group, which is further on.
+type Earliest map[string]int64
+
+// Note remembers the positions that are new to it. Those of a rewind end with the rewind.
+func (e Earliest) Note(seen Positions) {
+	for name, at := range seen {
+		ofRewind := strings.HasSuffix(name, Rewound) || strings.HasSuffix(name, Withdrawn)
+		if _, known := e[name]; !known && !ofRewind {
+			e[name] = at
+		}
+	}
+}
+
+// Restore adds those of the named positions to stored that it has lost, and returns the moves that create them.
+func (e Earliest) Restore(stored Positions, names []string) (moves []Move) {
+	for _, name := range names {
+		if at, known := e[name]; known && !stored.Has(name) {
+			moves = append(moves, stored.MoveTo(name, at))
+		}
+	}
+	stored.Apply(moves)
+	return moves
+}
+
 // Rewinding returns the sorted names of the partitions whose rewind has messages left to read.
 func (p Positions) Rewinding() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(p)), func(name string) bool { return p[name] >= p[name+Rewound] })
@@ -90,7 +116,7 @@ func (p Positions) Align(all []Partition, arrived Place) (moves []Move) {
 			moves = append(moves, p.MoveTo(part.Name, part.First))
 		case !ok && part.Incomplete: // or the unavailable partition would later pass for an added one
 		case part.Acked != Unknown:
-			moves = append(moves, p.MoveTo(part.Name, min(max(part.First, part.Acked), part.End)))
+			moves = append(moves, p.MoveTo(part.Name, part.Acknowledged()))
 		case part.Name == arrived.Partition:
 			moves = append(moves, p.MoveTo(part.Name, arrived.Offset))
 		}

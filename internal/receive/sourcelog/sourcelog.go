@@ -3,29 +3,29 @@
 //
 // Offsets grow within a partition, and need not be consecutive. A position is the offset from
 // which messages are still to be read.
-//
-// The type parameter D is always consumer.Delivery, which this package cannot import.
 package sourcelog
 
 import (
 	"context"
 	"time"
+
+	"github.com/postrider/postrider/internal/receive/received"
 )
 
 // Source is a consumer.Client whose receipts are [Placed].
-type Source[D any] interface {
+type Source interface {
 	// Log does no I/O. The log can be used beside Receive, until the client is closed.
-	Log() Log[D]
+	Log() Log
 }
 
 // Log reads what its client subscribes to, and changes nothing at the broker. One goroutine uses
 // it, and passes it only partitions of its last call of Partitions.
-type Log[D any] interface {
+type Log interface {
 	// Partitions may return none until the client has created its group.
 	Partitions(ctx context.Context) ([]Partition, error)
 	// Read returns the first messages in [from, to), at most limit and about [ReadBytes]. They are
 	// all messages in [from, next), and next is above from. They have no receipts.
-	Read(ctx context.Context, p Partition, from, to int64, limit int) (records []Record[D], next int64, err error)
+	Read(ctx context.Context, p Partition, from, to int64, limit int) (records []Record, next int64, err error)
 	// Locate returns the position of the first message that is not older than t, or else p.End.
 	Locate(ctx context.Context, p Partition, t time.Time) (int64, error)
 	// Client returns the client that made the log. A type that embeds that client is a [Source] too,
@@ -61,9 +61,12 @@ type Partition struct {
 	Incomplete bool
 }
 
+// Acknowledged returns the position before which the group needs no message.
+func (p Partition) Acknowledged() int64 { return min(max(p.First, p.Acked), p.End) }
+
 // Record is a message of a [Log].
-type Record[D any] struct {
-	Delivery D
+type Record struct {
+	Delivery received.Delivery
 	Offset   int64
 }
 

@@ -23,7 +23,8 @@ func TestAPI_IsAsRecorded(t *testing.T) {
 	var api []string
 	for _, p := range packages(t) {
 		name := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, root), "/")
-		if strings.Contains("/"+name+"/", "/internal/") || under(name, "cmd") || under(name, "examples") {
+		aliased := name == "internal/receive/received" // package consumer has aliases for its types
+		if strings.Contains("/"+name+"/", "/internal/") && !aliased || under(name, "cmd") || under(name, "examples") {
 			continue
 		}
 		for _, file := range p.GoFiles {

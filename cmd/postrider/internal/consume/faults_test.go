@@ -112,7 +112,7 @@ func (*faultyTable) Classify(err error) inboxdb.Class {
 
 // faultyLog asks fault at each call.
 type faultyLog struct {
-	sourcelog.Log[consumer.Delivery]
+	sourcelog.Log
 	fault func() error
 }
 
@@ -125,12 +125,12 @@ func (l faultyLog) Partitions(context.Context) ([]sourcelog.Partition, error) {
 	return []sourcelog.Partition{{Name: "log", End: int64(len(wholeLog)), Acked: groupPosition, Counted: true}}, nil
 }
 
-func (l faultyLog) Read(_ context.Context, _ sourcelog.Partition, from, to int64, _ int) (records []sourcelog.Record[consumer.Delivery], _ int64, _ error) {
+func (l faultyLog) Read(_ context.Context, _ sourcelog.Partition, from, to int64, _ int) (records []sourcelog.Record, _ int64, _ error) {
 	if err := l.fault(); err != nil {
 		return nil, to, err // as Redis's log does
 	}
 	for offset := from; offset < to; offset++ {
-		records = append(records, sourcelog.Record[consumer.Delivery]{Delivery: loggedAt(offset), Offset: offset})
+		records = append(records, sourcelog.Record{Delivery: loggedAt(offset), Offset: offset})
 	}
 	return records, to, nil
 }
@@ -142,7 +142,7 @@ type groupSource struct {
 	delivered bool
 }
 
-func (s *groupSource) Log() sourcelog.Log[consumer.Delivery] { return faultyLog{fault: s.table.fault} }
+func (s *groupSource) Log() sourcelog.Log { return faultyLog{fault: s.table.fault} }
 
 func (s *groupSource) Receive(ctx context.Context, _ int) (all []consumer.Delivery, _ error) {
 	if s.delivered {

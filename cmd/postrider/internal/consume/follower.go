@@ -7,11 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/contract/stored/sourcereport"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/receive/outage"
@@ -28,25 +26,25 @@ const (
 // follower stores messages so that the positions pass no message that the database lacks.
 type follower struct {
 	*writer
-	log     sourcelog.Log[consumer.Delivery] // nil for a queue
+	log     sourcelog.Log // nil for a queue
 	backlog *backlog
 	gaps    outage.Tracker // fails while a gap cannot be read
 
 	nextSurvey time.Time
 	warned     bool
-	met        map[string]bool     // the partitions that have delivered a message
-	earliest   sourcelog.Positions // the first that this process saw
+	met        map[string]bool // the partitions that have delivered a message
+	earliest   sourcelog.Earliest
 	// atBroker is the source's backlog or sourcelog.Unknown, and removed counts what it has dropped unread.
 	atBroker, removed atomic.Int64
 }
 
 func newFollower(db *database, room *backlog) *follower {
 	f := &follower{
-		writer: &writer{database: db, positions: sourcelog.Positions{}}, backlog: room, met: map[string]bool{}, earliest: sourcelog.Positions{},
+		writer: &writer{database: db, positions: sourcelog.Positions{}}, backlog: room, met: map[string]bool{}, earliest: sourcelog.Earliest{},
 		gaps: outage.Tracker{What: "the source's log", Log: db.Logger},
 	}
 	f.atBroker.Store(sourcelog.Unknown)
-	if source, ok := db.Source.(sourcelog.Source[consumer.Delivery]); ok {
+	if source, ok := db.Source.(sourcelog.Source); ok {
 		f.log = source.Log()
 	}
 	return f
@@ -150,27 +148,13 @@ func (f *follower) load(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		var moves []sourcelog.Move
-		for name, at := range f.earliest {
-			if _, ok := stored[name]; !ok {
-				moves, stored[name] = append(moves, sourcelog.Positions(stored).MoveTo(name, at)), at
-			}
-		}
-		if len(moves) > 0 {
+		if moves := f.earliest.Restore(stored, slices.Sorted(maps.Keys(f.earliest))); len(moves) > 0 {
 			_, err = f.Table.Store(ctx, dbapi.Batch{Consumer: f.owner(), Moves: moves})
 		}
 		f.positions = stored
-		f.remember()
+		f.earliest.Note(f.positions)
 		return err
 	})
-}
-
-func (f *follower) remember() {
-	for name, at := range f.positions {
-		if !f.earliest.Has(name) && !strings.HasSuffix(name, sourcelog.Rewound) && !strings.HasSuffix(name, sourcelog.Withdrawn) {
-			f.earliest[name] = at
-		}
-	}
 }
 
 // move changes positions without storing a message.
@@ -184,7 +168,7 @@ func (f *follower) move(ctx context.Context, moves ...sourcelog.Move) error {
 	})
 	if err == nil {
 		f.positions.Apply(moves)
-		f.remember()
+		f.earliest.Note(f.positions)
 	}
 	return err
 }

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 	"github.com/postrider/postrider/internal/test/testutil"
 )
@@ -22,7 +21,7 @@ func (p positionedTable) Positions(context.Context, string) (map[string]int64, e
 
 // fixedLog is one partition whose offsets are no counts, as in Redis.
 type fixedLog struct {
-	sourcelog.Log[consumer.Delivery]
+	sourcelog.Log
 	partition sourcelog.Partition
 }
 
@@ -50,7 +49,7 @@ func TestTheLossOfWithdrawnEventsIsCounted(t *testing.T) {
 		chain.Table = positionedTable{chain.table, chain.writer}
 		chain.positions = sourcelog.Positions{"log": 10, "log" + sourcelog.Epoch: 1, "log" + sourcelog.Rewound: 100, "log" + sourcelog.Withdrawn: c.withdrawn}
 		p := sourcelog.Partition{Name: "log", Epoch: max(c.epoch, 1), First: c.first, End: c.end, Acked: c.end}
-		f := &follower{writer: chain.writer, log: fixedLog{partition: p}, earliest: sourcelog.Positions{}}
+		f := &follower{writer: chain.writer, log: fixedLog{partition: p}, earliest: sourcelog.Earliest{}}
 		f.survey(t.Context(), sourcelog.Place{})
 		f.survey(t.Context(), sourcelog.Place{})
 		if f.positions["log"] < p.First {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -37,7 +36,7 @@ func (c *Config) pruneInbox(ctx context.Context) {
 // retention returns the age from which entries are not needed, or 0 if it is unknown. It goes by
 // the oldest message, because a broker can keep messages beyond its configured retention.
 func (c *Config) retention(ctx context.Context) (time.Duration, error) {
-	source, ok := c.Source.(sourcelog.Source[consumer.Delivery])
+	source, ok := c.Source.(sourcelog.Source)
 	if c.InboxRetention > 0 || !ok {
 		return c.InboxRetention, nil
 	}
@@ -62,7 +61,7 @@ func (c *Config) retention(ctx context.Context) (time.Duration, error) {
 }
 
 // oldestRecord returns a partition's first message, if it has one.
-func oldestRecord(ctx context.Context, log sourcelog.Log[consumer.Delivery], p sourcelog.Partition) (none sourcelog.Record[consumer.Delivery], found bool, _ error) {
+func oldestRecord(ctx context.Context, log sourcelog.Log, p sourcelog.Partition) (none sourcelog.Record, found bool, _ error) {
 	for from := p.First; from < p.End; {
 		first, next, err := log.Read(ctx, p, from, p.End, 1)
 		if err != nil {

@@ -12,7 +12,7 @@ import (
 
 // agedLog has one partition for each timestamp.
 type agedLog struct {
-	sourcelog.Log[consumer.Delivery]
+	sourcelog.Log
 	times      []time.Time
 	incomplete bool
 }
@@ -26,8 +26,8 @@ func (l agedLog) Partitions(context.Context) (all []sourcelog.Partition, _ error
 	return all, nil
 }
 
-func (l agedLog) Read(_ context.Context, _ sourcelog.Partition, from, to int64, _ int) ([]sourcelog.Record[consumer.Delivery], int64, error) {
-	return []sourcelog.Record[consumer.Delivery]{{Delivery: consumer.Delivery{Time: l.times[from]}}}, to, nil
+func (l agedLog) Read(_ context.Context, _ sourcelog.Partition, from, to int64, _ int) ([]sourcelog.Record, int64, error) {
+	return []sourcelog.Record{{Delivery: consumer.Delivery{Time: l.times[from]}}}, to, nil
 }
 
 type agedSource struct {
@@ -36,7 +36,7 @@ type agedSource struct {
 	incomplete bool
 }
 
-func (s agedSource) Log() sourcelog.Log[consumer.Delivery] {
+func (s agedSource) Log() sourcelog.Log {
 	return agedLog{times: s.times, incomplete: s.incomplete}
 }
 

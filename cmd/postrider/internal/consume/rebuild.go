@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
@@ -27,7 +26,7 @@ func IsLibrary(ctx context.Context, cfg Config) (bool, error) {
 
 // IsQueue reports whether the Source keeps no log.
 func IsQueue(cfg Config) bool {
-	_, isLog := cfg.Source.(sourcelog.Source[consumer.Delivery])
+	_, isLog := cfg.Source.(sourcelog.Source)
 	return !isLog
 }
 
@@ -53,7 +52,7 @@ func SetStopped(ctx context.Context, cfg Config, stopped bool) error {
 
 // Ends returns the present end of each partition of the Source.
 func Ends(ctx context.Context, cfg Config) (sourcelog.Positions, error) {
-	source, ok := cfg.Source.(sourcelog.Source[consumer.Delivery])
+	source, ok := cfg.Source.(sourcelog.Source)
 	if !ok {
 		return nil, ErrQueue
 	}
@@ -69,7 +68,7 @@ func Ends(ctx context.Context, cfg Config) (sourcelog.Positions, error) {
 // Begins returns the time of the Source's oldest message, or the present if it has none. It returns
 // zero if a partition lacks its first message although it was not trimmed, as after a compaction.
 func Begins(ctx context.Context, cfg Config) (time.Time, error) {
-	source, ok := cfg.Source.(sourcelog.Source[consumer.Delivery])
+	source, ok := cfg.Source.(sourcelog.Source)
 	if !ok {
 		return time.Time{}, ErrQueue
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
@@ -57,7 +56,7 @@ func PreviewRewind(ctx context.Context, cfg Config, since time.Time) ([]Rewound,
 }
 
 func eachPartition(ctx context.Context, r rewinder, since time.Time) (done []Rewound, _ error) {
-	source, ok := r.Source.(sourcelog.Source[consumer.Delivery])
+	source, ok := r.Source.(sourcelog.Source)
 	if !ok {
 		return nil, relay.Hint(ErrQueue, `"postrider replay" sends events again from the consumer's history`)
 	}
@@ -91,7 +90,7 @@ var errNoPosition = relay.Hint(errors.New("the consumer has no position in this 
 
 type rewinder struct {
 	*Config
-	log    sourcelog.Log[consumer.Delivery]
+	log    sourcelog.Log
 	dryRun bool
 	// The positions, and then the marks of the waiting rows, as they were at the beginning.
 	positions sourcelog.Positions
@@ -137,7 +136,7 @@ func (r *rewinder) rewind(ctx context.Context, p sourcelog.Partition, since time
 	result := Rewound{Partition: p.Name}
 	to, err := r.log.Locate(locating, p, since)
 	if result.Short = p.Trimmed && to <= p.First; err == nil && result.Short {
-		var first sourcelog.Record[consumer.Delivery]
+		var first sourcelog.Record
 		first, _, err = oldestRecord(locating, r.log, p)
 		result.Begins = first.Delivery.Time
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
@@ -14,7 +13,7 @@ import (
 
 // withdrawal chooses the waiting rows that a rewind of one partition will store again.
 type withdrawal struct {
-	log       sourcelog.Log[consumer.Delivery]
+	log       sourcelog.Log
 	partition sourcelog.Partition
 	from, to  int64 // the offsets that will be read again
 

@@ -42,7 +42,7 @@ func NewSource(c config.Consumer) (consumer.Client, error) {
 		slices.Sort(options.known)
 		return nil, relay.Hint(err, "besides the broker's options for connecting, this source takes "+strings.Join(slices.Compact(options.known), ", "))
 	}
-	if _, ok := client.(sourcelog.Source[consumer.Delivery]); !ok && !options.start.IsZero() {
+	if _, ok := client.(sourcelog.Source); !ok && !options.start.IsZero() {
 		return nil, errors.New("a queue is always read from its beginning (remove the setting start)")
 	}
 	return client, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/local"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -75,10 +76,11 @@ func localHandler(t *testing.T, db *memoryDB) (publish func(id string) error) {
 	var mux consumer.Mux[int]
 	mux.Handle("*", func(context.Context, int, consumer.Event) error { return nil })
 	broker := local.NewBroker(&mux, 4, false)
-	_, err := consumer.New(consumer.Config{
-		Name: "shop", Client: broker, Handler: consumer.Handler(inboxdb.NewHandler(db.open)), Logger: slog.New(slog.DiscardHandler),
+	c, err := consumer.New(consumer.Config{
+		Name: "shop", Client: struct{ consumer.Client }{}, Handler: consumer.Handler(inboxdb.NewHandler(db.open)), Logger: slog.New(slog.DiscardHandler),
 	})
 	testutil.Must(t, err)
+	broker.Start(attempt.Of(c))
 	t.Cleanup(func() { testutil.Must(t, broker.Close(context.Background())) })
 	return func(id string) error {
 		defer synctest.Wait()

@@ -1,4 +1,4 @@
-package consumer
+package attempt
 
 import (
 	"encoding/json"
@@ -30,7 +30,7 @@ type errorCase struct {
 }
 
 func errorCases(t *testing.T) (cases []errorCase) {
-	text, err := os.ReadFile("../sdk/vectors/errors.json")
+	text, err := os.ReadFile("../../../sdk/vectors/errors.json")
 	testutil.Must(t, err)
 	testutil.Must(t, json.Unmarshal(text, &cases))
 	return cases
