@@ -86,6 +86,6 @@ func localHandler(t *testing.T, db *memoryDB) (publish func(id string) error) {
 		defer synctest.Wait()
 		defer time.Sleep(timeout)
 		e := driver.Event{DedupID: id, Headers: map[string]string{"ce-specversion": "1.0", "ce-id": id}}
-		return broker.Publish(brokerapi.WithRequestTimeout(t.Context(), timeout), []driver.Event{e})[0]
+		return broker.Publish(brokerapi.WithCall(t.Context(), brokerapi.Call{RequestTimeout: timeout}), []driver.Event{e})[0]
 	}
 }

@@ -76,7 +76,7 @@ func (c *call) keepAck(i int32, answer []byte) {
 
 // giveReceipts tells the relay how far a call that has ended has come in each stream.
 func (b *Broker) giveReceipts(ctx context.Context, l *link, c *call, server string) {
-	take := brokerapi.ReceiptTaker(ctx)
+	take := brokerapi.CallOf(ctx).TakeReceipt
 	for _, last := range c.lastAcks {
 		var ack struct {
 			streamID

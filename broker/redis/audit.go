@@ -87,7 +87,7 @@ func (l *link) runID() string {
 
 // giveReceipt tells the relay of the last entry of a pipeline.
 func giveReceipt(ctx context.Context, l *link, stream, id string) {
-	if take := brokerapi.ReceiptTaker(ctx); take != nil {
+	if take := brokerapi.CallOf(ctx).TakeReceipt; take != nil {
 		take(brokerapi.Receipt{Server: l.runID(), Seq: seqOf(id), Entry: id + " " + stream})
 	}
 }

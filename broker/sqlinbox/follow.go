@@ -125,7 +125,7 @@ func (b *Broker) locate(ctx context.Context) error {
 }
 
 // Follow implements [relay.Follower]. It returns the move that Locate has found. It asks the
-// server only if events have been published without [brokerapi.WithSite] since the last check.
+// server only if events have been published without a [relay.SiteOf] since the last check.
 func (b *Broker) Follow(ctx context.Context) (news relay.Switchover, err error) {
 	if b.Moves() && b.unchecked.Load() {
 		_, err = b.Locate(ctx)

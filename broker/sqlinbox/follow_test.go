@@ -102,7 +102,7 @@ func TestFollow_SendsAgainWhatTheOldServerAccepted(t *testing.T) {
 		if news, err := b.Follow(t.Context()); !news.Moved || news.From == news.To || err != nil || site.Data == "" {
 			t.Fatalf("after the move from %+v: %+v, %v", site, news, err)
 		}
-		if err := b.Publish(brokerapi.WithSite(t.Context(), site.ID), []relay.Event{event("a7")})[0]; !errors.Is(err, relay.ErrOtherSite) {
+		if err := b.Publish(brokerapi.WithCall(t.Context(), brokerapi.Call{Site: site.ID}), []relay.Event{event("a7")})[0]; !errors.Is(err, relay.ErrOtherSite) {
 			t.Errorf("an event for the former server: %v", err)
 		}
 		blue.wantApplied(t, "a1 a2 a3 b1")

@@ -60,7 +60,7 @@ func (d *distantShard) send(timeout time.Duration, statements ...string) []chan 
 }
 
 func (d *distantShard) callContext(timeout time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(brokerapi.WithRequestTimeout(d.t.Context(), timeout), 2*adaptertest.Patience)
+	ctx, cancel := context.WithTimeout(brokerapi.WithCall(d.t.Context(), brokerapi.Call{RequestTimeout: timeout}), 2*adaptertest.Patience)
 	d.t.Cleanup(cancel)
 	return ctx
 }
@@ -225,7 +225,7 @@ func TestPipeline_ABrokenConnectionFailsTheEventWhoseTurnItWas(t *testing.T) {
 func TestPipeline_ChangesNothingOnAnotherServer(t *testing.T) {
 	t.Parallel()
 	d := newDistantShard(t)
-	ctx := brokerapi.WithSite(d.callContext(adaptertest.Patience), "another")
+	ctx := brokerapi.WithCall(d.callContext(adaptertest.Patience), brokerapi.Call{Site: "another", RequestTimeout: adaptertest.Patience})
 	for _, result := range d.broker.PublishTogether(ctx, []relay.Event{event("1"), event("2")}) {
 		if err := <-result; !errors.Is(err, relay.ErrOtherSite) {
 			t.Errorf("got %v, want ErrOtherSite", err)

@@ -45,7 +45,7 @@ func TestRelay_ALockedRowDelaysOnlyItsKey(t *testing.T) {
 
 	write("locked too")
 	testutil.Within(t, time.Minute, "a call that finds no free connection to be postponed", func() bool {
-		ctx, cancel := context.WithTimeout(brokerapi.WithRequestTimeout(t.Context(), time.Second), time.Second)
+		ctx, cancel := context.WithTimeout(brokerapi.WithCall(t.Context(), brokerapi.Call{RequestTimeout: time.Second}), time.Second)
 		defer cancel()
 		return errors.Is(b.Publish(ctx, []relay.Event{event("other")})[0], relay.ErrNotSent)
 	})

@@ -63,7 +63,7 @@ func (hs *hosts) enter(ctx context.Context, name, url string, startBy time.Time)
 		return nil, notSent(ctx)
 	}
 	late := !startBy.IsZero() && !time.Now().Before(startBy)
-	if late || brokerapi.Stopping(ctx) {
+	if late || brokerapi.CallOf(ctx).Stopping() {
 		return nil, relay.ErrNotSent
 	}
 	t := hs.ask(name, url)

@@ -54,7 +54,7 @@ func TestOpenings_ABurstToManyHostsIsSentOnce(t *testing.T) {
 		b.connections.transport = far
 		send := func(host string) (err error) {
 			for err = relay.ErrNotSent; errors.Is(err, relay.ErrNotSent); {
-				ctx, cancel := context.WithTimeout(brokerapi.WithRequestTimeout(t.Context(), timeout), 2*timeout)
+				ctx, cancel := context.WithTimeout(brokerapi.WithCall(t.Context(), brokerapi.Call{RequestTimeout: timeout}), 2*timeout)
 				err = b.Publish(ctx, []relay.Event{{Identity: host, Topic: "t", Destination: "https://" + host + ".example/"}})[0]
 				cancel()
 			}

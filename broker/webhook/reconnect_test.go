@@ -56,7 +56,7 @@ func TestPublish_AProbeLeavesAConnectionThatFailed(t *testing.T) {
 			<-arrived
 			for try := range 10 {
 				probe := relay.Event{Identity: "1", Topic: "orders", Destination: "orders"}
-				if err := b.Publish(brokerapi.WithProbe(t.Context()), []relay.Event{probe})[0]; (err == nil) != (try >= 2) {
+				if err := b.Publish(brokerapi.WithCall(t.Context(), brokerapi.Call{Probe: true}), []relay.Event{probe})[0]; (err == nil) != (try >= 2) {
 					t.Errorf("try %d: %v", try+1, err)
 				}
 			}

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/leaktest"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
@@ -152,7 +153,7 @@ func TestTwoInstancesNeverClaimTheSameRow(t *testing.T) {
 					group.Go(func() {
 						for n := 1; n > 0; {
 							var err error
-							n, err = store.Compete(t.Context(), 7, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+							n, err = store.Compete(t.Context(), storeapi.ClaimQuery{Rows: 7}, func(_ context.Context, rows []relay.Row) relay.Settlement {
 								for _, r := range rows {
 									if _, twice := claimed.LoadOrStore(r.ID, true); twice {
 										t.Errorf("row %v was claimed twice", r.ID)
@@ -190,16 +191,16 @@ func TestACrashBeforeTheMarkRepublishes(t *testing.T) {
 		first := s.open(t, marked)
 		func() {
 			defer func() { _ = recover() }()
-			_, _ = first.Compete(t.Context(), 100, nil, func(_ context.Context, rows []relay.Row) relay.Settlement {
+			_, _ = first.Compete(t.Context(), storeapi.ClaimQuery{Rows: 100}, func(_ context.Context, rows []relay.Row) relay.Settlement {
 				panic("the process ends here, with " + rows[0].Topic + " published")
 			})
 		}()
 		for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-			n, err := second.Compete(t.Context(), 100, nil, func(_ context.Context, rows []relay.Row) relay.Settlement { return accept(rows) })
+			n, err := second.Compete(t.Context(), storeapi.ClaimQuery{Rows: 100}, func(_ context.Context, rows []relay.Row) relay.Settlement { return accept(rows) })
 			if err != nil || time.Now().After(deadline) {
-				t.Fatalf("%d rows, %v", n, err)
+				t.Fatalf("%d rows, %v", n.Rows, err)
 			}
-			if n == 5 {
+			if n.Rows == 5 {
 				return
 			}
 		}

@@ -111,7 +111,7 @@ func TestCancel_WaitsForAClaimAndCountsWhatItDelivered(t *testing.T) {
 		var op operate.Operation
 		var err error
 		var operator sync.WaitGroup
-		ok(w.open().(storeapi.Claimer).Compete(w.t.Context(), 2, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+		ok(w.open().(storeapi.Claimer).Compete(w.t.Context(), storeapi.ClaimQuery{Rows: 2}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			operator.Go(func() { op, err = w.Run(w.t.Context(), id, ann, operate.Pace{}) })
 			w.await("1", func() (waiting any) {
 				w.check(w.DB.QueryRow("SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'").Scan(&waiting))

@@ -222,7 +222,7 @@ func TestS17_RetryLeavesTheClaimsOfSQLiteAlone(t *testing.T) {
 	on(t, "sqlite", func(w *world) {
 		w.Outbox = operate.New(w.Backend, true)
 		w.write("orders", "a1")
-		claimed := ok(w.open().(storeapi.Claimer).Compete(w.t.Context(), 1, nil, func(context.Context, []storeapi.Row) storeapi.Settlement {
+		claimed := ok(w.open().(storeapi.Claimer).Compete(w.t.Context(), storeapi.ClaimQuery{Rows: 1}, func(context.Context, []storeapi.Row) storeapi.Settlement {
 			w.equal("claimed", w.list(operate.Held, all), "[a1]")
 			w.equal("to retry", ok(w.Plan(w.t.Context(), operate.Retry, all))(w).Total, "0")
 			return storeapi.Settlement{}
@@ -340,7 +340,7 @@ func TestS17_SkipLeavesAClaimedEventThatNeverFailedAlone(t *testing.T) {
 		w.Outbox = operate.New(w.Backend, true)
 		w.write("orders", "a1")
 		keyA := operate.Filter{Key: "a"}
-		ok(w.open().(storeapi.Claimer).Compete(w.t.Context(), 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+		ok(w.open().(storeapi.Claimer).Compete(w.t.Context(), storeapi.ClaimQuery{Rows: 1}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			w.equal("to skip", ok(w.Plan(w.t.Context(), operate.Skip, keyA))(w).Total, "0")
 			return storeapi.Settlement{Marks: []storeapi.Mark{{Ref: rows[0].Ref, Held: storeapi.HeldRetry, Error: "no answer"}}}
 		}))(w)

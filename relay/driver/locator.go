@@ -29,7 +29,7 @@ type Site struct {
 }
 
 // ErrOtherSite is reported by a [Locator] for an event that it did not send, because its
-// connections do not reach the server of brokerapi.WithSite.
+// connections do not reach the server of relay.SiteOf.
 var ErrOtherSite = errors.New("the destination's connections reach another server")
 
 // Follower is implemented by a storeapi.Store or a [Broker] that notices a switchover: its address

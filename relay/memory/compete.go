@@ -10,16 +10,16 @@ import (
 
 // Compete implements [storeapi.Claimer]. A claimed row is passed over by the
 // others until its claim ends, like a locked one with SKIP LOCKED.
-func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (int, error) {
+func (s *Store) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (storeapi.Claimed, error) {
 	claimed, err := call(ctx, s, "Compete", func() ([]*record, error) {
 		var out []*record
-		v, room := viewOf(ctx), storeapi.ClaimBytes(ctx)
+		v, room := viewOf(ctx), q.Room()
 		for _, r := range s.tables.rows {
 			due := r.ready() || r.held != "" && !r.waits(v) || r.scheduled() && !r.Available.After(v.now)
-			if r.held == storeapi.HeldRetry && !storeapi.ClaimsRetries(ctx) {
+			if r.held == storeapi.HeldRetry && q.WithoutRetries {
 				continue
 			}
-			if len(out) < limit && due && !r.claimed && !slices.Contains(without, r.Topic) {
+			if len(out) < q.Rows && due && !r.claimed && !slices.Contains(q.Without, r.Topic) {
 				r.claimed = true
 				out = append(out, r)
 				if room -= int64(len(r.within(v).Payload)); room <= 0 {
@@ -32,7 +32,7 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 	if err != nil || len(claimed) == 0 {
 		// A lost reply is a lost connection, so the claim ends with it.
 		s.unclaim(claimed)
-		return 0, err
+		return storeapi.Claimed{}, err
 	}
 	defer s.unclaim(claimed)
 	rows := make([]storeapi.Row, len(claimed))
@@ -44,7 +44,7 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 	_, err = call(context.WithoutCancel(ctx), s, "Commit", func() (storeapi.Settled, error) {
 		return s.tables.settle(settlement, time.Now()), nil
 	})
-	return len(claimed), err
+	return storeapi.Claimed{Rows: len(claimed)}, err
 }
 
 // SetPaused implements [storeapi.Pauser].

@@ -94,17 +94,17 @@ func TestCompete_PassesOverClaimedRows(t *testing.T) {
 	s := memory.New(memory.Config{})
 	s.Insert(event("t", "a"), event("t", "b"), event("t", "c"))
 	ctx, cancel := context.WithCancel(t.Context())
-	n, err := s.Compete(ctx, 2, nil, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
+	n, err := s.Compete(ctx, storeapi.ClaimQuery{Rows: 2}, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
 		equal(t, "claimed", ids(rows), 1, 2)
-		_, _ = s.Compete(ctx, 2, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+		_, _ = s.Compete(ctx, storeapi.ClaimQuery{Rows: 2}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			equal(t, "claimed by another", ids(rows), 3)
 			return storeapi.Settlement{}
 		})
 		cancel()
 		return storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}}
 	})
-	if n != 2 || err != nil {
-		t.Fatalf("claimed %d: %v", n, err)
+	if n.Rows != 2 || err != nil {
+		t.Fatalf("claimed %d: %v", n.Rows, err)
 	}
 	equal(t, "left", ids(s.Pending()), 2, 3)
 }

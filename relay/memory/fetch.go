@@ -15,9 +15,9 @@ const maxDue = 256
 // fetch reads one snapshot: the candidates are the ready rows that the query
 // asks for, ranked within their topic; the bounds cut them in the order of
 // rank, so that no topic waits for another's backlog.
-func (d *Database) fetch(ctx context.Context, q storeapi.FetchQuery, v view) storeapi.Fetched {
+func (d *Database) fetch(q storeapi.FetchQuery, v view) storeapi.Fetched {
 	now := v.now
-	out := storeapi.Fetched{Server: d.identity, Now: now, Paused: d.tables.told(ctx)}
+	out := storeapi.Fetched{Server: d.identity, Now: now, Paused: d.tables.told(q.WithoutRecords)}
 	heads := d.tables.heads()
 	out.Probed = d.tables.probe(q.Probe)
 	if q.High.Hi != d.rewrites {

@@ -205,8 +205,8 @@ func TestPromote_TakesAPlaceInTheOrder(t *testing.T) {
 		if !fetch(t, s, storeapi.FetchQuery{}).Scheduled {
 			t.Error("Scheduled is not set")
 		}
-		if n, _ := s.Promote(t.Context(), 10); n != 1 {
-			t.Errorf("promoted %d", n)
+		if n, _ := s.Promote(t.Context(), 10); n.Rows != 1 {
+			t.Errorf("promoted %d", n.Rows)
 		}
 		equal(t, "promoted", ids(fetch(t, s, storeapi.FetchQuery{}).Rows), 2, 3)
 	})

@@ -108,11 +108,11 @@ func (d *Database) visible(tx *Tx) bool {
 }
 
 // Next implements [storeapi.Stream].
-func (st *stream) Next(ctx context.Context, rows int, bytes int64) (storeapi.Tailed, error) {
-	return call(ctx, st.store, "Next", func() (storeapi.Tailed, error) { return st.next(ctx, rows, bytes), nil })
+func (st *stream) Next(ctx context.Context, q storeapi.StreamQuery) (storeapi.Tailed, error) {
+	return call(ctx, st.store, "Next", func() (storeapi.Tailed, error) { return st.next(q), nil })
 }
 
-func (st *stream) next(ctx context.Context, rows int, bytes int64) (out storeapi.Tailed) {
+func (st *stream) next(q storeapi.StreamQuery) (out storeapi.Tailed) {
 	d := st.store.Database
 	if st.gap {
 		st.missed = slices.DeleteFunc(st.missed, d.visible)
@@ -122,14 +122,14 @@ func (st *stream) next(ctx context.Context, rows int, bytes int64) (out storeapi
 	if len(st.entries) == 0 {
 		return out
 	}
-	out.Now, out.Paused = time.Now(), d.tables.told(ctx)
+	out.Now, out.Paused = time.Now(), d.tables.told(q.WithoutRecords)
 	heads, taken := d.tables.heads(), 0
 	st.entries = slices.DeleteFunc(st.entries, func(e entry) bool {
 		if !d.visible(e.tx) {
 			out.Waiting = true
 			return false
 		}
-		if bytes -= e.size(); taken > 0 && (taken >= rows || bytes < 0) {
+		if q.Bytes -= e.size(); taken > 0 && (taken >= q.Rows || q.Bytes < 0) {
 			out.More = true
 			return false
 		}

@@ -80,7 +80,7 @@ func (c *logClient) Publish(ctx context.Context, events []relay.Event) []error {
 		c.seq++
 		c.entries = append(c.entries, logEntry{c.seq, e.Topic, e.Key, string(e.Payload)})
 	}
-	brokerapi.ReceiptTaker(ctx)(brokerapi.Receipt{Server: run, Seq: c.seq})
+	brokerapi.CallOf(ctx).TakeReceipt(brokerapi.Receipt{Server: run, Seq: c.seq})
 	return make([]error, len(events))
 }
 

@@ -32,7 +32,7 @@ func (d dear) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetche
 	return d.Store.Fetch(ctx, q)
 }
 
-func (d dear) Promote(ctx context.Context, rows int) (int, error) {
+func (d dear) Promote(ctx context.Context, rows int) (storeapi.Promoted, error) {
 	defer time.Sleep(d.cost)
 	return d.Store.Promote(ctx, rows)
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -94,8 +95,8 @@ type claimSizes struct {
 	largest int
 }
 
-func (s *claimSizes) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (int, error) {
-	return s.Store.Compete(ctx, limit, without, func(ctx context.Context, rows []relay.Row) relay.Settlement {
+func (s *claimSizes) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []relay.Row) relay.Settlement) (storeapi.Claimed, error) {
+	return s.Store.Compete(ctx, q, func(ctx context.Context, rows []relay.Row) relay.Settlement {
 		size := 0
 		for _, r := range rows {
 			size += len(r.Payload)

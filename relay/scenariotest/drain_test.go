@@ -70,7 +70,7 @@ func TestDrain_NoticesRowsThatAnotherClaimHolds(t *testing.T) {
 			w := newWorld(t, memory.ServerConfig{})
 			w.write("orders", keys(3), 1)
 			go func() {
-				_, _ = w.db.Connect().Compete(t.Context(), 1, nil, func(context.Context, []relay.Row) relay.Settlement {
+				_, _ = w.db.Connect().Compete(t.Context(), storeapi.ClaimQuery{Rows: 1}, func(context.Context, []relay.Row) relay.Settlement {
 					time.Sleep(held)
 					return relay.Settlement{}
 				})

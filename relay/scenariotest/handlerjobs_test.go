@@ -142,7 +142,7 @@ func TestHandlerRetry_ALongOneDelaysNoOther(t *testing.T) {
 		handler := v.in(w)
 		work := handler.work
 		handler.work = func(ctx context.Context, e relay.Event) error {
-			if e.Type != "placed" && brokerapi.AttemptOf(ctx).Used == 0 {
+			if e.Type != "placed" && brokerapi.CallOf(ctx).Attempt.Used == 0 {
 				return relay.Rejected(errRefused)
 			}
 			return work(ctx, e)

@@ -21,12 +21,12 @@ type claimLimits struct {
 	wide, highest atomic.Int64
 }
 
-func (s *claimLimits) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (int, error) {
+func (s *claimLimits) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []relay.Row) relay.Settlement) (storeapi.Claimed, error) {
 	if limit > 100 {
 		s.wide.Add(1)
 	}
 	s.highest.Store(max(s.highest.Load(), int64(limit)))
-	return s.Store.Compete(ctx, limit, without, publish)
+	return s.Store.Compete(ctx, q, publish)
 }
 
 type destinationPerTopic struct{ relay.Broker }

@@ -20,25 +20,33 @@ type lockedDead struct {
 	until time.Time
 }
 
-func (s lockedDead) postpone(ctx context.Context, b relay.Settlement) relay.Settlement {
+func (s lockedDead) postpone(b *relay.Settlement) (postponed int) {
 	if time.Now().Before(s.until) {
 		for _, d := range b.Dead {
-			storeapi.NotePostponed(ctx, d.Ref)
+			postponed++
 			b.Marks = append(b.Marks, storeapi.Mark{Ref: d.Ref, Held: storeapi.HeldRetry, After: 10 * time.Second, Attempts: d.Attempts, Error: d.Cause})
 		}
 		b.Dead = nil
 	}
-	return b
+	return postponed
 }
 
 func (s lockedDead) Settle(ctx context.Context, b relay.Settlement) (storeapi.Settled, error) {
-	return s.Store.Settle(ctx, s.postpone(ctx, b))
+	postponed := s.postpone(&b)
+	out, err := s.Store.Settle(ctx, b)
+	out.Postponed = postponed
+	return out, err
 }
 
-func (s lockedDead) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []relay.Row) relay.Settlement) (int, error) {
-	return s.Store.Compete(ctx, limit, without, func(ctx context.Context, rows []relay.Row) relay.Settlement {
-		return s.postpone(ctx, publish(ctx, rows))
+func (s lockedDead) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []relay.Row) relay.Settlement) (storeapi.Claimed, error) {
+	var postponed int
+	out, err := s.Store.Compete(ctx, q, func(ctx context.Context, rows []relay.Row) relay.Settlement {
+		b := publish(ctx, rows)
+		postponed = s.postpone(&b)
+		return b
 	})
+	out.Postponed = postponed
+	return out, err
 }
 
 func TestDeadLetter_CountsOnlyOnceItIsWritten(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/tier"
@@ -181,7 +180,7 @@ func TestPreview_AShortOneHoldsFewPayloads(t *testing.T) {
 	for content, want := range map[bool]int{false: 200, true: 5} {
 		store := &fetchSizes{Store: w.db.Connect()}
 		r := w.relay(func(c *relay.Config) { c.Databases[0].Store = store })
-		p := r.Preview(brokerapi.WithShortPreview(t.Context()), relay.PreviewOptions{Limit: 200, Content: content})[0]
+		p := r.Preview(t.Context(), relay.PreviewOptions{Limit: 200, Content: content, Short: true})[0]
 		if len(p.Messages) != want || store.most > 9 {
 			t.Errorf("content %t: %d messages from fetches of up to %d rows, error %v", content, len(p.Messages), store.most, p.Err)
 		}

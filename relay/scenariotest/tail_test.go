@@ -327,7 +327,7 @@ func (s *losesAReply) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeap
 		return s.Store.Fetch(ctx, q)
 	}
 	s.Insert(relay.Row{Key: relay.Key{Topic: "t", Key: "k"}, Payload: []byte("first")})
-	_, _ = (*s.stream.Load()).Next(ctx, 1, 1)
+	_, _ = (*s.stream.Load()).Next(ctx, storeapi.StreamQuery{Rows: 1, Bytes: 1})
 	s.Insert(relay.Row{Key: relay.Key{Topic: "t", Key: "k"}, Payload: []byte("second")})
 	return storeapi.Fetched{}, errDown
 }

@@ -63,9 +63,9 @@ func TestS22_AFetchReadsTheHeadOfABacklogOnly(t *testing.T) {
 			}
 		}
 		d.exec(t, "ALTER SEQUENCE "+looks+" RESTART")
-		rows, err := s.Compete(t.Context(), 500, nil, func(context.Context, []storeapi.Row) storeapi.Settlement { return storeapi.Settlement{} })
-		if n := d.count(t, "SELECT last_value FROM "+looks); err != nil || rows != 500 || n > 4*rows {
-			t.Errorf("analyzed %t: %d rows read to claim %d: %v", analyzed, n, rows, err)
+		rows, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 500}, func(context.Context, []storeapi.Row) storeapi.Settlement { return storeapi.Settlement{} })
+		if n := d.count(t, "SELECT last_value FROM "+looks); err != nil || rows.Rows != 500 || n > 4*rows.Rows {
+			t.Errorf("analyzed %t: %d rows read to claim %d: %v", analyzed, n, rows.Rows, err)
 		}
 	}
 }

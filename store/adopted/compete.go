@@ -5,7 +5,6 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -22,22 +21,23 @@ import (
 //
 // Where an open claim would lock out the application's writers, as in SQLite, or where
 // the table is only read, the claim is a lease on the rows in the table of held rows (lease below).
-func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (int, error) {
+func (s *Store) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (storeapi.Claimed, error) {
 	sess, err := s.open()
 	if err != nil {
-		return 0, err
+		return storeapi.Claimed{}, err
 	}
-	c := &claim{session: sess, limit: max(limit, 1), without: without}
+	q.Rows = max(q.Rows, 1)
+	c := &claim{session: sess, q: q, settlement: settlement{session: sess, claimed: true}}
 	checking, cancel := silence.Bound(ctx, c.longestStep())
 	defer cancel()
 	if err := s.recheckPolicies(checking); err != nil {
-		return 0, err
+		return storeapi.Claimed{}, err
 	}
 	bounded := func(rows []storeapi.Row) storeapi.Settlement {
 		s.pool.Settling(len(rows))
 		return limits.Publish(ctx, s.cfg.PublishTimeout, rows, publish)
 	}
-	table := func() (int, error) {
+	table := func() (storeapi.Claimed, error) {
 		claiming, cancel := silence.Bound(ctx, c.longestStep())
 		defer cancel()
 		if sess.claimLock() == "" {
@@ -48,19 +48,19 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 		after, cancel := silence.Bound(ctx, c.longestStep())
 		defer cancel()
 		sess.cursor.Settled(after, len(c.rows))
-		return len(c.rows), s.pool.Wrap("claim events of", err)
+		return storeapi.Claimed{Rows: len(c.rows), Postponed: c.settlement.postponed}, s.pool.Wrap("claim events of", err)
 	}
 	if s.replays != nil {
-		return s.replays.compete(ctx, limit, without, publish, table)
+		return s.replays.compete(ctx, q, publish, table)
 	}
 	return table()
 }
 
 type claim struct {
 	*session
-	limit   int
-	without []string
-	rows    []query.Row
+	q          storeapi.ClaimQuery
+	settlement settlement
+	rows       []query.Row
 }
 
 // longestStep bounds the work before or after the publish, unless the relay allows less.
@@ -80,7 +80,7 @@ func (c *claim) read(ctx context.Context, tx *sql.Tx) error {
 	}
 	now := r.now.UnixMicro()
 	free := "h.held IS NULL OR h.held = 'behind'"
-	if storeapi.ClaimsRetries(ctx) {
+	if !c.q.WithoutRetries {
 		free += fmt.Sprintf(" OR h.held = 'retry' AND (h.retry_at <= %d OR h.retry_at > %d)", now, now+r.longest.Microseconds())
 	}
 	free = "CASE WHEN " + free + " THEN 1 ELSE 0 END"
@@ -88,9 +88,9 @@ func (c *claim) read(ctx context.Context, tx *sql.Tx) error {
 		st := c.table.Dialect.NewStmt().Add("SELECT ", c.reader.Columns(c.holds.Lookup(c.holds.Note()), query.Inline(ctx)), ", 0", way.From, c.table.AndValid())
 		c.times.AddDue(st, r.now)
 		st.Add(" AND ", query.Likely("coalesce("+c.holds.Lookup(free)+", 1) = 1"))
-		c.table.AddTopics(st, c.table.Topic(), c.without)
+		c.table.AddTopics(st, c.table.Topic(), c.q.Without)
 		return st.Add(" ORDER BY ", way.Order)
-	}, r.now, c.limit, c.claimLock())
+	}, r.now, c.q.Rows, c.claimLock())
 	if err != nil {
 		return err
 	}
@@ -99,10 +99,10 @@ func (c *claim) read(ctx context.Context, tx *sql.Tx) error {
 }
 
 // loadClaimed reads the missing payloads and returns the rows up to the one with which the
-// payloads reach [storeapi.ClaimBytes]. Without that bound, a claim loads at most 64 MiB.
+// payloads reach [storeapi.ClaimQuery].Bytes. Without that bound, a claim loads at most 64 MiB.
 func (c *claim) loadClaimed(ctx context.Context, tx *sql.Tx, rows []query.Row) ([]query.Row, error) {
-	room := storeapi.ClaimBytes(ctx)
-	if room == math.MaxInt64 {
+	room := c.q.Bytes
+	if room == 0 {
 		return c.reader.Load(ctx, tx, rows, 64<<20)
 	}
 	// slices.Delete clears the dropped rows, which frees the payloads that came with them.
@@ -166,7 +166,8 @@ func (c *claim) lock(ctx context.Context, publish func([]storeapi.Row) storeapi.
 	long := silence.With(context.WithoutCancel(ctx), limits.ForClaim(c.publishTimeout))
 	long, clock, stop := startClaimClock(long, cmp.Or(limits.Server, c.longestStep()))
 	defer stop()
-	w := &settlement{session: c.session, careful: c.careful(), claimed: true, locked: true}
+	w := &c.settlement
+	w.careful, w.locked = c.careful(), true
 	published := false
 	err = c.pool.Write(long, func(tx *sql.Tx) error {
 		if err := c.read(ctx, tx); err != nil || len(c.rows) == 0 {
@@ -235,7 +236,8 @@ func (c *claim) lease(ctx context.Context, publish func([]storeapi.Row) storeapi
 	long, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.publishTimeout)
 	defer cancel()
 	lost := 0
-	w := &settlement{session: c.session, careful: true, claimed: true}
+	w := &c.settlement
+	w.careful = true
 	err = c.pool.Write(long, func(tx *sql.Tx) error {
 		w.tx, lost = tx, 0
 		if err := c.cursor.Lock(long, tx); err != nil {

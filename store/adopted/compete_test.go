@@ -19,7 +19,7 @@ func TestCompete_AFrozenRelayLetsGo(t *testing.T) {
 		frozen, other := d.open(t, c), d.open(t, Config{Table: "events", Mapping: plainMapping})
 		claimed, thaw, ended := make(chan int), make(chan struct{}), make(chan error)
 		go func() {
-			_, err := frozen.Compete(t.Context(), 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+			_, err := frozen.Compete(t.Context(), storeapi.ClaimQuery{Rows: 10}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 				claimed <- len(rows)
 				<-thaw
 				return storeapi.Settlement{Delivered: refs(rows)}
@@ -32,7 +32,7 @@ func TestCompete_AFrozenRelayLetsGo(t *testing.T) {
 		taken := 0
 		for began := time.Now(); taken == 0 && time.Since(began) < patience; time.Sleep(50 * time.Millisecond) {
 			var err error
-			taken, err = other.Compete(t.Context(), 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+			taken, err = other.Compete(t.Context(), storeapi.ClaimQuery{Rows: 10}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 				return storeapi.Settlement{Delivered: refs(rows)}
 			})
 			if err != nil {
@@ -73,7 +73,7 @@ func TestCompete_AHarmlessRefusalKeepsTheLocks(t *testing.T) {
 			return d.count(t, "SELECT "+column+"::text::bigint FROM "+d.table("events")+" WHERE id = 1")
 		}
 		var claimedBy int
-		_, err := s.Compete(t.Context(), 2, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+		_, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 2}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			claimedBy = transaction("xmax")
 			st := batch(rows[1].Ref)
 			st.Delivered = refs(rows[:1])
@@ -86,7 +86,7 @@ func TestCompete_AHarmlessRefusalKeepsTheLocks(t *testing.T) {
 		sess := s.session.Load()
 		first := sess.carefulUntil.Load()
 		d.exec(t, "DELETE FROM "+d.table("postrider_hold"))
-		_, err = s.Compete(t.Context(), 2, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement { return batch(rows[0].Ref) })
+		_, err = s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 2}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement { return batch(rows[0].Ref) })
 		if next := sess.carefulUntil.Load(); err != nil || first == nil || !next.After(*first) {
 			t.Errorf("%s: careful until %v, then until %v: %v", name, first, next, err)
 		}

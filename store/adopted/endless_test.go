@@ -25,7 +25,7 @@ var passes = map[string]func(*testing.T, *Store) (int, error){
 		return len(rows), err
 	},
 	spec.ClaimCompeting: func(t *testing.T, s *Store) (int, error) {
-		return s.Compete(t.Context(), 100, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+		return s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 100}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			return storeapi.Settlement{Delivered: refs(rows)}
 		})
 	},

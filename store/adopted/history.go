@@ -252,7 +252,7 @@ func (w *settlement) postponeLockedDead(ctx context.Context) error {
 		return err
 	})
 	if err != nil && !errors.Is(err, errBroken) && d.Classify(err) == sqldialect.Busy {
-		w.batch, err = rules.PostponeDead(ctx, w.batch), nil
+		w.postponed, err = rules.PostponeDead(&w.batch), nil
 	}
 	return err
 }

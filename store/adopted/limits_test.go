@@ -36,7 +36,7 @@ func TestCompete_ClaimsDoNotVisitSettledRows(t *testing.T) {
 	s := d.open(t, Config{Table: "events", Mapping: plainMapping})
 	for n := 1; n > 0; {
 		var err error
-		n, err = s.Compete(t.Context(), 100, nil, deliverAll)
+		n, err = s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 100}, deliverAll)
 		must(t, err)
 	}
 	d.SetMaxOpenConns(1)
@@ -62,15 +62,15 @@ func TestCompete_AfterARefusalClaimsAreCareful(t *testing.T) {
 	d.exec(t, strings.ReplaceAll(strings.ReplaceAll(triggers[d.dialect], "%%", "%"), "%s", d.names.Schema))
 	s := d.open(t, Config{Table: "events", Mapping: plainMapping})
 	next := &claim{session: s.session.Load()}
-	if n, err := s.Compete(t.Context(), 5, nil, deliverAll); n != 5 || err != nil || next.careful() {
-		t.Errorf("claimed %d, careful %v, %v", n, next.careful(), err)
+	if n, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 5}, deliverAll); n.Rows != 5 || err != nil || next.careful() {
+		t.Errorf("claimed %d, careful %v, %v", n.Rows, next.careful(), err)
 	}
-	n, err := s.Compete(t.Context(), 5, nil, deliverAll)
-	if n != 5 || err == nil || !strings.Contains(err.Error(), "row 7 ") || strings.Contains(err.Error(), "p7") || !next.careful() {
-		t.Errorf("claimed %d, careful %v, %v", n, next.careful(), err)
+	n, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 5}, deliverAll)
+	if n.Rows != 5 || err == nil || !strings.Contains(err.Error(), "row 7 ") || strings.Contains(err.Error(), "p7") || !next.careful() {
+		t.Errorf("claimed %d, careful %v, %v", n.Rows, next.careful(), err)
 	}
-	if n, err := s.Compete(t.Context(), 5, nil, deliverAll); n != 0 || err != nil {
-		t.Errorf("claimed %d again, %v", n, err)
+	if n, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 5}, deliverAll); n.Rows != 0 || err != nil {
+		t.Errorf("claimed %d again, %v", n.Rows, err)
 	}
 }
 
@@ -79,14 +79,14 @@ func TestCompete_WithoutRetriesLeavesReplaysToo(t *testing.T) {
 	everyKind(t, func(t *testing.T, d *database) {
 		s := d.open(t, deletingTable(t, d))
 		d.fill(t, "id, payload", "1, 'a'")
-		_, err := s.Compete(t.Context(), 1, nil, deliverAll)
+		_, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 1}, deliverAll)
 		must(t, err)
 		expect(t, "replayed", act(t, s, operate.Replay), "1")
 		_, err = s.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: fetch(t, s, storeapi.FetchQuery{}).Rows[0].Ref, Held: storeapi.HeldRetry}}})
 		must(t, err)
-		for want, ctx := range []context.Context{storeapi.WithoutRetries(t.Context()), t.Context()} {
-			if n, err := s.Compete(ctx, 1, nil, leaveAll); n != want || err != nil {
-				t.Errorf("claimed %d, want %d: %v", n, want, err)
+		for want, withoutRetries := range []bool{true, false} {
+			if n, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 1, WithoutRetries: withoutRetries}, leaveAll); n.Rows != want || err != nil {
+				t.Errorf("claimed %d, want %d: %v", n.Rows, want, err)
 			}
 		}
 	})
@@ -99,9 +99,9 @@ func TestCompete_ALeaseOutlastsAShortLongestWait(t *testing.T) {
 	d.insert(t, "events", 1)
 	s := d.open(t, Config{Table: "events", Mapping: plainMapping})
 	ctx := storeapi.WithLimits(t.Context(), storeapi.Limits{LongestWait: time.Second})
-	_, err := s.Compete(ctx, 1, nil, func(context.Context, []storeapi.Row) storeapi.Settlement {
-		if n, err := s.Compete(ctx, 1, nil, leaveAll); n != 0 || err != nil {
-			t.Errorf("a second claim took %d rows, %v", n, err)
+	_, err := s.Compete(ctx, storeapi.ClaimQuery{Rows: 1}, func(context.Context, []storeapi.Row) storeapi.Settlement {
+		if n, err := s.Compete(ctx, storeapi.ClaimQuery{Rows: 1}, leaveAll); n.Rows != 0 || err != nil {
+			t.Errorf("a second claim took %d rows, %v", n.Rows, err)
 		}
 		return storeapi.Settlement{}
 	})
@@ -190,8 +190,8 @@ func TestSQLite_AHugeRowIsHeldWithoutLoadingIt(t *testing.T) {
 	reads, err := s.ReadKeys(ctx, []storeapi.Key{{Topic: "t", Key: "k"}, {Topic: "t", Key: "l"}}, 9)
 	must(t, err)
 	expect(t, "held rows", len(hold(ctx, append(reads[0].Rows, reads[1].Rows...)).Marks), "2")
-	if n, err := s.Compete(ctx, 9, nil, hold); n != 2 || err != nil {
-		t.Errorf("claimed %d, %v", n, err)
+	if n, err := s.Compete(ctx, storeapi.ClaimQuery{Rows: 9}, hold); n.Rows != 2 || err != nil {
+		t.Errorf("claimed %d, %v", n.Rows, err)
 	}
 }
 

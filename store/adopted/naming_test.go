@@ -269,7 +269,7 @@ func TestNaming_CompetingClaims(t *testing.T) {
 			n.removeFrom(1)
 			n.write(1, words)
 			var claimed []storeapi.Row
-			_, err := n.relay().Compete(t.Context(), 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+			_, err := n.relay().Compete(t.Context(), storeapi.ClaimQuery{Rows: 10}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 				claimed = rows
 				return storeapi.Settlement{Delivered: refs(rows)}
 			})

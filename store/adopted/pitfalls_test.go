@@ -109,15 +109,15 @@ func TestS14_AClaimNeverTakesMoreThanItsLimit(t *testing.T) {
 	d.exec(t, `INSERT INTO `+d.table("events")+` (id, subject, payload) SELECT n, 'k', 'p' FROM generate_series(2, 200) n`)
 	s := d.open(t, Config{Table: "events", Mapping: plainMapping})
 	for _, limit := range []int{1, 10} {
-		n, err := s.Compete(t.Context(), limit, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+		n, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: limit}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			free := d.count(t, `SELECT count(*) FROM (SELECT 1 FROM `+d.table("events")+` WHERE sent = 0 FOR UPDATE SKIP LOCKED) f`)
 			if locked := d.count(t, `SELECT count(*) FROM `+d.table("events")+` WHERE sent = 0`) - free; locked != limit || len(rows) != limit {
 				t.Errorf("limit %d: %d rows locked, %d claimed", limit, locked, len(rows))
 			}
 			return storeapi.Settlement{Delivered: refs(rows)}
 		})
-		if n != limit || err != nil {
-			t.Error(n, err)
+		if n.Rows != limit || err != nil {
+			t.Error(n.Rows, err)
 		}
 	}
 }

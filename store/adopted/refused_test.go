@@ -283,7 +283,7 @@ func TestKeep_NoticesRowLevelSecurityThatComesAfterOpen(t *testing.T) {
 	d.exec(t, "ALTER TABLE "+d.table("events")+" ENABLE ROW LEVEL SECURITY")
 	_, keepErr := s.Keep(t.Context())
 	_, fetchErr := s.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1})
-	_, claimErr := s.Compete(t.Context(), 1, nil, nil)
+	_, claimErr := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 1}, nil)
 	for i, err := range []error{keepErr, fetchErr, claimErr} {
 		if err == nil || errclass.IsMisconfigured(err) || !strings.Contains(errclass.HintOf(err), "CREATE POLICY") {
 			t.Errorf("call %d: %v", i, err)

@@ -157,9 +157,9 @@ func ownPart(batch storeapi.Settlement) storeapi.Settlement {
 
 // compete takes turns between replayed events and the table, so that neither waits for
 // all of the other.
-func (r *replays) compete(ctx context.Context, limit int, without []string,
-	publish func(context.Context, []storeapi.Row) storeapi.Settlement, table func() (int, error),
-) (n int, err error) {
+func (r *replays) compete(ctx context.Context, q storeapi.ClaimQuery,
+	publish func(context.Context, []storeapi.Row) storeapi.Settlement, table func() (storeapi.Claimed, error),
+) (claimed storeapi.Claimed, err error) {
 	claimer, ok := r.own.(storeapi.Claimer)
 	if !ok {
 		return table()
@@ -169,18 +169,18 @@ func (r *replays) compete(ctx context.Context, limit int, without []string,
 	r.claimed = false
 	r.mu.Unlock()
 	if tableFirst {
-		if n, err = table(); n > 0 || err != nil {
-			return n, err
+		if claimed, err = table(); claimed.Rows > 0 || err != nil {
+			return claimed, err
 		}
 	}
-	n, err = claimer.Compete(ctx, limit, without, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
+	claimed, err = claimer.Compete(ctx, q, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
 		return ownPart(publish(ctx, r.restore(slices.Clone(rows))))
 	})
-	if n == 0 && err == nil && !tableFirst {
+	if claimed.Rows == 0 && err == nil && !tableFirst {
 		return table()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.claimed = n > 0
-	return n, err
+	r.claimed = claimed.Rows > 0
+	return claimed, err
 }

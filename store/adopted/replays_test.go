@@ -118,7 +118,7 @@ func TestDelete_CompetingClaimsSendReplaysToo(t *testing.T) {
 		claim := func() (sent []string) {
 			for n := 1; n > 0; {
 				var err error
-				n, err = s.Compete(t.Context(), 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+				n, err = s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 1}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 					sent = append(sent, string(rows[0].Payload)+strings.TrimPrefix(rows[0].Identity, s.table.IdentityPrefix))
 					return storeapi.Settlement{Delivered: refs(rows)}
 				})

@@ -54,7 +54,9 @@ func (s *Store) Settle(ctx context.Context, batch storeapi.Settlement) (storeapi
 	}
 	// All is committed, and when the caller repeats the settlement there is nothing
 	// left to do. The error is for its log.
-	return storeapi.Settled{Missed: replayed.Missed + w.missed, History: cmp.Or(w.unkept, replayed.History)}, s.pool.Wrap("settle events of", w.stuck)
+	return storeapi.Settled{
+		Missed: replayed.Missed + w.missed, Postponed: replayed.Postponed + w.postponed, History: cmp.Or(w.unkept, replayed.History),
+	}, s.pool.Wrap("settle events of", w.stuck)
 }
 
 // settlement is one settlement under way.
@@ -67,14 +69,15 @@ type settlement struct {
 	locked  bool // the claim has held the locks of the rows since it read them
 	refused bool // attempt has met a refusal
 
-	tx       *sql.Tx
-	rows     map[storeapi.RowID][]*settledRow
-	now      time.Time
-	missed   int
-	ended    []*query.Row // delivered or dead
-	vanished bool         // a delivered row was no longer unsent
-	stuck    error        // some rows cannot be marked as sent
-	unkept   error        // delivered rows were deleted without a copy in the history
+	tx        *sql.Tx
+	rows      map[storeapi.RowID][]*settledRow
+	now       time.Time
+	missed    int
+	postponed int          // dead letters that are retries instead
+	ended     []*query.Row // delivered or dead
+	vanished  bool         // a delivered row was no longer unsent
+	stuck     error        // some rows cannot be marked as sent
+	unkept    error        // delivered rows were deleted without a copy in the history
 }
 
 // settledRow is a row as a settlement finds it.

@@ -434,7 +434,7 @@ func TestFloors_AreNotProvenByAReplyBeforeTheSnapshot(t *testing.T) {
 		likely, wait := store.floorer.beginProof(ctx, db)
 		early := wait()
 		s.smuggle(t, event("k", "1"), bson.M{"seq": imported})
-		if _, err := readOverview(ctx, db, nil); err != nil {
+		if _, err := readOverview(ctx, db, storeapi.FetchQuery{}); err != nil {
 			return err
 		}
 		proven := store.floorer.complete(ctx, db, early)

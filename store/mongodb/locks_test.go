@@ -130,7 +130,7 @@ func TestPromote_PassesALockedSchedule(t *testing.T) {
 	if _, err := store.Promote(ctx, 1000); err == nil {
 		t.Fatal("the first promotion has not met the lock")
 	}
-	if promoted, err := store.Promote(t.Context(), 1000); promoted != 1 || err != nil {
-		t.Errorf("%d promoted, %v; want the other topic's event", promoted, err)
+	if promoted, err := store.Promote(t.Context(), 1000); promoted.Rows != 1 || err != nil {
+		t.Errorf("%d promoted, %v; want the other topic's event", promoted.Rows, err)
 	}
 }

@@ -78,8 +78,8 @@ func TestPromote_SortsEventsThatAreNotDue(t *testing.T) {
 		if r, err := store.Report(t.Context()); r.PendingEvents != int64(len(want)) || r.ScheduledEvents != int64(len(want)) || err != nil {
 			t.Errorf("sorted %v: report %+v, %v", sorted, r, err)
 		}
-		if n, err := store.Promote(t.Context(), 1000); n != 0 || err != nil {
-			t.Errorf("promoted %d, %v", n, err)
+		if n, err := store.Promote(t.Context(), 1000); n.Rows != 0 || err != nil {
+			t.Errorf("promoted %d, %v", n.Rows, err)
 		}
 	}
 	if n := s.count(t, mongobase.Hot()); n != len(want) {

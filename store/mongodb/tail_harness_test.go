@@ -63,7 +63,7 @@ func (x *tailing) catchUp(t *testing.T) {
 	t.Helper()
 	var now bson.Timestamp
 	testutil.Must(t, x.setup.Snapshot(t.Context(), func(ctx context.Context) error {
-		_, err := readPauses(ctx, x.setup.DB)
+		_, err := readPauses(ctx, x.setup.DB, false)
 		now = mongo.SessionFromContext(ctx).SnapshotTime()
 		return err
 	}))
@@ -80,7 +80,7 @@ func (x *tailing) catchUp(t *testing.T) {
 func (x *tailing) next(t *testing.T, rows int, bytes int64) storeapi.Tailed {
 	t.Helper()
 	x.catchUp(t)
-	out, err := x.Next(t.Context(), rows, bytes)
+	out, err := x.Next(t.Context(), storeapi.StreamQuery{Rows: rows, Bytes: bytes})
 	testutil.Must(t, err)
 	return out
 }

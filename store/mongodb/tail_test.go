@@ -320,7 +320,7 @@ func tailEndsWithItsCollection(t *testing.T, server *testenv.MongoDBServer, s *s
 		x.catchUp(t)
 		change()
 		x.failed(t, "collection")
-		if out, err := x.Next(t.Context(), 10, 0); err != nil || !out.Gap || len(out.Rows) > 0 {
+		if out, err := x.Next(t.Context(), storeapi.StreamQuery{Rows: 10, Bytes: 0}); err != nil || !out.Gap || len(out.Rows) > 0 {
 			t.Errorf("after the end: %+v, %v", out, err)
 		}
 		testutil.Eventually(t, "no stream is left", func() bool { return s.streams(t) == 0 })

@@ -25,31 +25,34 @@ type claimer struct {
 // The claim's transaction is open while publish runs, at most Config.PublishTimeout. A
 // relay that is paused for longer than twice that loses the connection, and with it
 // the claim: the server's own timeout lets the rows go.
-func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (claimed int, err error) {
-	return s.claimer.compete(ctx, limit, without, publish)
+func (s *Store) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (claimed storeapi.Claimed, err error) {
+	return s.claimer.compete(ctx, q, publish)
 }
 
-func (cl *claimer) compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (claimed int, err error) {
+func (cl *claimer) compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (claimed storeapi.Claimed, err error) {
 	if cl.db.opened.Load() == nil {
-		return 0, errNotOpen
+		return claimed, errNotOpen
 	}
 	err = cl.db.on(ctx, work, func(ctx context.Context, c *conn) error {
 		c.guard.limits = c.guard.limits.ForClaim(cl.db.cfg.PublishTimeout)
 		claiming, cancel := silence.Bound(ctx, cl.db.cfg.StatementTimeout)
 		defer cancel()
-		rows, err := cl.claimRows(claiming, c, limit, without)
+		rows, err := cl.claimRows(claiming, c, q)
 		if err != nil {
 			return err
 		}
-		if claimed = len(rows); claimed == 0 {
+		if claimed.Rows = len(rows); claimed.Rows == 0 {
 			return c.query(claiming, "COMMIT")
 		}
-		cl.db.pool.Settling(claimed)
+		cl.db.pool.Settling(claimed.Rows)
 		settled := limits.Publish(ctx, cl.db.cfg.PublishTimeout, rows, publish)
 		// What was accepted is settled whatever has become of ctx: it would be sent
 		// again otherwise.
 		after, cancel := silence.Bound(context.WithoutCancel(ctx), cl.db.cfg.StatementTimeout)
 		defer cancel()
+		if claimed.Postponed, err = cl.settler.postponeLockedDead(after, c, &settled); err != nil {
+			return err
+		}
 		return cl.settler.settleClaimed(after, c, settled)
 	})
 	return claimed, wrap("claim", err)
@@ -57,22 +60,22 @@ func (cl *claimer) compete(ctx context.Context, limit int, without []string, pub
 
 // claimRows locks due rows: retries, then scheduled ones, then of each topic an equal
 // share of the fresh ones.
-func (cl *claimer) claimRows(ctx context.Context, c *conn, limit int, without []string) ([]storeapi.Row, error) {
-	limit = max(limit, 1)
-	claimed := claimedRows{room: storeapi.ClaimBytes(ctx), decoder: newDecoder(ctx)}
+func (cl *claimer) claimRows(ctx context.Context, c *conn, q storeapi.ClaimQuery) ([]storeapi.Row, error) {
+	limit := max(q.Rows, 1)
+	claimed := claimedRows{room: q.Room(), decoder: newDecoder(ctx)}
 	take := claimed.take
 	retries := limit
-	if !storeapi.ClaimsRetries(ctx) {
+	if q.WithoutRetries {
 		retries = 0
 	}
-	if err := c.query(ctx, beginWrite+bind(within(ctx, cl.db.sql.claimRetries), cl.db.cfg.longestWait(ctx), bytesList(without), retries), take); err != nil {
+	if err := c.query(ctx, beginWrite+bind(within(ctx, cl.db.sql.claimRetries), cl.db.cfg.longestWait(ctx), bytesList(q.Without), retries), take); err != nil {
 		return nil, err
 	}
 	var topics []string
-	scheduled := bind(within(ctx, cl.db.sql.claimScheduled), bytesList(without), limit-claimed.locked)
+	scheduled := bind(within(ctx, cl.db.sql.claimScheduled), bytesList(q.Without), limit-claimed.locked)
 	err := c.query(ctx, scheduled+";"+bind(cl.db.sql.topics, maxTopics), take, readTopics(&topics))
 	if err == nil {
-		topics, _, err = cl.search.choose(ctx, c, &cl.db.sql, topics, wantedRows{without: without, topics: maxTopics})
+		topics, _, err = cl.search.choose(ctx, c, &cl.db.sql, topics, wantedRows{without: q.Without, topics: maxTopics})
 	}
 	if err != nil {
 		return nil, err
@@ -92,7 +95,7 @@ func (cl *claimer) claimRows(ctx context.Context, c *conn, limit int, without []
 }
 
 // claimedRows collects the rows of a claim, which do not arrive in id order. It keeps the
-// oldest rows up to [storeapi.ClaimBytes]. The other rows stay locked, but unchanged, until
+// oldest rows up to [storeapi.ClaimQuery].Bytes. The other rows stay locked, but unchanged, until
 // the claim ends.
 type claimedRows struct {
 	decoder decoder

@@ -12,7 +12,7 @@ import (
 // The statements of a fetch's transaction are recorded before bind fills in their values and conditions.
 func TestFetch_SendsTheRecordedStatements(t *testing.T) {
 	t.Parallel()
-	sql, noRecords := newQueries(Config{}), storeapi.WithoutRecords(t.Context())
+	sql, noRecords := newQueries(Config{}), storeapi.FetchQuery{WithoutRecords: true}
 	files := map[string]string{
 		"state.sql": sql.state, "paused.sql": sql.paused, "paused-no_records.sql": controlsFor(noRecords, sql.paused),
 		"due.sql": sql.due, "next.sql": sql.next, "probe.sql": sql.probe, "closed.sql": sql.closed,

@@ -109,7 +109,7 @@ func (f *fetch) sendSingle(ctx context.Context, c *conn, t template, read func(r
 		return err
 	}
 	f.trips++
-	t.text = within(ctx, controlsFor(ctx, t.text))
+	t.text = within(ctx, controlsFor(f.q, t.text))
 	if !f.db.preparing.allowed(time.Now()) || f.floorer.needsLabel(f.floors) {
 		return c.queryAll(ctx, "", f.floorer.inserts.label([]statement{{t.bound(), read}}))
 	}

@@ -29,7 +29,7 @@ func TestSettle_ARefusedDeadLetterUndoesTheSettlement(t *testing.T) {
 		}
 		_, err := store.Settle(t.Context(), outcomes(t.Context(), fetchRows(t, store, storeapi.FetchQuery{Rows: 10}).Rows))
 		wantFailure("Settle", err)
-		_, err = store.Compete(t.Context(), 2, nil, outcomes)
+		_, err = store.Compete(t.Context(), storeapi.ClaimQuery{Rows: 2}, outcomes)
 		wantFailure("Compete", err)
 	})
 }

@@ -52,8 +52,8 @@ func TestPromote_KeepsEveryValue(t *testing.T) {
 				('00000000-0000-7000-8000-000000000002', 0, 't', '', NULL, NULL, NULL, NULL, NULL, 0, NULL, '2019-01-01', `+queued+`, '2020-01-02 00:00:01'),
 				('00000000-0000-7000-8000-000000000003', 0, 't', '', '', NULL, NULL, '', NULL, 0, NULL, '2019-01-01', `+queued+`, '2020-01-02 00:00:02')`)
 		}
-		if n, err := store.Promote(t.Context(), 10); n != 3 || err != nil {
-			t.Fatalf("promoted %d of 3, %v", n, err)
+		if n, err := store.Promote(t.Context(), 10); n.Rows != 3 || err != nil {
+			t.Fatalf("promoted %d of 3, %v", n.Rows, err)
 		}
 		f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 10, Bytes: 1 << 20})
 		if err != nil || len(f.Rows) != 6 {
@@ -88,8 +88,8 @@ func TestPromote_PassesALockedSchedule(t *testing.T) {
 		if _, err := store.Promote(ctx, 1000); err == nil {
 			t.Fatal("the first promotion has not met the lock")
 		}
-		if promoted, err := store.Promote(t.Context(), 1000); promoted != 2 || err != nil {
-			t.Errorf("%d promoted, %v; want the other key and the row without one", promoted, err)
+		if promoted, err := store.Promote(t.Context(), 1000); promoted.Rows != 2 || err != nil {
+			t.Errorf("%d promoted, %v; want the other key and the row without one", promoted.Rows, err)
 		}
 	})
 }

@@ -111,7 +111,7 @@ func TestS14_S53_ClaimsAreBoundedAndDisjoint(t *testing.T) {
 				return storeapi.Settlement{}
 			}
 			store := s.open(t)
-			n, err := store.Compete(t.Context(), 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+			n, err := store.Compete(t.Context(), storeapi.ClaimQuery{Rows: 10}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 				for _, r := range rows {
 					if seen[r.ID] {
 						t.Errorf("row %d was claimed twice", r.ID.Int())
@@ -120,8 +120,8 @@ func TestS14_S53_ClaimsAreBoundedAndDisjoint(t *testing.T) {
 				}
 				return claim(depth + 1) // while this one is open
 			})
-			if n != 10 || err != nil {
-				t.Errorf("claim %d: %d rows of 10, %v", depth, n, err)
+			if n.Rows != 10 || err != nil {
+				t.Errorf("claim %d: %d rows of 10, %v", depth, n.Rows, err)
 			}
 			return storeapi.Settlement{}
 		}
@@ -221,8 +221,8 @@ func TestPromote_DoesNotWaitForAnOpenTransaction(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.Exec(t, due)
-		if n, err := store.Promote(t.Context(), 10); n != 1 || err != nil {
-			t.Errorf("promoted %d, want 1, %v", n, err)
+		if n, err := store.Promote(t.Context(), 10); n.Rows != 1 || err != nil {
+			t.Errorf("promoted %d, want 1, %v", n.Rows, err)
 		}
 	})
 }

@@ -48,7 +48,7 @@ func counted(t *testing.T, store *Store, variables string, do func()) int {
 // claimedTopics makes a claim that settles nothing.
 func claimedTopics(t *testing.T, store *Store, without []string) (topics []string) {
 	t.Helper()
-	_, err := store.Compete(t.Context(), 500, without, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+	_, err := store.Compete(t.Context(), storeapi.ClaimQuery{Rows: 500, Without: without}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		for _, r := range rows {
 			topics = append(topics, r.Topic)
 		}

@@ -14,25 +14,25 @@ import (
 // The claim's transaction is open while publish runs, at most
 // Config.PublishTimeout. A relay that is paused longer than twice that loses the
 // connection, and with it the claim: the server's own timeout lets the rows go.
-func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (claimed int, err error) {
+func (s *Store) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (claimed storeapi.Claimed, err error) {
 	open := s.db.opened.Load()
 	if open == nil {
-		return 0, errNotOpen
+		return claimed, errNotOpen
 	}
 	if err := s.policies.recheckPolicies(ctx); err != nil {
-		return 0, wrap("claim", err)
+		return claimed, wrap("claim", err)
 	}
 	conn, err := s.db.acquire(ctx)
 	if err != nil {
-		return 0, wrap("claim", err)
+		return claimed, wrap("claim", err)
 	}
 	defer func() { s.db.release(conn, err) }()
 	pg := conn.Value
 
 	var rows []storeapi.Row
 	d := open.decoder()
-	room := storeapi.ClaimBytes(ctx)
-	claim := s.claimStatement(ctx, limit, without)
+	room := q.Room()
+	claim := s.claimStatement(ctx, q)
 	claim.fields = eventFields(0)
 	claim.row = func(v [][]byte) error {
 		if len(rows) > 0 && room <= 0 {
@@ -48,10 +48,10 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 	defer cancel()
 	err = pipeline(bound, pg, beginOn(pg, s.db.configure(silence.Of(ctx).ForClaim(s.db.cfg.PublishTimeout), settleSettings), claim))
 	if err != nil {
-		return 0, wrap("claim", err)
+		return claimed, wrap("claim", err)
 	}
 	if len(rows) == 0 {
-		return 0, wrap("claim", pipeline(bound, pg, []statement{{sql: "ROLLBACK"}}))
+		return claimed, wrap("claim", pipeline(bound, pg, []statement{{sql: "ROLLBACK"}}))
 	}
 	s.db.pool.Settling(len(rows))
 	settled := limits.Publish(ctx, s.db.cfg.PublishTimeout, rows, publish)
@@ -60,11 +60,16 @@ func (s *Store) Compete(ctx context.Context, limit int, without []string, publis
 	// again otherwise.
 	after, cancel := silence.Bound(context.WithoutCancel(ctx), s.db.cfg.StatementTimeout+5*time.Second)
 	defer cancel()
-	return len(rows), wrap("settle", s.settler.settleClaimed(after, pg, settled, open.utf8))
+	claimed.Rows = len(rows)
+	claimed.Postponed, err = s.settler.postponeClaimedDead(after, pg, &settled)
+	if err == nil {
+		err = s.settler.settleClaimed(after, pg, settled, open.utf8)
+	}
+	return claimed, wrap("settle", err)
 }
 
-func (s *Store) claimStatement(ctx context.Context, limit int, without []string) statement {
+func (s *Store) claimStatement(ctx context.Context, q storeapi.ClaimQuery) statement {
 	return statement{sql: s.db.sql.compete, params: []param{
-		int4Param(int32(min(max(limit, 1), 1<<20))), texts(without), boolParam(storeapi.ClaimsRetries(ctx)), s.db.cfg.longestWait(ctx), rowBytes(ctx),
+		int4Param(int32(min(max(q.Rows, 1), 1<<20))), texts(q.Without), boolParam(!q.WithoutRetries), s.db.cfg.longestWait(ctx), rowBytes(ctx),
 	}}
 }

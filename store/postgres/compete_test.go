@@ -57,27 +57,27 @@ func TestCompete_APausedRelayLetsGo(t *testing.T) {
 	s := newSetup(t, option{})
 	s.insert(t, 3)
 	paused, other := s.open(t, func(c *Config) { c.PublishTimeout = 200 * time.Millisecond }), s.open(t)
-	n, err := paused.Compete(t.Context(), 10, nil, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
+	n, err := paused.Compete(t.Context(), storeapi.ClaimQuery{Rows: 10}, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
 		if _, bounded := ctx.Deadline(); !bounded {
 			t.Error("publish is not bounded in time")
 		}
 		eventually(t, "another relay claims the rows", func() bool {
-			n, err := other.Compete(t.Context(), 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+			n, err := other.Compete(t.Context(), storeapi.ClaimQuery{Rows: 10}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 				return storeapi.Settlement{Delivered: refsOf(rows)}
 			})
 			if err != nil {
 				t.Error(err)
 			}
-			return n == 3
+			return n.Rows == 3
 		})
 		return storeapi.Settlement{Delivered: refsOf(rows)}
 	})
-	if n != 3 || err == nil {
-		t.Errorf("the paused relay claimed %d and settled: %v", n, err)
+	if n.Rows != 3 || err == nil {
+		t.Errorf("the paused relay claimed %d and settled: %v", n.Rows, err)
 	}
 	eventually(t, "it works again", func() bool { // a slow machine is such a pause too
-		n, err := paused.Compete(t.Context(), 10, nil, nil)
-		return n == 0 && err == nil
+		n, err := paused.Compete(t.Context(), storeapi.ClaimQuery{Rows: 10}, nil)
+		return n.Rows == 0 && err == nil
 	})
 }
 
@@ -89,7 +89,7 @@ func TestCompete_FairBetweenTopics(t *testing.T) {
 		s.Exec(t, `INSERT INTO {{outbox}} (topic, payload) SELECT $1::text, '\x01' FROM generate_series(1, $2::int)`, topic, n)
 	}
 	got := map[string]int{}
-	_, err := s.open(t).Compete(t.Context(), 30, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+	_, err := s.open(t).Compete(t.Context(), storeapi.ClaimQuery{Rows: 30}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		for _, r := range rows {
 			got[r.Topic]++
 		}

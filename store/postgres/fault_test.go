@@ -146,7 +146,7 @@ func TestS42_OneConnectionIsEnough(t *testing.T) {
 					_, err = store.Join(t.Context(), driver.Member{Fence: driver.Fence{Instance: fmt.Sprint(i)}, Claim: spec.ClaimLanes})
 				}
 				if err == nil {
-					_, err = store.Compete(t.Context(), 5, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+					_, err = store.Compete(t.Context(), storeapi.ClaimQuery{Rows: 5}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 						return storeapi.Settlement{Delivered: refsOf(rows)}
 					})
 				}

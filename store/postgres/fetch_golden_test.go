@@ -21,7 +21,7 @@ func TestFetch_SendsTheRecordedStatements(t *testing.T) {
 	open := &opened{fetch: &fetchTexts{cfg: s.db.cfg, identity: identities[0]}}
 	files := map[string]string{
 		"compete.sql": s.db.sql.compete, "floors.sql": s.db.sql.floors, "read-keys.sql": s.db.sql.readKeys,
-		"observation.sql": s.db.sql.observation, "schedule-floor.sql": s.db.sql.scheduleFloor, "tail-look-up.sql": s.db.cfg.lookUpStatement(t.Context(), nil).sql,
+		"observation.sql": s.db.sql.observation, "schedule-floor.sql": s.db.sql.scheduleFloor, "tail-look-up.sql": s.db.cfg.lookUpStatement(nil, false).sql,
 	}
 	for form, formName := range []string{generalForm: "general", plainForm: "plain", peekForm: "peek", rangesForm: "ranges", shortForm: "short"} {
 		options := []string{"floors", "lanes", "no_records", "busy_keys", "without_keys"}
@@ -61,7 +61,7 @@ func renderFetch(t *testing.T, s *Store, open *opened, form fetchForm, options [
 		case "lanes":
 			q.Lanes = &driver.Lanes{1}
 		case "no_records":
-			ctx = storeapi.WithoutRecords(ctx)
+			q.WithoutRecords = true
 		case "busy_keys":
 			for id := range int64(1000) {
 				q.Skip = append(q.Skip, storeapi.IntID(id))

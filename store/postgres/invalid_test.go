@@ -26,8 +26,8 @@ func TestReadKeys_AnUnknownHoldIsBlocked(t *testing.T) {
 	if keys, _, err := store.HeldKeys(t.Context(), storeapi.Key{}, 9); err != nil || len(keys) > 0 {
 		t.Errorf("ready are %v, %v", keys, err)
 	}
-	if n, err := store.Compete(t.Context(), 9, nil, func(context.Context, []storeapi.Row) storeapi.Settlement { return storeapi.Settlement{} }); err != nil || n > 0 {
-		t.Errorf("%d rows claimed, %v", n, err)
+	if n, err := store.Compete(t.Context(), storeapi.ClaimQuery{Rows: 9}, func(context.Context, []storeapi.Row) storeapi.Settlement { return storeapi.Settlement{} }); err != nil || n.Rows > 0 {
+		t.Errorf("%d rows claimed, %v", n.Rows, err)
 	}
 }
 
@@ -45,8 +45,8 @@ func TestFetch_AKeyThatGrowsInUTF8IsValid(t *testing.T) {
 	f, err := fetchAll(t.Context(), store)
 	must(t, err)
 	check(t.Context(), f.Rows)
-	if n, err := store.Compete(t.Context(), 9, nil, check); err != nil || n != 2 {
-		t.Errorf("%d rows claimed, %v", n, err)
+	if n, err := store.Compete(t.Context(), storeapi.ClaimQuery{Rows: 9}, check); err != nil || n.Rows != 2 {
+		t.Errorf("%d rows claimed, %v", n.Rows, err)
 	}
 }
 
@@ -83,8 +83,8 @@ func TestSettle_ALockOnTheDeadLettersStopsNoMarkOrPromotion(t *testing.T) {
 	if out, err := store.Settle(t.Context(), storeapi.Settlement{Marks: []storeapi.Mark{{Ref: f.Rows[0].Ref, Held: storeapi.HeldBlocked}}}); err != nil || out.Missed != 0 {
 		t.Errorf("mark: %+v, %v", out, err)
 	}
-	if n, err := store.Promote(t.Context(), 9); err != nil || n != 1 {
-		t.Errorf("%d rows promoted, %v", n, err)
+	if n, err := store.Promote(t.Context(), 9); err != nil || n.Rows != 1 {
+		t.Errorf("%d rows promoted, %v", n.Rows, err)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestFetch_AHugeKeyIsNotLoaded(t *testing.T) {
 	f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 100, Bytes: 1 << 20})
 	must(t, err)
 	check(t.Context(), f.Rows)
-	if n, err := store.Compete(t.Context(), 9, nil, check); err != nil || n != 1 {
-		t.Errorf("%d rows claimed, %v", n, err)
+	if n, err := store.Compete(t.Context(), storeapi.ClaimQuery{Rows: 9}, check); err != nil || n.Rows != 1 {
+		t.Errorf("%d rows claimed, %v", n.Rows, err)
 	}
 }

@@ -89,7 +89,7 @@ func TestCompete_ClaimsDoNotVisitSettledRows(t *testing.T) {
 	store := s.open(t)
 	for n := 1; n > 0; {
 		var err error
-		n, err = store.Compete(t.Context(), 100, nil, deliverClaimed)
+		n, err = store.Compete(t.Context(), storeapi.ClaimQuery{Rows: 100}, deliverClaimed)
 		must(t, err)
 	}
 	if n := s.Count(t, `SELECT count(*) FROM {{delivered}}`); n != rows {
@@ -111,8 +111,8 @@ func TestCompete_S32_TheHistoryNeverFailsAClaim(t *testing.T) {
 	store := s.open(t)
 	s.insert(t, 10)
 	s.Exec(t, `ALTER TABLE {{delivered}} ADD CHECK (id < 5)`)
-	n, err := store.Compete(t.Context(), 100, nil, deliverClaimed)
-	if left := s.Count(t, `SELECT count(*) FROM {{outbox}}`); n != 10 || left != 0 || err != nil {
-		t.Errorf("claimed %d, %d left, %v", n, left, err)
+	n, err := store.Compete(t.Context(), storeapi.ClaimQuery{Rows: 100}, deliverClaimed)
+	if left := s.Count(t, `SELECT count(*) FROM {{outbox}}`); n.Rows != 10 || left != 0 || err != nil {
+		t.Errorf("claimed %d, %d left, %v", n.Rows, left, err)
 	}
 }

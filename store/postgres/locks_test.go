@@ -98,7 +98,7 @@ func TestPromote_PassesALockedSchedule(t *testing.T) {
 	defer tx.Rollback()
 	_, err = tx.Exec(s.names.Expand(outbox.Postgres, "UPDATE {{outbox}} SET type = 'edited' WHERE type = 'edit'"))
 	must(t, err)
-	if promoted, err := store.Promote(t.Context(), 1000); promoted != 2 || err != nil {
-		t.Errorf("%d promoted, %v; want the other key and the row without one", promoted, err)
+	if promoted, err := store.Promote(t.Context(), 1000); promoted.Rows != 2 || err != nil {
+		t.Errorf("%d promoted, %v; want the other key and the row without one", promoted.Rows, err)
 	}
 }

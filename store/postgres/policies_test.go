@@ -110,7 +110,7 @@ func TestKeep_NoticesRowLevelSecurityThatComesAfterOpen(t *testing.T) {
 	refused("keep", err)
 	_, err = fetchAll(t.Context(), store)
 	refused("fetch", err)
-	_, err = store.Compete(t.Context(), 1, nil, nil)
+	_, err = store.Compete(t.Context(), storeapi.ClaimQuery{Rows: 1}, nil)
 	refused("claim", err)
 
 	s.Exec(t, `CREATE POLICY p ON {{outbox}} USING (true)`)

@@ -32,8 +32,8 @@ func promoteAll(t *testing.T, store *Store, q storeapi.FetchQuery) string {
 			}
 			return strings.Join(types, " ")
 		}
-		if n, err := store.Promote(t.Context(), 1); n != 1 || err != nil {
-			t.Fatalf("promoted %d rows of 1: %v", n, err)
+		if n, err := store.Promote(t.Context(), 1); n.Rows != 1 || err != nil {
+			t.Fatalf("promoted %d rows of 1: %v", n.Rows, err)
 		}
 	}
 }

@@ -259,6 +259,7 @@ func (s *Schemas) fetchFrom(ctx context.Context, r *round, t *tenant, store *Sto
 	t.answered = nil
 	f, err := store.Fetch(ctx, storeapi.FetchQuery{
 		Lanes: r.query.Lanes, Skip: q.skip, Probe: r.probe[t.number], Without: q.without, WithoutKeys: keys, Rows: rows, Bytes: r.query.Bytes,
+		WithoutRecords: r.query.WithoutRecords,
 	})
 	if err != nil {
 		return err

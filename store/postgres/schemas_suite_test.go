@@ -159,9 +159,9 @@ func renamed[T any](byTopic map[string]T, change func(*string)) map[string]T {
 }
 
 // Promote comes after a fetch, as it does in a relay.
-func (o oneOf) Promote(ctx context.Context, limit int) (int, error) {
+func (o oneOf) Promote(ctx context.Context, limit int) (storeapi.Promoted, error) {
 	if _, err := o.Fetch(ctx, storeapi.FetchQuery{}); err != nil {
-		return 0, err
+		return storeapi.Promoted{}, err
 	}
 	return o.Schemas.Promote(ctx, limit)
 }

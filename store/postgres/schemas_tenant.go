@@ -256,6 +256,7 @@ func (s *Schemas) Settle(ctx context.Context, batch storeapi.Settlement) (storea
 		done, err := s.use(ctx, t, func(store *Store) error {
 			one, err := store.settleTenant(ctx, *parts[t.number])
 			out.Missed, out.History = out.Missed+one.Missed, cmp.Or(out.History, one.History)
+			out.Postponed += one.Postponed
 			if err == nil && !t.attached.Load() { // in place of its trigger: a mark changes what is due
 				return s.tidy(ctx, store)
 			}
@@ -317,12 +318,15 @@ func splitSettlement(batch storeapi.Settlement) map[uint64]*storeapi.Settlement 
 // settleTenant is Settle, but does not give up the history for a lock: it has waited only
 // a moment.
 func (s *Store) settleTenant(ctx context.Context, batch storeapi.Settlement) (storeapi.Settled, error) {
-	batch = s.settler.postponeLockedDead(ctx, batch)
+	postponed := s.settler.postponeLockedDead(ctx, &batch)
 	out, err := s.settler.attempt(ctx, batch, s.db.cfg.Retention != NoRetention)
 	if blamesHistory(err) && sqlcode.Postgres(err) != sqlcode.LockTimeout {
-		return s.Settle(ctx, batch)
+		out, err = s.Settle(ctx, batch)
+	} else {
+		err = wrap("settle", err)
 	}
-	return out, wrap("settle", err)
+	out.Postponed += postponed
+	return out, err
 }
 
 // pay writes what is owed to a tenant. What Settle adds meanwhile is about rows that the

@@ -118,11 +118,11 @@ func TestSession_AClaimOutlastsTheLimitOfAPoll(t *testing.T) {
 	eventually(t, "a poll succeeds", func() bool {
 		return store.db.poll(limitedTo(t, limit), plannerSettings, statement{sql: "SELECT 1"}) == nil
 	})
-	n, err := store.Compete(limitedTo(t, time.Minute), 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+	n, err := store.Compete(limitedTo(t, time.Minute), storeapi.ClaimQuery{Rows: 1}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		s.Exec(t, `SELECT pg_sleep($1)`, 1.3*limit.Seconds())
 		return storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}}
 	})
-	if n != 1 || err != nil {
-		t.Errorf("%d rows of 1: %v", n, err)
+	if n.Rows != 1 || err != nil {
+		t.Errorf("%d rows of 1: %v", n.Rows, err)
 	}
 }

@@ -72,12 +72,13 @@ func (s *Store) Settle(ctx context.Context, batch storeapi.Settlement) (storeapi
 
 func (se *settler) settle(ctx context.Context, batch storeapi.Settlement) (storeapi.Settled, error) {
 	se.recordLateGap(ctx)
-	batch = se.postponeLockedDead(ctx, batch)
+	postponedDead := se.postponeLockedDead(ctx, &batch)
 	history := se.db.cfg.Retention != NoRetention
 	out, err := se.attempt(ctx, batch, history)
 	if history && reconnect.MayHelp(err) { // the pool has reconnected, perhaps with a login that may write the history
 		out, err = se.attempt(ctx, batch, history)
 	}
+	out.Postponed = postponedDead
 	writesHistory := history && len(batch.Delivered) > 0
 	if err == nil || !writesHistory || !se.historyAtFault(ctx, batch, err) {
 		return out, wrap("settle", err)
@@ -90,6 +91,7 @@ func (se *settler) settle(ctx context.Context, batch storeapi.Settlement) (store
 	if again != nil {
 		return storeapi.Settled{}, wrap("settle", again)
 	}
+	without.Postponed = postponedDead
 	without.History = fmt.Errorf("%w: %w", errclass.ErrNoHistory, redact(err))
 	return without, nil
 }
@@ -106,15 +108,28 @@ func (se *settler) recordLateGap(ctx context.Context) {
 
 // postponeLockedDead keeps a settlement from waiting for a lock on the table of dead letters.
 // The settlement itself reports any other error.
-func (se *settler) postponeLockedDead(ctx context.Context, batch storeapi.Settlement) storeapi.Settlement {
+func (se *settler) postponeLockedDead(ctx context.Context, batch *storeapi.Settlement) (postponed int) {
 	if len(batch.Dead) == 0 {
-		return batch
+		return 0
 	}
 	err := se.db.run(ctx, []setting{{"lock_timeout", "100"}}, statement{sql: se.db.cfg.expand(queryTouchDead)})
 	if sqlcode.Postgres(err) == sqlcode.LockTimeout {
-		return rules.PostponeDead(ctx, batch)
+		return rules.PostponeDead(batch)
 	}
-	return batch
+	return 0
+}
+
+// postponeClaimedDead does the same in a claim's transaction.
+func (se *settler) postponeClaimedDead(ctx context.Context, pg *pgconn.PgConn, batch *storeapi.Settlement) (postponed int, err error) {
+	if len(batch.Dead) == 0 {
+		return 0, nil
+	}
+	lock := se.db.cfg.expand(sqldialect.Postgres.TryLock.Of("{{dead}}"))
+	err = pipeline(ctx, pg, []statement{{sql: "SAVEPOINT dead"}, {sql: lock}, {sql: "RELEASE dead"}})
+	if sqlcode.Postgres(err) == sqlcode.LockTimeout {
+		return rules.PostponeDead(batch), pipeline(ctx, pg, []statement{{sql: "ROLLBACK TO dead"}, {sql: "RELEASE dead"}})
+	}
+	return 0, err
 }
 
 // blamesHistory reports whether a settle without the history may succeed where
@@ -219,16 +234,6 @@ func sanitise(s string, limit int, unicode bool) string {
 // a subtransaction deletes gets a multixact as its xmax. Scans cannot mark the index entries
 // of such a row as dead, so each claim would visit all of them until the next vacuum.
 func (se *settler) settleClaimed(ctx context.Context, pg *pgconn.PgConn, settled storeapi.Settlement, utf8 bool) error {
-	if len(settled.Dead) > 0 {
-		lock := se.db.cfg.expand(sqldialect.Postgres.TryLock.Of("{{dead}}"))
-		err := pipeline(ctx, pg, []statement{{sql: "SAVEPOINT dead"}, {sql: lock}, {sql: "RELEASE dead"}})
-		if sqlcode.Postgres(err) == sqlcode.LockTimeout {
-			settled, err = rules.PostponeDead(ctx, settled), pipeline(ctx, pg, []statement{{sql: "ROLLBACK TO dead"}, {sql: "RELEASE dead"}})
-		}
-		if err != nil {
-			return err
-		}
-	}
 	statements, _ := se.statements(settled, false, utf8)
 	var history []statement
 	copied := -1

@@ -126,8 +126,8 @@ func (st *stream) remove(n int, s snapshot) (more, waiting bool) {
 }
 
 // Next implements storeapi.Stream.
-func (st *stream) Next(ctx context.Context, rows int, bytes int64) (out storeapi.Tailed, err error) {
-	first := st.first(rows, bytes)
+func (st *stream) Next(ctx context.Context, q storeapi.StreamQuery) (out storeapi.Tailed, err error) {
+	first := st.first(q.Rows, q.Bytes)
 	if st.gap {
 		err := st.awaitWriters(ctx)
 		return storeapi.Tailed{Gap: true, Waiting: st.gap}, wrap("tail", err)
@@ -135,7 +135,7 @@ func (st *stream) Next(ctx context.Context, rows int, bytes int64) (out storeapi
 	if len(first) == 0 {
 		return out, nil
 	}
-	table, err := lookUp(ctx, st.db, first)
+	table, err := lookUp(ctx, st.db, first, q.WithoutRecords)
 	if err != nil {
 		return out, wrap("tail", err)
 	}
@@ -177,12 +177,12 @@ func (st *stream) awaitWriters(ctx context.Context) error {
 	return nil
 }
 
-func (c Config) lookUpStatement(ctx context.Context, ids []storeapi.RowID) statement {
+func (c Config) lookUpStatement(ids []storeapi.RowID, withoutRecords bool) statement {
 	params, sampleParam := []param{idArray(ids)}, ""
 	if sample := busykeys.Sample(ids); sample != nil {
 		params, sampleParam = append(params, idArray(sample)), "$2"
 	}
-	return statement{sql: c.expand(queryLookUp(controlsOf(!storeapi.ListsRecords(ctx)), sampleParam)), params: params}
+	return statement{sql: c.expand(queryLookUp(controlsOf(withoutRecords), sampleParam)), params: params}
 }
 
 // lookedUp is the answer of queryLookUp.
@@ -206,7 +206,7 @@ type rowState struct {
 // lookUpSettings are those of fetchSettings that matter without a join.
 var lookUpSettings = []setting{{"enable_seqscan", "off"}, {"enable_bitmapscan", "off"}, {"jit", "off"}}
 
-func lookUp(ctx context.Context, db *client, rows []logged) (lookedUp, error) {
+func lookUp(ctx context.Context, db *client, rows []logged, withoutRecords bool) (lookedUp, error) {
 	out := lookedUp{rows: make(map[storeapi.RowID]rowState, len(rows))}
 	var status struct {
 		fetchStatusRow
@@ -216,7 +216,7 @@ func lookUp(ctx context.Context, db *client, rows []logged) (lookedUp, error) {
 	for i := range rows {
 		ids[i] = rows[i].ID
 	}
-	st := db.cfg.lookUpStatement(ctx, ids)
+	st := db.cfg.lookUpStatement(ids, withoutRecords)
 	st.row = func(v [][]byte) error {
 		if v[0] == nil {
 			out.now = timestamp(v[6])

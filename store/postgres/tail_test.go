@@ -71,7 +71,7 @@ func whole(t *testing.T, store storeapi.Tailer) *tailing {
 
 func (x *tailing) next(t *testing.T) storeapi.Tailed {
 	t.Helper()
-	r, err := x.Next(t.Context(), 1000, 1<<20)
+	r, err := x.Next(t.Context(), storeapi.StreamQuery{Rows: 1000, Bytes: 1 << 20})
 	must(t, err)
 	return r
 }
@@ -155,7 +155,7 @@ func tailKeepsCommitOrder(t *testing.T, s *setup) {
 		bytes int64
 		want  string
 	}{{1, "a true"}, {1 << 20, "b c true"}, {1 << 20, "late false"}} {
-		r, err := x.Next(t.Context(), 2, c.bytes)
+		r, err := x.Next(t.Context(), storeapi.StreamQuery{Rows: 2, Bytes: c.bytes})
 		got := ""
 		for _, row := range r.Rows {
 			got += string(row.Payload) + " "
@@ -231,8 +231,8 @@ func tailBringsPromotions(t *testing.T, s *setup) {
 	if r := x.next(t); len(r.Rows) != 0 || r.Next <= 0 {
 		t.Fatalf("scheduled: %+v", r)
 	}
-	if n, err := store.Promote(t.Context(), 10); n != 1 {
-		t.Fatal(n, err)
+	if n, err := store.Promote(t.Context(), 10); n.Rows != 1 {
+		t.Fatal(n.Rows, err)
 	}
 	x.rung(t, 2)
 	if r := x.next(t); len(r.Rows) != 1 {

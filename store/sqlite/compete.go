@@ -35,14 +35,14 @@ type claimer struct {
 
 // Compete implements [storeapi.Claimer]. The context that publish is given ends
 // after Config.PublishTimeout.
-func (s *Store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (int, error) {
-	return s.claimer.compete(ctx, limit, without, publish)
+func (s *Store) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (storeapi.Claimed, error) {
+	return s.claimer.compete(ctx, q, publish)
 }
 
-func (cl *claimer) compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (int, error) {
-	c, err := cl.claim(ctx, limit, without)
+func (cl *claimer) compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (storeapi.Claimed, error) {
+	c, err := cl.claim(ctx, q)
 	if err != nil || len(c.rows) == 0 {
-		return 0, cl.db.explain("claim events of outbox", err)
+		return storeapi.Claimed{}, cl.db.explain("claim events of outbox", err)
 	}
 	rows := make([]storeapi.Row, len(c.rows))
 	for i, h := range c.rows {
@@ -62,7 +62,7 @@ func (cl *claimer) compete(ctx context.Context, limit int, without []string, pub
 	if err == nil && kept < len(c.rows) {
 		err = fmt.Errorf("%d of %d rows: the claim ran out before they were settled", len(c.rows)-kept, len(c.rows))
 	}
-	return len(c.rows), cl.db.explain("settle claimed events of outbox", err)
+	return storeapi.Claimed{Rows: len(c.rows)}, cl.db.explain("settle claimed events of outbox", err)
 }
 
 // claim is a set of rows under lease.
@@ -76,8 +76,8 @@ type claim struct {
 // claim looks for candidates without a lock and takes them under it, so that a
 // long table is not read while the application's writers wait. Where another
 // relay took them in between, it looks again.
-func (cl *claimer) claim(ctx context.Context, limit int, without []string) (claim, error) {
-	paused, err := json.Marshal(append([]string{}, without...))
+func (cl *claimer) claim(ctx context.Context, q storeapi.ClaimQuery) (claim, error) {
+	paused, err := json.Marshal(append([]string{}, q.Without...))
 	if err != nil {
 		return claim{}, err
 	}
@@ -85,7 +85,7 @@ func (cl *claimer) claim(ctx context.Context, limit int, without []string) (clai
 		var c claim
 		var candidates []int64
 		err := cl.db.read(ctx, func(tx transaction) (err error) {
-			ms, far, err := cl.clock(ctx, tx)
+			ms, far, err := cl.clock(ctx, tx, q)
 			if err != nil {
 				return err
 			}
@@ -93,7 +93,7 @@ func (cl *claimer) claim(ctx context.Context, limit int, without []string) (clai
 			if err != nil {
 				return err
 			}
-			candidates, err = readInts(ctx, tx, cl.large.bounded(ctx, parked, selectCandidates), limit, ms, far, string(paused))
+			candidates, err = readInts(ctx, tx, cl.large.bounded(ctx, parked, selectCandidates), q.Rows, ms, far, string(paused))
 			return err
 		})
 		if err != nil || len(candidates) == 0 {
@@ -101,11 +101,11 @@ func (cl *claimer) claim(ctx context.Context, limit int, without []string) (clai
 		}
 		err = cl.db.write(ctx, true, func(tx transaction) error {
 			c = claim{}
-			ms, far, err := cl.clock(ctx, tx)
+			ms, far, err := cl.clock(ctx, tx, q)
 			if err != nil {
 				return err
 			}
-			c.rows, err = cl.readClaim(ctx, tx, candidates, ms, far)
+			c.rows, err = cl.readClaim(ctx, tx, candidates, q.Room(), ms, far)
 			if err != nil || len(c.rows) == 0 {
 				return err
 			}
@@ -134,15 +134,14 @@ func (cl *claimer) claim(ctx context.Context, limit int, without []string) (clai
 }
 
 // readClaim reads the candidates that are still claimable, in order, up to the row with
-// which their payloads reach [storeapi.ClaimBytes].
-func (cl *claimer) readClaim(ctx context.Context, tx transaction, candidates []int64, ms int64, far sql.NullInt64) ([]heldRow, error) {
+// which their payloads reach room.
+func (cl *claimer) readClaim(ctx context.Context, tx transaction, candidates []int64, room, ms int64, far sql.NullInt64) ([]heldRow, error) {
 	rows, err := tx.QueryContext(ctx, cl.large.bounded(ctx, nil, selectClaim), intList(candidates), ms, far)
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close() //nolint:errcheck // rows.Err reports the error
 	var claimed []heldRow
-	room := storeapi.ClaimBytes(ctx)
 	for rows.Next() {
 		h, err := scanHeld(ctx, rows)
 		if err != nil {
@@ -157,9 +156,9 @@ func (cl *claimer) readClaim(ctx context.Context, tx transaction, candidates []i
 }
 
 // clock returns now and far, which is NULL for a claim without retries.
-func (cl *claimer) clock(ctx context.Context, tx transaction) (ms int64, far sql.NullInt64, err error) {
+func (cl *claimer) clock(ctx context.Context, tx transaction, q storeapi.ClaimQuery) (ms int64, far sql.NullInt64, err error) {
 	err = tx.QueryRowContext(ctx, selectNow).Scan(&ms)
-	return ms, sql.NullInt64{Int64: cl.db.cfg.far(ctx, ms), Valid: storeapi.ClaimsRetries(ctx)}, err
+	return ms, sql.NullInt64{Int64: cl.db.cfg.far(ctx, ms), Valid: !q.WithoutRetries}, err
 }
 
 // restore gives the rows that are still under this claim the state they had

@@ -62,7 +62,7 @@ func (s *Store) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetc
 			return err
 		}
 		out.Now = fromMillis(ms)
-		if out.Paused, err = s.fetcher.paused(ctx, tx); err != nil {
+		if out.Paused, err = s.fetcher.paused(ctx, tx, q.WithoutRecords); err != nil {
 			return err
 		}
 		if q.Lanes != nil && q.Lanes.Len() == 0 {
@@ -340,8 +340,8 @@ func (s *Store) SetPaused(ctx context.Context, c storeapi.Control) error {
 	}))
 }
 
-func (fe *fetcher) paused(ctx context.Context, tx transaction) ([]storeapi.Control, error) {
-	if !storeapi.ListsRecords(ctx) {
+func (fe *fetcher) paused(ctx context.Context, tx transaction, withoutRecords bool) ([]storeapi.Control, error) {
+	if withoutRecords {
 		return readControls(ctx, tx, fe.db.sql(selectPauses))
 	}
 	return readControls(ctx, tx, fe.db.sql(selectControl))

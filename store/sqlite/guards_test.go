@@ -68,7 +68,7 @@ func TestPromote_KeepsARowWhoseCopyIsRefused(t *testing.T) {
 		refuse(t, db, "INSERT ON outbox")
 		n, err := s.Promote(t.Context(), 10)
 		if left := count(t, db, `SELECT count(*) FROM outbox`); err == nil || left != 1 {
-			t.Errorf("%d rows are promoted and %d left, and the error is %v", n, left, err)
+			t.Errorf("%d rows are promoted and %d left, and the error is %v", n.Rows, left, err)
 		}
 	})
 }
@@ -77,7 +77,7 @@ func TestCompete_AClaimThatRanOutMakesNoDeadLetter(t *testing.T) {
 	t.Parallel()
 	s, db := newStore(t)
 	insert(t, db, "orders", "k", "1")
-	_, err := s.Compete(t.Context(), 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+	_, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 1}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		mustExec(t, db, `UPDATE outbox SET retry_at = retry_at + 1`) // another relay's claim
 		return storeapi.Settlement{Dead: []storeapi.Death{{Ref: rows[0].Ref, Class: "c", Cause: "c"}}}
 	})

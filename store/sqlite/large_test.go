@@ -150,13 +150,13 @@ func TestLarge_AClaimParksTheRowAndSettlesTheOthers(t *testing.T) {
 	insert(t, db, "t", "k", "small")
 	ctx, s := cramped(t, name)
 	for _, want := range []int{2, 0} {
-		n, err := s.Compete(ctx, 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+		n, err := s.Compete(ctx, storeapi.ClaimQuery{Rows: 10}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			st := holdUnloaded(rows)
 			st.Delivered = refs(rows[1:])
 			return st
 		})
-		if n != want || err != nil {
-			t.Fatalf("claimed %d, want %d: %v", n, want, err)
+		if n.Rows != want || err != nil {
+			t.Fatalf("claimed %d, want %d: %v", n.Rows, want, err)
 		}
 	}
 	wantParked(ctx, t, s, "k", 0)
@@ -168,8 +168,8 @@ func TestLarge_AScheduledRowIsParkedInsteadOfPromoted(t *testing.T) {
 	mustExec(t, db, `INSERT INTO outbox (topic, key, payload, queued_at, available_at)
 		VALUES ('t', 'k', zeroblob(?), 1, 2), ('t', 'other', 'small', 1, 3)`, hugeRow)
 	ctx, s := cramped(t, name)
-	if n, err := s.Promote(ctx, 10); n != 1 || err != nil {
-		t.Fatalf("promoted %d, %v", n, err)
+	if n, err := s.Promote(ctx, 10); n.Rows != 1 || err != nil {
+		t.Fatalf("promoted %d, %v", n.Rows, err)
 	}
 	f := pass(ctx, t, s)
 	equal(t, "rows", payloads(f.Rows), []string{"small"})
@@ -216,9 +216,9 @@ func TestCompete_ALeaseOutlastsAShortLongestWait(t *testing.T) {
 	s, db := newStore(t)
 	insert(t, db, "t", "k", "a")
 	ctx := storeapi.WithLimits(t.Context(), storeapi.Limits{LongestWait: time.Second})
-	_, err := s.Compete(ctx, 1, nil, func(context.Context, []storeapi.Row) storeapi.Settlement {
-		if n, err := s.Compete(ctx, 1, nil, func(context.Context, []storeapi.Row) storeapi.Settlement { return storeapi.Settlement{} }); n != 0 || err != nil {
-			t.Errorf("a second claim took %d rows, %v", n, err)
+	_, err := s.Compete(ctx, storeapi.ClaimQuery{Rows: 1}, func(context.Context, []storeapi.Row) storeapi.Settlement {
+		if n, err := s.Compete(ctx, storeapi.ClaimQuery{Rows: 1}, func(context.Context, []storeapi.Row) storeapi.Settlement { return storeapi.Settlement{} }); n.Rows != 0 || err != nil {
+			t.Errorf("a second claim took %d rows, %v", n.Rows, err)
 		}
 		return storeapi.Settlement{}
 	})

@@ -108,11 +108,11 @@ func TestCompete_TwoClaimsNeverShareARow(t *testing.T) {
 	s, db := newStore(t)
 	insert(t, db, "orders", "k", "1", "2", "3", "4")
 	var inner []string
-	n, err := s.Compete(t.Context(), 2, nil, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
+	n, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 2}, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
 		equal(t, "first claim", payloads(rows), []string{"1", "2"})
 		// A writer is not held up, and another claim gets the others.
 		insert(t, db, "orders", "k", "5")
-		if _, err := s.Compete(ctx, 10, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+		if _, err := s.Compete(ctx, storeapi.ClaimQuery{Rows: 10}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			inner = payloads(rows)
 			return storeapi.Settlement{Delivered: refs(rows[:1])}
 		}); err != nil {
@@ -123,17 +123,17 @@ func TestCompete_TwoClaimsNeverShareARow(t *testing.T) {
 			Marks:     []storeapi.Mark{{Ref: rows[1].Ref, Held: storeapi.HeldRetry, After: time.Hour, Attempts: 1, Error: "no"}},
 		}
 	})
-	if err != nil || n != 2 {
-		t.Fatal(n, err)
+	if err != nil || n.Rows != 2 {
+		t.Fatal(n.Rows, err)
 	}
 	equal(t, "second claim", inner, []string{"3", "4", "5"})
 	// Rows without an outcome are as they were.
 	equal(t, "left", payloads(fetch(t, s, storeapi.FetchQuery{}).Closed), []string{"", ""})
-	if n := count(t, db, `SELECT count(*) FROM outbox WHERE held IS NULL AND retry_at IS NULL`); n != 2 {
-		t.Errorf("%d rows as they were", n)
+	if n.Rows := count(t, db, `SELECT count(*) FROM outbox WHERE held IS NULL AND retry_at IS NULL`); n.Rows != 2 {
+		t.Errorf("%d rows as they were", n.Rows)
 	}
-	if n := count(t, db, `SELECT count(*) FROM outbox WHERE held = 'retry' AND attempts = 1`); n != 1 {
-		t.Errorf("%d rows to retry", n)
+	if n.Rows := count(t, db, `SELECT count(*) FROM outbox WHERE held = 'retry' AND attempts = 1`); n.Rows != 1 {
+		t.Errorf("%d rows to retry", n.Rows)
 	}
 }
 
@@ -142,11 +142,11 @@ func TestCompete_WhatWasAcceptedIsSettledAfterCancel(t *testing.T) {
 	s, db := newStore(t)
 	insert(t, db, "orders", "k", "1")
 	ctx, cancel := context.WithCancel(t.Context())
-	if n, err := s.Compete(ctx, 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+	if n, err := s.Compete(ctx, storeapi.ClaimQuery{Rows: 1}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		cancel()
 		return storeapi.Settlement{Delivered: refs(rows)}
-	}); n != 1 || err != nil {
-		t.Fatal(n, err)
+	}); n.Rows != 1 || err != nil {
+		t.Fatal(n.Rows, err)
 	}
 	if count(t, db, `SELECT count(*) FROM outbox`) != 0 {
 		t.Error("not settled")
@@ -157,7 +157,7 @@ func TestCompete_AClaimThatRanOutTouchesNothing(t *testing.T) {
 	t.Parallel()
 	s, db := newStore(t)
 	insert(t, db, "orders", "k", "1")
-	_, err := s.Compete(t.Context(), 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+	_, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 1}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		mustExec(t, db, `UPDATE outbox SET retry_at = retry_at + 1`) // another's claim
 		return storeapi.Settlement{Delivered: refs(rows)}
 	})

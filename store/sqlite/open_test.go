@@ -31,8 +31,8 @@ func TestPromote_NewIDsInTheOrderOfFallingDue(t *testing.T) {
 	// Three hours pass.
 	mustExec(t, db, `UPDATE outbox SET queued_at = queued_at - ?1, available_at = available_at - ?1`, (3 * time.Hour).Milliseconds())
 	for _, want := range []int{1, 1, 0} {
-		if n, err := s.Promote(t.Context(), 1); n != want || err != nil {
-			t.Fatalf("promoted %d, want %d, %v", n, want, err)
+		if n, err := s.Promote(t.Context(), 1); n.Rows != want || err != nil {
+			t.Fatalf("promoted %d, want %d, %v", n.Rows, want, err)
 		}
 	}
 	insert(t, db, "orders", "k", "later")

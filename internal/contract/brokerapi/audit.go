@@ -12,7 +12,7 @@ type Auditable interface {
 	// Hosts names where the broker is configured to send. Brokers that share none send to different places.
 	Hosts() []string
 	// Epoch changes before an event can reach a server that may have restarted or taken over. Publish
-	// reports driver.ErrOtherSite instead of sending in another epoch than that of [WithSite]. It does no I/O.
+	// reports driver.ErrOtherSite instead of sending in another epoch than [Call].Site. It does no I/O.
 	Epoch() string
 	// Audit connects, and returns one verdict for each receipt.
 	Audit(ctx context.Context, receipts []Receipt) []Verdict
@@ -66,17 +66,3 @@ const (
 
 // Known reports whether the audit has found out anything.
 func (v Verdict) Known() bool { return v.Fate != Unanswered && v.Fate != Offline }
-
-type receiptsKey struct{}
-
-// WithReceipts returns the context for a Publish that passes its receipts to take.
-func WithReceipts(ctx context.Context, take func(Receipt)) context.Context {
-	return context.WithValue(ctx, receiptsKey{}, take)
-}
-
-// ReceiptTaker returns the function of [WithReceipts], or nil if nobody wants receipts. Several
-// goroutines may call it until Publish returns.
-func ReceiptTaker(ctx context.Context) func(Receipt) {
-	take, _ := ctx.Value(receiptsKey{}).(func(Receipt))
-	return take
-}

@@ -1,7 +1,6 @@
 package destination
 
 import (
-	"context"
 	"errors"
 	"time"
 )
@@ -9,20 +8,6 @@ import (
 // WebhookTimeout is how long a webhook may take unless relay.publish_timeout is set. It is the least
 // that Standard Webhooks advises, and ends before the default relay.drain_timeout.
 const WebhookTimeout = 15 * time.Second
-
-type leastTimeoutKey struct{}
-
-// WithLeastTimeout returns a context which tells a webhook that nobody has chosen its timeout. A request
-// that keeps other URLs waiting may then be given up after d.
-func WithLeastTimeout(ctx context.Context, d time.Duration) context.Context {
-	return context.WithValue(ctx, leastTimeoutKey{}, d)
-}
-
-// LeastTimeout returns what [WithLeastTimeout] has set, or 0.
-func LeastTimeout(ctx context.Context) time.Duration {
-	d, _ := ctx.Value(leastTimeoutKey{}).(time.Duration)
-	return d
-}
 
 // CustomerError is a failure of a customer's server, which is no incident of the relay's operator.
 // Any other outage on the way to a customer is one.

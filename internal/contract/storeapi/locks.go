@@ -3,7 +3,6 @@ package storeapi
 import (
 	"context"
 	"slices"
-	"sync"
 )
 
 // Locks has the rows that other sessions have locked. The value names the session for an operator,
@@ -28,39 +27,4 @@ func RowsOf(s Settlement) []Ref {
 		rows = append(rows, d.Ref)
 	}
 	return rows
-}
-
-// Holders collects the sessions whose rows a promotion leaves out. It is safe for concurrent use.
-type Holders struct {
-	mu    sync.Mutex
-	names []string
-}
-
-type holdersKey struct{}
-
-// WithHolders returns a context in which [NoteLocks] adds to h.
-func WithHolders(ctx context.Context, h *Holders) context.Context {
-	return context.WithValue(ctx, holdersKey{}, h)
-}
-
-// NoteLocks tells the caller of a promotion of some locks, if it has asked for that.
-func NoteLocks(ctx context.Context, locks Locks) {
-	h, ok := ctx.Value(holdersKey{}).(*Holders)
-	if !ok {
-		return
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, name := range locks {
-		if !slices.Contains(h.names, name) {
-			h.names = append(h.names, name)
-		}
-	}
-}
-
-// All returns the sessions, sorted.
-func (h *Holders) All() []string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.Sorted(slices.Values(h.names))
 }

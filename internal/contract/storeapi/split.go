@@ -48,7 +48,7 @@ type Splitter interface {
 }
 
 // RecordLister is implemented by a [Splitter] that can read records outside a fetch. Its SetBranches
-// also renews the time of a record that stays the same. Reads of other stores must not use [WithoutRecords].
+// also renews the time of a record that stays the same. Reads of other stores must not set WithoutRecords.
 type RecordLister interface {
 	// Records returns the records of some topics, or all records for nil. Its snapshot is no older than
 	// that of any read which has returned.
@@ -177,13 +177,3 @@ func (s Settlement) Notes() map[Ref]string {
 	}
 	return notes
 }
-
-type withoutRecordsKey struct{}
-
-// WithoutRecords returns a context with which a fetch or a stream need not list the records of branches.
-func WithoutRecords(ctx context.Context) context.Context {
-	return context.WithValue(ctx, withoutRecordsKey{}, true)
-}
-
-// ListsRecords reports false for a context of [WithoutRecords].
-func ListsRecords(ctx context.Context) bool { return ctx.Value(withoutRecordsKey{}) == nil }

@@ -70,9 +70,8 @@ type Store interface {
 	Settle(ctx context.Context, s Settlement) (Settled, error)
 
 	// Promote gives up to limit scheduled rows that fell due their place in the
-	// order: a new id and queued_at = now, in (available_at, id) order. It
-	// returns how many it promoted.
-	Promote(ctx context.Context, limit int) (int, error)
+	// order: a new id and queued_at = now, in (available_at, id) order.
+	Promote(ctx context.Context, limit int) (Promoted, error)
 
 	// Keep does a bounded piece of housekeeping: it removes delivered rows older
 	// than the retention, dead letters older than theirs, and lease rows of
@@ -186,6 +185,8 @@ type FetchQuery struct {
 	// WithoutKeys are keys with backlogs, by topic. A store should leave all their rows out of Rows
 	// and Closed, so that other keys need not wait behind them. It may ignore any of these keys.
 	WithoutKeys map[string][]string
+	// WithoutRecords says that Fetched.Paused need not list the records of branches.
+	WithoutRecords bool
 	// Rows and Bytes bound the result together; at least one row is returned
 	// if there is one. [Limits] bound each row.
 	Rows  int
@@ -293,7 +294,7 @@ type Settlement struct {
 	// Marks change the relay's own columns of rows that stay.
 	Marks []Mark
 	// Dead rows leave the outbox for the dead letters. While those are locked, a store
-	// may hold the rows for a retry instead, and then calls NotePostponed.
+	// may hold the rows for a retry instead, and counts them in Settled.Postponed.
 	Dead []Death
 }
 
@@ -325,9 +326,18 @@ type Settled struct {
 	// Missed counts rows that were not as named: settled by another relay,
 	// removed by an operator, or of another server.
 	Missed int
+	// Postponed counts the dead letters that are held for a retry instead.
+	Postponed int
 	// History is set when delivered rows were removed without being kept,
 	// because the history could not be written.
 	History error
+}
+
+// Promoted says what a promotion did.
+type Promoted struct {
+	Rows int
+	// Holders names the sessions whose locked rows it has left out, as in [Locks]. A name may repeat.
+	Holders []string
 }
 
 // Kept says what housekeeping did.
@@ -337,16 +347,6 @@ type Kept struct {
 	More bool
 	// Findings are what is in its way or needs an operator, for as long as that lasts.
 	Findings []driver.Finding
-}
-
-// Limits are the limits of the relay that calls a [Store].
-type Limits struct {
-	// RowBytes is the size of the largest payload, headers, type or content type that a store
-	// may load. It returns a row with a larger one without it, and sets Row.Unloaded.
-	RowBytes int64
-	// LongestWait is more than this relay ever asks a row to wait. A retry time that lies
-	// further ahead was written before the database's clock stepped back, and counts as due.
-	LongestWait time.Duration
 }
 
 // Pinger is the part of a [Store] that lets the relay tell the network's delay from the database's

@@ -1,7 +1,9 @@
 package storeapi
 
 import (
+	"cmp"
 	"context"
+	"math"
 
 	"github.com/postrider/postrider/relay/driver"
 )
@@ -56,12 +58,34 @@ type FloorQuery struct {
 // Claimer is implemented by a [Store] that offers competing claims: the
 // classical SELECT … FOR UPDATE SKIP LOCKED, publish, mark, commit.
 type Claimer interface {
-	// Compete claims up to limit due rows, oldest first and none of the topics in
-	// without, hands them to publish while it keeps them claimed, and settles what publish returns, in the
-	// claim's own transaction. Rows without an outcome are left as they were.
-	// It returns how many it claimed. What publish reports as delivered is
-	// settled also when ctx is done meanwhile.
-	Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []Row) Settlement) (int, error)
+	// Compete claims due rows, oldest first, hands them to publish while it keeps them claimed, and
+	// settles what publish returns, in the claim's own transaction. Rows without an outcome are left
+	// as they were. What publish reports as delivered is settled also when ctx is done meanwhile.
+	Compete(ctx context.Context, q ClaimQuery, publish func(context.Context, []Row) Settlement) (Claimed, error)
+}
+
+// ClaimQuery says what a claim may take.
+type ClaimQuery struct {
+	// Rows is the most that it takes.
+	Rows int
+	// Bytes ends it after the row with which the payloads reach that size. The rows that it does
+	// not load stay unchanged and do not count as claimed. 0 means no bound.
+	Bytes int64
+	// Without are topics to leave out.
+	Without []string
+	// WithoutRetries leaves out the rows that are held for a retry. They are the oldest, so they
+	// could fill every claim.
+	WithoutRetries bool
+}
+
+// Room returns the bound of the payloads.
+func (q ClaimQuery) Room() int64 { return cmp.Or(q.Bytes, math.MaxInt64) }
+
+// Claimed says what a claim did.
+type Claimed struct {
+	Rows int
+	// Postponed is as in [Settled].
+	Postponed int
 }
 
 // Resolver is implemented by a [Store] that can have its database make payloads at

@@ -46,14 +46,20 @@ type Tail struct {
 type Stream interface {
 	// Next takes the first rows out of the stream, in commit order, and looks them up in
 	// one snapshot of the table. A row whose transaction is not visible there stays in the
-	// stream; one that is gone, held or scheduled is dropped. rows and bytes bound the
-	// result as in a [FetchQuery]. After an error, rows may be missing.
+	// stream; one that is gone, held or scheduled is dropped. After an error, rows may be missing.
 	//
 	// A store whose log describes snapshots needs no look-up, and may order the rows as a fetch
 	// does. It must still return no row that was committed after a pause that it has not reported.
 	//
 	// The relay runs it in the place of a Fetch, never beside one.
-	Next(ctx context.Context, rows int, bytes int64) (Tailed, error)
+	Next(ctx context.Context, q StreamQuery) (Tailed, error)
+}
+
+// StreamQuery has those fields of a [FetchQuery] that apply to [Stream.Next].
+type StreamQuery struct {
+	Rows           int
+	Bytes          int64
+	WithoutRecords bool
 }
 
 // Tailed is the result of [Stream.Next].

@@ -33,7 +33,7 @@ func (a *Attempts) CedeSlots() (slots chan struct{}) {
 // for an outage of the whole topic. It stops well before the timeout, which could use an attempt.
 func (a *Attempts) Try(ctx context.Context, e received.Event) error {
 	var past Past
-	repeatUntil := time.Now().Add(brokerapi.RequestTimeout(ctx) / 3)
+	repeatUntil := time.Now().Add(brokerapi.CallOf(ctx).RequestTimeout / 3)
 	_, err := a.Apply(ctx, e, PlainClaim, &past)
 	for a.isConflict(err) && time.Now().Before(repeatUntil) {
 		a.Counts.Hindered.Add(1)
@@ -99,7 +99,7 @@ func (a *Attempts) outcome(ctx context.Context, e *received.Event, err error) er
 		a.cfg.Logger.Warn("handler failed", attrs...)
 	}
 	// In a rolling update, the next version may read a payload that this one cannot.
-	awaitsUpdate := errors.Is(r, ErrUndecodable) && !brokerapi.AttemptOf(ctx).Drain
+	awaitsUpdate := errors.Is(r, ErrUndecodable) && !brokerapi.CallOf(ctx).Attempt.Drain
 	if r.Class == Permanent && !awaitsUpdate {
 		return errclass.Declined(causeOf(r.Err, e))
 	}

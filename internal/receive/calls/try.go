@@ -24,14 +24,14 @@ var (
 // Try returns the outcome of an event's call, and begins that call unless it is known. ctx is that of
 // the relay's Publish.
 func (p *Pool) Try(ctx context.Context, r *Request) error {
-	if brokerapi.Stopping(ctx) {
+	if brokerapi.CallOf(ctx).Stopping() {
 		return errclass.ErrNotSent
 	}
-	c, wasHung := p.join(r, brokerapi.AttemptOf(ctx).Drain)
+	c, wasHung := p.join(r, brokerapi.CallOf(ctx).Attempt.Drain)
 	if c == nil {
 		return ErrClosed
 	}
-	timeout := cmp.Or(brokerapi.RequestTimeout(ctx), defaultTimeout)
+	timeout := cmp.Or(brokerapi.CallOf(ctx).RequestTimeout, defaultTimeout)
 	if !isClosed(c.started) {
 		p.awaitPlace(ctx, c, timeout)
 		if p.withdraw(c) {
@@ -94,7 +94,7 @@ func patience(ctx context.Context, timeout time.Duration) time.Duration {
 
 // stopped is closed when the relay begins to stop.
 func stopped(ctx context.Context) <-chan struct{} {
-	if run, ok := brokerapi.RunOf(ctx); ok {
+	if run := brokerapi.CallOf(ctx).Run; run != nil {
 		return run.Done()
 	}
 	return nil

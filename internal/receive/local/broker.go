@@ -106,7 +106,7 @@ func (b *Broker[T]) deliver(ctx context.Context, sent *driver.Event) error {
 	if !found { // in a rolling update, a new instance writes the type while an old one still relays
 		return errclass.Rejected(errclass.Hint(fmt.Errorf("no handler for event type %q", e.Type), "register one, or ignore the type"))
 	}
-	this := brokerapi.AttemptOf(ctx)
+	this := brokerapi.CallOf(ctx).Attempt
 	e.Attempt, e.LastAttempt = this.Used+1, this.Last
 	name := sent.Database + "\x00" + sent.DedupID + "\x00" + sent.Topic + "\x00" + sent.Key // a replay has another
 	request := calls.Request{Name: name, Topic: sent.Destination, Type: e.Type, InTx: !entry.WithoutTx, Ignored: entry.Ignored}

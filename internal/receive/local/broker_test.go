@@ -35,7 +35,7 @@ func TestPublish_AcceptsOnlyWhatWasHandled(t *testing.T) {
 				return ctx, func(bool, error) {}
 			},
 		}))
-		results := b.Publish(brokerapi.WithRequestTimeout(t.Context(), timeout), make([]driver.Event, 2))
+		results := b.Publish(brokerapi.WithCall(t.Context(), brokerapi.Call{RequestTimeout: timeout}), make([]driver.Event, 2))
 		if !errors.Is(results[0], c.want) || !errors.Is(results[1], errclass.ErrNotSent) {
 			t.Errorf("%s: %v, want %v and an unsent event", name, results, c.want)
 		}

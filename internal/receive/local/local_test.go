@@ -31,7 +31,7 @@ func testRunner(t *testing.T, concurrency int, slots chan struct{}) *runner {
 // offer gives an event to the calls as a relay does, and checks the result.
 func offer(t *testing.T, cs *runner, event string, inTx bool, handle func(context.Context) error, want error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(brokerapi.WithRequestTimeout(t.Context(), timeout), timeout*3/2)
+	ctx, cancel := context.WithTimeout(brokerapi.WithCall(t.Context(), brokerapi.Call{RequestTimeout: timeout}), timeout*3/2)
 	defer cancel()
 	if err := cs.run(ctx, calls.Request{Name: event, InTx: inTx}, handle); !errors.Is(err, want) {
 		t.Errorf("event %s: got %v, want %v", event, err, want)
@@ -76,7 +76,7 @@ func TestCalls_ACallThatItsContextEndedIsMadeAgain(t *testing.T) {
 		synctest.Wait()
 		offer(t, cs, "slow", false, takes(0, nil), nil)
 
-		ctx, stop := context.WithCancel(brokerapi.WithRequestTimeout(t.Context(), timeout))
+		ctx, stop := context.WithCancel(brokerapi.WithCall(t.Context(), brokerapi.Call{RequestTimeout: timeout}))
 		defer stop()
 		err := cs.run(ctx, calls.Request{Name: "stopped"}, func(context.Context) error {
 			stop()

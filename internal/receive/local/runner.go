@@ -49,9 +49,9 @@ func (r *runner) run(ctx context.Context, request calls.Request, handle func(con
 		})
 	}
 	err := r.pool.Try(ctx, &request)
-	if errors.Is(err, brokerapi.ErrOverdue) && brokerapi.AttemptOf(ctx).Drain {
+	if errors.Is(err, brokerapi.ErrOverdue) && brokerapi.CallOf(ctx).Attempt.Drain {
 		// The wait outlasts the other calls of this pass, which would otherwise take turns.
-		return brokerapi.LeftForLater{Err: err, Wait: max(2*brokerapi.RequestTimeout(ctx), time.Second)}
+		return brokerapi.LeftForLater{Err: err, Wait: max(2*brokerapi.CallOf(ctx).RequestTimeout, time.Second)}
 	}
 	return err
 }

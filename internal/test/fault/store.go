@@ -99,8 +99,8 @@ func (s *store) Settle(ctx context.Context, b storeapi.Settlement) (storeapi.Set
 	return do(ctx, s.in, "Settle", rows, func(ctx context.Context) (storeapi.Settled, error) { return s.inner.Settle(ctx, b) })
 }
 
-func (s *store) Promote(ctx context.Context, limit int) (int, error) {
-	return do(ctx, s.in, "Promote", 0, func(ctx context.Context) (int, error) { return s.inner.Promote(ctx, limit) })
+func (s *store) Promote(ctx context.Context, limit int) (storeapi.Promoted, error) {
+	return do(ctx, s.in, "Promote", 0, func(ctx context.Context) (storeapi.Promoted, error) { return s.inner.Promote(ctx, limit) })
 }
 
 func (s *store) Keep(ctx context.Context) (storeapi.Kept, error) {
@@ -148,8 +148,8 @@ type stream struct {
 	in    *Injector
 }
 
-func (s *stream) Next(ctx context.Context, rows int, bytes int64) (storeapi.Tailed, error) {
-	return do(ctx, s.in, "Next", 0, func(ctx context.Context) (storeapi.Tailed, error) { return s.inner.Next(ctx, rows, bytes) })
+func (s *stream) Next(ctx context.Context, q storeapi.StreamQuery) (storeapi.Tailed, error) {
+	return do(ctx, s.in, "Next", 0, func(ctx context.Context) (storeapi.Tailed, error) { return s.inner.Next(ctx, q) })
 }
 
 func (s *store) Floors(ctx context.Context, q storeapi.FloorQuery) (floors map[string]storeapi.RowID, upTo storeapi.RowID, err error) {
@@ -172,10 +172,10 @@ func (s *store) Ping(ctx context.Context) (int, error) {
 	return do(ctx, s.in, "Ping", 0, s.inner.Ping)
 }
 
-func (s *store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (int, error) {
+func (s *store) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (storeapi.Claimed, error) {
 	c, ok := s.inner.(storeapi.Claimer)
 	if !ok {
-		return 0, errors.ErrUnsupported
+		return storeapi.Claimed{}, errors.ErrUnsupported
 	}
 	// The outcomes of a process that died in publish never reach the database.
 	mortal := func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
@@ -185,7 +185,7 @@ func (s *store) Compete(ctx context.Context, limit int, without []string, publis
 		}
 		return out
 	}
-	return do(ctx, s.in, "Compete", 0, func(ctx context.Context) (int, error) { return c.Compete(ctx, limit, without, mortal) })
+	return do(ctx, s.in, "Compete", 0, func(ctx context.Context) (storeapi.Claimed, error) { return c.Compete(ctx, q, mortal) })
 }
 
 func (s *store) SetPaused(ctx context.Context, c storeapi.Control) error {

@@ -90,9 +90,9 @@ func (s *store) DropSpare(context.Context) error {
 	return nil
 }
 
-func (s *store) Compete(ctx context.Context, limit int, without []string, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (int, error) {
+func (s *store) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (storeapi.Claimed, error) {
 	var refusal error
-	n, err := s.Store.Compete(ctx, limit, without, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
+	n, err := s.Store.Compete(ctx, q, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
 		b := publish(ctx, rows)
 		if s.locks.Disk.refusesSettlement(b) {
 			b, refusal = storeapi.Settlement{}, ErrNoSpace
@@ -102,9 +102,9 @@ func (s *store) Compete(ctx context.Context, limit int, without []string, publis
 	return n, errors.Join(err, refusal)
 }
 
-func (s *store) Promote(ctx context.Context, limit int) (int, error) {
+func (s *store) Promote(ctx context.Context, limit int) (storeapi.Promoted, error) {
 	if s.locks.Disk.refuses(NoMarks) {
-		return 0, ErrNoSpace
+		return storeapi.Promoted{}, ErrNoSpace
 	}
 	return s.Store.Promote(ctx, limit)
 }

@@ -82,7 +82,7 @@ var calls = map[string]func(context.Context, state) (any, error){
 		return s.Settle(ctx, storeapi.Settlement{Fence: s.fence, Dead: []storeapi.Death{{Ref: s.row.Ref, Class: "permanent"}}})
 	},
 	"Compete": func(ctx context.Context, s state) (any, error) {
-		return s.Compete(ctx, 1, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+		return s.Compete(ctx, storeapi.ClaimQuery{Rows: 1}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			return storeapi.Settlement{Delivered: []storeapi.Ref{rows[0].Ref}}
 		})
 	},

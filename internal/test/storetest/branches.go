@@ -200,7 +200,7 @@ var branchCases = []testcase{
 	{"a competing claim can drop rows", func(t *testing.T, d *desk) {
 		c := d.claimer(t)
 		rows := d.write(t, events("t", "k", 3)...)
-		_, err := c.Compete(t.Context(), 3, nil, func(_ context.Context, claimed []storeapi.Row) storeapi.Settlement {
+		_, err := c.Compete(t.Context(), storeapi.ClaimQuery{Rows: 3}, func(_ context.Context, claimed []storeapi.Row) storeapi.Settlement {
 			return storeapi.Settlement{Delivered: refs(claimed), Dropped: refs(claimed[1:2])}
 		})
 		if err != nil {

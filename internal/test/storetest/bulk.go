@@ -118,7 +118,7 @@ var bulkCases = []testcase{
 			d.Pause(t, storeapi.Control{Kind: kind, Name: "x", By: "me"})
 		}
 		for _, peek := range []bool{true, true, false, false} {
-			f, err := d.Fetch(storeapi.WithoutRecords(t.Context()), storeapi.FetchQuery{Rows: 10, Bytes: 1 << 20, Peek: peek})
+			f, err := d.Fetch(t.Context(), storeapi.FetchQuery{WithoutRecords: true, Rows: 10, Bytes: 1 << 20, Peek: peek})
 			if err != nil || len(f.Paused) != 2 || slices.ContainsFunc(f.Paused, storeapi.Control.IsRecord) {
 				t.Errorf("peek %v: paused %v, %v", peek, f.Paused, err)
 			}

@@ -8,7 +8,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
-// claimStopsAtBytes checks that Compete honours [storeapi.ClaimBytes]. Each claim must
+// claimStopsAtBytes checks that Compete honours [storeapi.ClaimQuery].Bytes. Each claim must
 // start with the first row that the previous claim left out.
 func claimStopsAtBytes(t *testing.T, d *desk) {
 	c := d.claimer(t)
@@ -32,7 +32,7 @@ func claimStopsAtBytes(t *testing.T, d *desk) {
 		{"a large payload passes the bound", 101, 2},
 		{"large payloads reach the bound exactly", 10100, 3},
 		{"the first payload passes the bound", 1, 1},
-		{"the bound is zero", 0, 1},
+		{"the bound is one byte", 1, 1},
 		{"the payloads stay below the bound", 5101, 2},
 	} {
 		for _, r := range d.Look(t).Pending {
@@ -45,14 +45,14 @@ func claimStopsAtBytes(t *testing.T, d *desk) {
 			}
 		}
 		var got []storeapi.Row
-		n, err := c.Compete(storeapi.WithClaimBytes(t.Context(), step.bound), 100, nil, func(ctx context.Context, claimed []storeapi.Row) storeapi.Settlement {
+		n, err := c.Compete(t.Context(), storeapi.ClaimQuery{Rows: 100, Bytes: step.bound}, func(ctx context.Context, claimed []storeapi.Row) storeapi.Settlement {
 			got = claimed
 			return deliverAll(ctx, claimed)
 		})
-		if n != step.want || err != nil {
-			t.Fatalf("%s: claimed %d, want %d: %v", step.name, n, step.want, err)
+		if n.Rows != step.want || err != nil {
+			t.Fatalf("%s: claimed %d, want %d: %v", step.name, n.Rows, step.want, err)
 		}
-		same(t, step.name, got, rows[:n])
-		rows = rows[n:]
+		same(t, step.name, got, rows[:n.Rows])
+		rows = rows[n.Rows:]
 	}
 }

@@ -30,12 +30,12 @@ var competeCases = []testcase{
 		c := d.claimer(t)
 		rows := d.write(t, events("t", "k", 5)...)
 		var got []storeapi.Row
-		n, err := c.Compete(t.Context(), 3, nil, func(ctx context.Context, claimed []storeapi.Row) storeapi.Settlement {
+		n, err := c.Compete(t.Context(), storeapi.ClaimQuery{Rows: 3}, func(ctx context.Context, claimed []storeapi.Row) storeapi.Settlement {
 			got = claimed
 			return deliverAll(ctx, claimed)
 		})
-		if n != 3 || err != nil {
-			t.Errorf("claimed %d, %v", n, err)
+		if n.Rows != 3 || err != nil {
+			t.Errorf("claimed %d, %v", n.Rows, err)
 		}
 		same(t, "claimed", got, rows[:3])
 		if x := d.Look(t); len(x.Pending) != 2 || len(x.Delivered) != 3 {
@@ -46,15 +46,15 @@ var competeCases = []testcase{
 		const taken = 4200 // as when a relay looks for probes behind its batch
 		c := d.claimer(t)
 		rows := d.write(t, events("t", "", taken)...)
-		n, err := c.Compete(t.Context(), taken, nil, func(ctx context.Context, claimed []storeapi.Row) storeapi.Settlement {
+		n, err := c.Compete(t.Context(), storeapi.ClaimQuery{Rows: taken}, func(ctx context.Context, claimed []storeapi.Row) storeapi.Settlement {
 			return deliverAll(ctx, claimed[len(claimed)-1:])
 		})
-		if x := d.Look(t); n != taken || err != nil || len(x.Pending) != taken-1 || len(x.Delivered) != 1 {
-			t.Errorf("claimed %d, %v: %d pending, %d delivered", n, err, len(x.Pending), len(x.Delivered))
+		if x := d.Look(t); n.Rows != taken || err != nil || len(x.Pending) != taken-1 || len(x.Delivered) != 1 {
+			t.Errorf("claimed %d, %v: %d pending, %d delivered", n.Rows, err, len(x.Pending), len(x.Delivered))
 		}
-		same(t, "the next claim", d.claim(t.Context(), t), rows[:100])
+		same(t, "the next claim", d.claim(t.Context(), t, storeapi.ClaimQuery{}), rows[:100])
 	}},
-	{"it stops after the row whose payload reaches ClaimBytes", claimStopsAtBytes},
+	{"it stops after the row whose payload reaches the bound", claimStopsAtBytes},
 	{"nothing due is nothing claimed", func(t *testing.T, d *desk) {
 		c := d.claimer(t)
 		r := event("t", "k", 1)
@@ -62,25 +62,25 @@ var competeCases = []testcase{
 		rows := d.write(t, r, event("t", "k", 2), event("t", "l", 3))
 		d.mark(t, rows[1], storeapi.HeldRetry, time.Hour)
 		d.mark(t, rows[2], storeapi.HeldBlocked, 0)
-		n, err := c.Compete(t.Context(), 9, nil, func(context.Context, []storeapi.Row) storeapi.Settlement {
+		n, err := c.Compete(t.Context(), storeapi.ClaimQuery{Rows: 9}, func(context.Context, []storeapi.Row) storeapi.Settlement {
 			t.Error("publish was called")
 			return storeapi.Settlement{}
 		})
-		if n != 0 || err != nil {
-			t.Error(n, err)
+		if n.Rows != 0 || err != nil {
+			t.Error(n.Rows, err)
 		}
 	}},
 	{"rows without an outcome are left as they were", func(t *testing.T, d *desk) {
 		c := d.claimer(t)
 		rows := d.write(t, events("t", "k", 3)...)
-		n, err := c.Compete(t.Context(), 9, nil, func(_ context.Context, claimed []storeapi.Row) storeapi.Settlement {
+		n, err := c.Compete(t.Context(), storeapi.ClaimQuery{Rows: 9}, func(_ context.Context, claimed []storeapi.Row) storeapi.Settlement {
 			return storeapi.Settlement{
 				Delivered: refs(claimed[:1]),
 				Marks:     []storeapi.Mark{{Ref: claimed[1].Ref, Held: storeapi.HeldRetry, Attempts: 1, Error: "no"}},
 			}
 		})
-		if n != 3 || err != nil {
-			t.Error(n, err)
+		if n.Rows != 3 || err != nil {
+			t.Error(n.Rows, err)
 		}
 		x := d.Look(t)
 		a, _ := x.record(rows[1])
@@ -93,9 +93,9 @@ var competeCases = []testcase{
 		c := d.claimer(t)
 		rows := d.write(t, events("t", "k", 2)...)
 		d.mark(t, rows[0], storeapi.HeldRetry, 0)
-		n, err := c.Compete(t.Context(), 9, nil, deliverAll)
-		if x := d.Look(t); n != 2 || err != nil || len(x.Pending) != 0 {
-			t.Error(n, err, len(x.Pending))
+		n, err := c.Compete(t.Context(), storeapi.ClaimQuery{Rows: 9}, deliverAll)
+		if x := d.Look(t); n.Rows != 2 || err != nil || len(x.Pending) != 0 {
+			t.Error(n.Rows, err, len(x.Pending))
 		}
 	}},
 	{"it claims none of the topics that are left out, fresh, due for a retry or scheduled", func(t *testing.T, d *desk) {
@@ -105,12 +105,12 @@ var competeCases = []testcase{
 		rows := d.write(t, event("down", "k", 1), event("down", "l", 2), later, event("good", "k", 4))
 		d.mark(t, rows[1], storeapi.HeldRetry, 0)
 		time.Sleep(time.Until(later.Available) + 100*time.Millisecond)
-		n, err := c.Compete(t.Context(), 9, []string{"down", "none"}, deliverAll)
-		if x := d.Look(t); n != 1 || err != nil || len(x.Pending) != 3 {
-			t.Error(n, err, len(x.Pending))
+		n, err := c.Compete(t.Context(), storeapi.ClaimQuery{Rows: 9, Without: []string{"down", "none"}}, deliverAll)
+		if x := d.Look(t); n.Rows != 1 || err != nil || len(x.Pending) != 3 {
+			t.Error(n.Rows, err, len(x.Pending))
 		}
-		if n, err := c.Compete(t.Context(), 9, nil, deliverAll); n != 3 || err != nil {
-			t.Errorf("claimed %d of the rest, %v", n, err)
+		if n, err := c.Compete(t.Context(), storeapi.ClaimQuery{Rows: 9}, deliverAll); n.Rows != 3 || err != nil {
+			t.Errorf("claimed %d of the rest, %v", n.Rows, err)
 		}
 	}},
 	{"S14 two claimers never share a row, nor take more than their limit", func(t *testing.T, d *desk) {
@@ -122,7 +122,7 @@ var competeCases = []testcase{
 			c := d.Connect(t).(storeapi.Claimer)
 			group.Go(func() {
 				for {
-					n, err := c.Compete(t.Context(), 7, nil, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
+					n, err := c.Compete(t.Context(), storeapi.ClaimQuery{Rows: 7}, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
 						if len(rows) > 7 {
 							t.Errorf("S14 claimed %d of 7", len(rows))
 						}
@@ -133,7 +133,7 @@ var competeCases = []testcase{
 						}
 						return deliverAll(ctx, rows)
 					})
-					if err != nil || n == 0 {
+					if err != nil || n.Rows == 0 {
 						if err != nil {
 							t.Error(err)
 						}
@@ -143,21 +143,21 @@ var competeCases = []testcase{
 			})
 		}
 		group.Wait()
-		n, err := d.claimer(t).Compete(t.Context(), 1000, nil, deliverAll)
+		n, err := d.claimer(t).Compete(t.Context(), storeapi.ClaimQuery{Rows: 1000}, deliverAll)
 		if x := d.Look(t); err != nil || len(x.Pending) != 0 || len(x.Delivered) != 200 {
-			t.Errorf("claimed %d at the end, %v: %d pending, %d delivered", n, err, len(x.Pending), len(x.Delivered))
+			t.Errorf("claimed %d at the end, %v: %d pending, %d delivered", n.Rows, err, len(x.Pending), len(x.Delivered))
 		}
 	}},
 	{"what publish reports is settled also when ctx is done meanwhile", func(t *testing.T, d *desk) {
 		c := d.claimer(t)
 		d.write(t, events("t", "k", 3)...)
 		ctx, cancel := context.WithCancel(t.Context())
-		n, err := c.Compete(ctx, 9, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+		n, err := c.Compete(ctx, storeapi.ClaimQuery{Rows: 9}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			cancel()
 			return storeapi.Settlement{Delivered: refs(rows)}
 		})
-		if x := d.Look(t); n != 3 || err != nil || len(x.Delivered) != 3 {
-			t.Error(n, err, len(x.Delivered))
+		if x := d.Look(t); n.Rows != 3 || err != nil || len(x.Delivered) != 3 {
+			t.Error(n.Rows, err, len(x.Delivered))
 		}
 	}},
 	{"a panic in publish lets the rows go", func(t *testing.T, d *desk) {
@@ -169,11 +169,11 @@ var competeCases = []testcase{
 		}
 		func() {
 			defer func() { _ = recover() }()
-			_, _ = doomed.Compete(t.Context(), 9, nil, func(context.Context, []storeapi.Row) storeapi.Settlement { panic("poison") })
+			_, _ = doomed.Compete(t.Context(), storeapi.ClaimQuery{Rows: 9}, func(context.Context, []storeapi.Row) storeapi.Settlement { panic("poison") })
 		}()
 		eventually(t, "claimed again", func() bool {
-			n, err := c.Compete(t.Context(), 9, nil, deliverAll)
-			return n == 3 && err == nil
+			n, err := c.Compete(t.Context(), storeapi.ClaimQuery{Rows: 9}, deliverAll)
+			return n.Rows == 3 && err == nil
 		})
 	}},
 }

@@ -19,8 +19,8 @@ var scheduledCases = []testcase{
 		if len(f.Rows) != 1 || f.Scheduled || f.Next < 59*time.Minute || f.Next > time.Hour+time.Second {
 			t.Errorf("%d rows, scheduled %v, next %v", len(f.Rows), f.Scheduled, f.Next)
 		}
-		if n, err := d.Promote(t.Context(), 10); n != 0 || err != nil {
-			t.Errorf("promoted %d before its time, %v", n, err)
+		if n, err := d.Promote(t.Context(), 10); n.Rows != 0 || err != nil {
+			t.Errorf("promoted %d before its time, %v", n.Rows, err)
 		}
 	}},
 	{"an event available in the past is an ordinary one", func(t *testing.T, d *desk) {
@@ -34,11 +34,11 @@ var scheduledCases = []testcase{
 		eventually(t, "all due", func() bool {
 			return time.Since(rows[0].Available) > 100*time.Millisecond && d.fetch(t, storeapi.FetchQuery{}).Scheduled
 		})
-		if n, err := d.Promote(t.Context(), 3); n != 3 || err != nil {
-			t.Fatalf("promoted %d of 3, %v", n, err)
+		if n, err := d.Promote(t.Context(), 3); n.Rows != 3 || err != nil {
+			t.Fatalf("promoted %d of 3, %v", n.Rows, err)
 		}
-		if n, err := d.Promote(t.Context(), 3); n != 1 || err != nil {
-			t.Fatalf("promoted %d of 1, %v", n, err)
+		if n, err := d.Promote(t.Context(), 3); n.Rows != 1 || err != nil {
+			t.Fatalf("promoted %d of 1, %v", n.Rows, err)
 		}
 		late := d.write(t, event("t", "k", 9))
 		f := d.fetch(t, storeapi.FetchQuery{})
@@ -52,7 +52,7 @@ var scheduledCases = []testcase{
 	}},
 	{"a row that was promoted is settled under its new id only", func(t *testing.T, d *desk) {
 		rows := d.schedule(t, 100)
-		eventually(t, "due", func() bool { n, err := d.Promote(t.Context(), 1); return n == 1 && err == nil })
+		eventually(t, "due", func() bool { n, err := d.Promote(t.Context(), 1); return n.Rows == 1 && err == nil })
 		if out := d.settle(t, storeapi.Settlement{Delivered: refs(rows)}); out.Missed != 1 {
 			t.Errorf("missed %d", out.Missed)
 		}

@@ -58,7 +58,7 @@ var limitCases = []testcase{
 		if len(f.Rows) != len(rows) || f.More || err != nil {
 			t.Errorf("%d of %d rows, more %v, %v", len(f.Rows), len(rows), f.More, err)
 		}
-		if got := d.claim(storeapi.WithClaimBytes(limited(t), 8000), t); len(got) != len(rows) {
+		if got := d.claim(limited(t), t, storeapi.ClaimQuery{Bytes: 8000}); len(got) != len(rows) {
 			t.Errorf("claimed %d of %d rows", len(got), len(rows))
 		}
 	}},
@@ -111,15 +111,16 @@ var limitCases = []testcase{
 		rows := d.write(t, events("t", "", 3)...)
 		d.mark(t, rows[0], storeapi.HeldRetry, 0)
 		d.mark(t, rows[1], storeapi.HeldRetry, 2*storeapi.LongestWait)
-		same(t, "without retries", d.claim(storeapi.WithoutRetries(t.Context()), t), rows[2:])
-		same(t, "with retries", d.claim(t.Context(), t), rows)
+		same(t, "without retries", d.claim(t.Context(), t, storeapi.ClaimQuery{WithoutRetries: true}), rows[2:])
+		same(t, "with retries", d.claim(t.Context(), t, storeapi.ClaimQuery{}), rows)
 	}},
 }
 
 // claim returns what a competing claim gets, and leaves it as it is.
-func (d *desk) claim(ctx context.Context, t *testing.T) (got []storeapi.Row) {
+func (d *desk) claim(ctx context.Context, t *testing.T, q storeapi.ClaimQuery) (got []storeapi.Row) {
 	t.Helper()
-	_, err := d.claimer(t).Compete(ctx, 100, nil, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+	q.Rows = 100
+	_, err := d.claimer(t).Compete(ctx, q, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 		got = rows
 		return storeapi.Settlement{}
 	})
@@ -146,7 +147,7 @@ func (d *desk) eachRead(ctx context.Context, t *testing.T, rows []storeapi.Row, 
 		all(how, f.Rows, err)
 	}
 	if _, ok := d.Store.(storeapi.Claimer); ok {
-		all("claim", d.claim(ctx, t), nil)
+		all("claim", d.claim(ctx, t, storeapi.ClaimQuery{}), nil)
 	}
 	marks := make([]storeapi.Mark, len(rows))
 	for i, r := range rows {
@@ -193,5 +194,5 @@ func (d *desk) wantDue(t *testing.T, longest time.Duration, rows []storeapi.Row,
 	if !due {
 		rows = nil
 	}
-	same(t, "claimed", d.claim(ctx, t), rows)
+	same(t, "claimed", d.claim(ctx, t, storeapi.ClaimQuery{}), rows)
 }

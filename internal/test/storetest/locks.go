@@ -38,18 +38,19 @@ var lockCases = []testcase{
 		rows := d.scheduleRows(t, []storeapi.Row{event("t", "k", 0), event("t", "k", 1), event("t", "other", 0)}, 0, 1, 2)
 		unlock := d.Caps.LockRow(t, rows[0])
 		defer unlock()
-		holders := &storeapi.Holders{}
+		var holders []string
 		promoted := func(n int) func() bool {
 			return func() bool {
 				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 				defer cancel()
-				_, _ = d.Promote(storeapi.WithHolders(ctx, holders), 2) // the first one may fail for the lock
+				result, _ := d.Promote(ctx, 2) // the first one may fail for the lock
+				holders = append(holders, result.Holders...)
 				return len(d.fetch(t, storeapi.FetchQuery{}).Rows) >= n
 			}
 		}
 		eventually(t, "the other key", promoted(1))
 		same(t, "beside the lock", d.fetch(t, storeapi.FetchQuery{}).Rows, rows[2:])
-		if len(holders.All()) == 0 {
+		if len(holders) == 0 {
 			t.Error("no promotion has reported the lock")
 		}
 		unlock()

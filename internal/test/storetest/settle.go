@@ -219,7 +219,7 @@ var settleCases = []testcase{
 		}
 		unlock := d.Caps.LockDead(t)
 		defer unlock()
-		ctx, postponed := storeapi.CountPostponed(t.Context())
+		ctx := t.Context()
 		var deaths []storeapi.Death
 		outcomes := func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			death := storeapi.Death{Ref: rows[0].Ref, Attempts: 2, Class: "permanent", Cause: "too large"}
@@ -228,12 +228,12 @@ var settleCases = []testcase{
 		}
 		if claimer, ok := d.Store.(storeapi.Claimer); ok {
 			d.write(t, events("t", "", 2)...)
-			if n, err := claimer.Compete(ctx, 2, nil, outcomes); n != 2 || err != nil {
-				t.Fatalf("claimed %d, %v", n, err)
+			if n, err := claimer.Compete(ctx, storeapi.ClaimQuery{Rows: 2}, outcomes); n != (storeapi.Claimed{Rows: 2, Postponed: 1}) || err != nil {
+				t.Fatalf("%+v, %v", n, err)
 			}
 		}
-		if _, err := d.Store.Settle(ctx, outcomes(ctx, d.write(t, events("t", "", 2)...))); err != nil || postponed() != len(deaths) {
-			t.Fatalf("%d of %d dead letters are noted as postponed, %v", postponed(), len(deaths), err)
+		if out, err := d.Store.Settle(ctx, outcomes(ctx, d.write(t, events("t", "", 2)...))); err != nil || out.Postponed != 1 {
+			t.Fatalf("%+v, %v", out, err)
 		}
 		unlock()
 		x := d.Look(t)

@@ -3,6 +3,7 @@ package rowlock
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync/atomic"
 
@@ -49,16 +50,16 @@ type Row struct {
 // with the same argument.
 func (p *Promotions) Promote(ctx context.Context, finder storeapi.LockFinder,
 	due func(Locked) ([]Row, error), promote func(Locked) (int, error),
-) (promoted int, err error) {
+) (promoted storeapi.Promoted, err error) {
 	wary := p.wary.Load()
 	var locked Locked
 	if wary {
-		locked, err = search(ctx, finder, due)
+		locked, promoted.Holders, err = search(ctx, finder, due)
 		if err != nil {
-			return 0, err
+			return promoted, err
 		}
 	}
-	promoted, err = promote(locked)
+	promoted.Rows, err = promote(locked)
 	p.wary.Store(err != nil || locked.Any())
 	if !wary && sqlcode.Of(err) == sqlcode.LockTimeout {
 		return p.Promote(ctx, finder, due, promote)
@@ -67,12 +68,12 @@ func (p *Promotions) Promote(ctx context.Context, finder storeapi.LockFinder,
 }
 
 // search leaves out more and more, until a page of due rows has no further lock.
-func search(ctx context.Context, finder storeapi.LockFinder, due func(Locked) ([]Row, error)) (locked Locked, _ error) {
+func search(ctx context.Context, finder storeapi.LockFinder, due func(Locked) ([]Row, error)) (locked Locked, holders []string, _ error) {
 	known := map[storeapi.RowID]bool{}
 	for {
 		rows, err := due(locked)
 		if err != nil {
-			return locked, err
+			return locked, holders, err
 		}
 		refs := make([]storeapi.Ref, len(rows))
 		for i, row := range rows {
@@ -80,9 +81,9 @@ func search(ctx context.Context, finder storeapi.LockFinder, due func(Locked) ([
 		}
 		locks, err := finder.FindLocks(ctx, refs)
 		if err != nil {
-			return locked, err
+			return locked, holders, err
 		}
-		storeapi.NoteLocks(ctx, locks)
+		holders = slices.AppendSeq(holders, maps.Values(locks))
 		before := len(known)
 		for _, row := range rows {
 			if _, found := locks[row.ID]; found {
@@ -91,7 +92,7 @@ func search(ctx context.Context, finder storeapi.LockFinder, due func(Locked) ([
 			}
 		}
 		if len(known) == before {
-			return locked, nil
+			return locked, holders, nil
 		}
 		for len(locked.Keys) > mostKeys {
 			locked.widen()

@@ -4,7 +4,6 @@ package rules
 
 import (
 	"cmp"
-	"context"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -136,12 +135,11 @@ func AddTopic(r *driver.Report, t driver.TopicReport) {
 const postponement = 10 * time.Second
 
 // PostponeDead turns the dead letters of a settlement into retries, for use while their table is
-// locked. Waiting for that lock would stop the outcomes of all other keys too.
-func PostponeDead(ctx context.Context, s storeapi.Settlement) storeapi.Settlement {
+// locked. Waiting for that lock would stop the outcomes of all other keys too. It returns their number.
+func PostponeDead(s *storeapi.Settlement) int {
 	dying := map[storeapi.RowID]bool{}
 	for _, d := range s.Dead {
 		dying[d.ID] = true
-		storeapi.NotePostponed(ctx, d.Ref)
 	}
 	s.Marks = slices.DeleteFunc(slices.Clone(s.Marks), func(m storeapi.Mark) bool { return dying[m.ID] })
 	for _, d := range s.Dead {
@@ -151,5 +149,5 @@ func PostponeDead(ctx context.Context, s storeapi.Settlement) storeapi.Settlemen
 		})
 	}
 	s.Dead = nil
-	return s
+	return len(dying)
 }

@@ -24,7 +24,7 @@ func TestLoad_LeavesAConnectionThatFailed(t *testing.T) {
 	testutil.Must(t, err)
 	defer transport.CloseIdleConnections()
 	for _, want := range []int{http.StatusServiceUnavailable, http.StatusOK} {
-		r, err := http.NewRequestWithContext(brokerapi.WithProbe(t.Context()), http.MethodPost, server.URL, nil)
+		r, err := http.NewRequestWithContext(brokerapi.WithCall(t.Context(), brokerapi.Call{Probe: true}), http.MethodPost, server.URL, nil)
 		testutil.Must(t, err)
 		answer, err := cfg.HTTPClient.Do(r)
 		testutil.Must(t, err)

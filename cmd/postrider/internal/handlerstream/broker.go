@@ -56,7 +56,7 @@ func (s *Stream) deliver(ctx context.Context, e *relay.Event) error {
 	if isClosed(s.ended) {
 		return relay.Unavailable(s.err)
 	}
-	r, err := newRequest(e, brokerapi.AttemptOf(ctx))
+	r, err := newRequest(e, brokerapi.CallOf(ctx).Attempt)
 	if err != nil {
 		return err
 	}

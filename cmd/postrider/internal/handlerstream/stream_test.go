@@ -109,7 +109,7 @@ func (a *application) expectCalls(n int) []string {
 func (a *application) publish(e relay.Event) <-chan error {
 	result := make(chan error, 1)
 	go func() {
-		ctx, cancel := context.WithTimeout(brokerapi.WithRequestTimeout(a.t.Context(), timeout), timeout*3/2)
+		ctx, cancel := context.WithTimeout(brokerapi.WithCall(a.t.Context(), brokerapi.Call{RequestTimeout: timeout}), timeout*3/2)
 		defer cancel()
 		result <- a.stream.Publish(ctx, []relay.Event{e})[0]
 	}()

@@ -36,13 +36,8 @@ func (r *Registry) beginLookUp(topics []string) *RecordRead {
 	return &RecordRead{lookUp: r.store.RecordLister.Records, topics: append(watched, topics...)}
 }
 
-// Context returns the context for the read itself.
-func (rr *RecordRead) Context(ctx context.Context) context.Context {
-	if rr.lookUp == nil {
-		return ctx
-	}
-	return storeapi.WithoutRecords(ctx)
-}
+// LooksUp reports whether the read itself may leave the records out.
+func (rr *RecordRead) LooksUp() bool { return rr.lookUp != nil }
 
 // Complete follows a read that has succeeded.
 func (rr *RecordRead) Complete(ctx context.Context, f *storeapi.Fetched) (err error) {

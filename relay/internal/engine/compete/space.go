@@ -89,7 +89,7 @@ func (c *Competitor) write(ctx context.Context, o *settle.Outcomes) error {
 	defer cancel()
 	result, err := c.store.Settle(ctx, o.Settlement(driver.Fence{}))
 	if err == nil {
-		o.Count(c.Metrics, result, 0)
+		o.Count(c.Metrics, result)
 		*o = settle.Outcomes{}
 	}
 	return err

@@ -75,7 +75,7 @@ func (l *Loop) Begin(ctx context.Context, drain bool) (end func()) {
 	l.stopping, l.stopBy, l.timeouts = false, time.Time{}, Timeouts{}
 	l.done, l.abandoned, l.running = make(chan func(), 64), make(chan struct{}), 0
 	l.publishCtx, l.cancelPublishes = context.WithCancel(context.WithoutCancel(ctx))
-	l.publishCtx = brokerapi.WithRun(l.publishCtx, ctx)
+	l.publishCtx = brokerapi.WithCall(l.publishCtx, brokerapi.Call{Run: ctx})
 	l.activeCtx, l.endActive = context.WithCancel(l.publishCtx)
 	l.queryCtx, l.cancelQueries = context.WithCancel(context.WithoutCancel(ctx))
 	l.workers = newWorkers(l.done, l.abandoned, l.queryCtx.Done())

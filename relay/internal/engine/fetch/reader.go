@@ -143,8 +143,9 @@ func (r *Reader) fetch(q storeapi.FetchQuery, isLook bool, now time.Time) {
 	r.buffer.Unmarked.LeaveOut(&q)
 	rd := r.beginRead(q, excluded, now)
 	rd.filtered, rd.records = filtered, r.registry.Check().BeginFetch()
+	q.WithoutRecords = rd.records.LooksUp()
 	r.Loop.Query(eventloop.FetchTimeout, func(ctx context.Context) func() {
-		reply, err := r.store.Fetch(rd.records.Context(ctx), q)
+		reply, err := r.store.Fetch(ctx, q)
 		if err == nil {
 			err = rd.records.Complete(ctx, &reply)
 		}

@@ -37,7 +37,7 @@ func (r *Reader) readStream(q storeapi.FetchQuery, now time.Time) {
 	rd, source := r.beginRead(q, r.buffer.Exclusion(), now), r.tailer.source
 	rd.records = r.registry.Check().BeginStream()
 	r.Loop.Query(eventloop.FetchTimeout, func(ctx context.Context) func() {
-		t, err := source.Next(rd.records.Context(ctx), q.Rows, q.Bytes)
+		t, err := source.Next(ctx, storeapi.StreamQuery{Rows: q.Rows, Bytes: q.Bytes, WithoutRecords: rd.records.LooksUp()})
 		if err == nil {
 			err = rd.records.Complete(ctx, &t.Fetched)
 		}

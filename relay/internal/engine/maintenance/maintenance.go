@@ -7,10 +7,10 @@ package maintenance
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
-	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
@@ -87,13 +87,12 @@ func (m *Maintenance) Step(now time.Time) {
 	case m.promote && m.Loop.Reached(m.nextPromotion, now):
 		m.promote = false
 		m.run(otherTask, func(ctx context.Context) (func(), error) {
-			holders := &storeapi.Holders{}
-			n, err := m.store.Promote(storeapi.WithHolders(ctx, holders), promoteRows)
+			promoted, err := m.store.Promote(ctx, promoteRows)
 			return func() {
-				m.holders, m.promotedAt = holders.All(), time.Now()
+				m.holders, m.promotedAt = slices.Compact(slices.Sorted(slices.Values(promoted.Holders))), time.Now()
 				m.poller.ReadAgain(cadence.RowsAdded)
-				m.promote = n == promoteRows
-				m.pacePromotions(n)
+				m.promote = promoted.Rows == promoteRows
+				m.pacePromotions(promoted.Rows)
 			}, err
 		})
 	case m.Loop.Reached(m.nextKeep, now):

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/brokerapi"
-	"github.com/postrider/postrider/internal/contract/destination"
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
@@ -87,20 +86,19 @@ func (p *Publisher) Publish(ctx context.Context, b *Batch, queueing time.Duratio
 	if b.Outlet.Sink() == routing.Drops {
 		return make([]error, len(b.Items)), false
 	}
-	if b.probe {
-		ctx = brokerapi.WithProbe(ctx)
-	}
+	call := brokerapi.CallOf(ctx)
+	call.Probe = b.probe
 	timeout := p.TimeoutOf(b)
 	used := b.Items[0].Row.Attempts
 	lastAttempt := b.Items[0].Queue.Topic.Route.Policy.IsLast(used + 1)
 	if timeout > p.cfg.Timeout && !lastAttempt {
-		ctx = destination.WithLeastTimeout(ctx, p.cfg.Timeout)
+		call.LeastTimeout = p.cfg.Timeout
 	}
 	if b.Outlet.PerEvent() {
-		ctx, timeout = brokerapi.WithRequestTimeout(ctx, timeout), timeout+max(queueing, 0)
-		ctx = brokerapi.WithAttempt(ctx, brokerapi.Attempt{Used: used, Last: lastAttempt, Drain: p.drains})
+		call.RequestTimeout, timeout = timeout, timeout+max(queueing, 0)
+		call.Attempt = brokerapi.Attempt{Used: used, Last: lastAttempt, Drain: p.drains}
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(brokerapi.WithCall(ctx, call), timeout)
 	defer cancel()
 	errs = p.publish(ctx, b)
 	return errs, ctx.Err() != nil

@@ -63,7 +63,7 @@ func (g *gate) publish(ctx context.Context, b driver.Broker, events []driver.Eve
 }
 
 func (g *gate) send(ctx context.Context, p permit, b driver.Broker, events []driver.Event) []error {
-	errs := adapter.Publish(brokerapi.WithSite(ctx, p.site), b, events)
+	errs := adapter.Publish(atSite(ctx, p.site), b, events)
 	for i, err := range errs {
 		if errors.Is(err, driver.ErrOtherSite) {
 			g.miss(p)
@@ -92,7 +92,7 @@ func (g *gate) await(ctx context.Context, keys []storeapi.Key, lowest int64) (pe
 		if late == nil {
 			deadline, _ := ctx.Deadline() // a batch always has one
 			wait := time.Until(deadline) / 2
-			if timeout := brokerapi.RequestTimeout(ctx); timeout > 0 {
+			if timeout := brokerapi.CallOf(ctx).RequestTimeout; timeout > 0 {
 				wait = max(time.Until(deadline)-timeout, timeout/50)
 			}
 			late = time.After(wait)
@@ -215,4 +215,11 @@ func (g *gate) refuse(keys map[storeapi.Key]error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.refused = keys
+}
+
+// atSite returns the context for a call that may change only one server.
+func atSite(ctx context.Context, site string) context.Context {
+	call := brokerapi.CallOf(ctx)
+	call.Site = site
+	return brokerapi.WithCall(ctx, call)
 }

@@ -184,7 +184,9 @@ func (p *resendRun) skips(t *routing.Topic, key storeapi.Key) bool {
 func (p *resendRun) publish(ctx context.Context, b driver.Broker, e driver.Event) (err error) {
 	timeout := p.group.cfg.PublishTimeout
 	for tries := 0; tries < repeatTries; {
-		call, cancel := context.WithTimeout(brokerapi.WithRequestTimeout(brokerapi.WithSite(ctx, p.site), timeout), 2*timeout)
+		told := brokerapi.CallOf(ctx)
+		told.Site, told.RequestTimeout = p.site, timeout
+		call, cancel := context.WithTimeout(brokerapi.WithCall(ctx, told), 2*timeout)
 		err = adapter.Publish(call, b, []driver.Event{e})[0]
 		cancel()
 		if err == nil || errclass.ClassOf(err) != errclass.ClassUnknown || ctx.Err() != nil {

@@ -70,10 +70,12 @@ func (c *receipts) of(topic string) (found []checkpoint.Period) {
 // collect returns the context for a batch that begins now.
 func (c *receipts) collect(ctx context.Context, rt *routing.Route, topic string, lowest int64) context.Context {
 	began := time.Now()
-	return brokerapi.WithReceipts(ctx, func(r brokerapi.Receipt) {
+	call := brokerapi.CallOf(ctx)
+	call.TakeReceipt = func(r brokerapi.Receipt) {
 		r.Transient = !rt.Address.Static()
 		c.add(checkpoint.Period{Receipt: r, Topic: topic, From: began, Until: time.Now(), Lowest: lowest})
-	})
+	}
+	return brokerapi.WithCall(ctx, call)
 }
 
 // periodTopic returns the name under which periods have a topic.

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
@@ -288,7 +287,7 @@ func (b *batches) send(ctx context.Context, next *batch, lastTry bool) error {
 		return err
 	}
 	defer a.pauses.end(paths...)
-	call, cancel := context.WithTimeout(b.receipts.collect(brokerapi.WithSite(ctx, a.epoch), rt, next.topic, b.query.Lowest), a.cfg.PublishTimeout)
+	call, cancel := context.WithTimeout(b.receipts.collect(atSite(ctx, a.epoch), rt, next.topic, b.query.Lowest), a.cfg.PublishTimeout)
 	defer cancel()
 	left := 0
 	for i, err := range adapter.Publish(call, rt.Adapter, next.events) {

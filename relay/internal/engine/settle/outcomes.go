@@ -116,18 +116,17 @@ func lastMarks(marks []storeapi.Mark) []storeapi.Mark {
 	return out
 }
 
-// Count records outcomes that have committed. postponed is the number of dead letters that the store
-// has held for a retry instead.
-func (o *Outcomes) Count(m *env.Metrics, result storeapi.Settled, postponed int) {
+// Count records outcomes that have committed.
+func (o *Outcomes) Count(m *env.Metrics, result storeapi.Settled) {
 	sent, dropped := o.sentAndDropped()
-	held := postponed
+	held := result.Postponed
 	for i := range o.marks {
 		if how := o.marks[i].Held; how == storeapi.HeldRetry || how == storeapi.HeldBlocked {
 			held++
 		}
 	}
 	m.Drains.Left(rowsOf(o.delivered))
-	m.Committed(rowsOf(sent), rowsOf(dropped), held, len(o.dead)-postponed, result)
+	m.Committed(rowsOf(sent), rowsOf(dropped), held, len(o.dead)-result.Postponed, result)
 }
 
 func rowsOf(items []*buffer.Item) env.Rows {

@@ -266,15 +266,14 @@ func (s *Settler) write(p *pending, now time.Time) {
 
 // commit writes a settlement outside the loop. After a success, the loop must call count.
 func (s *Settler) commit(ctx context.Context, p *pending, settlement storeapi.Settlement) (count func(), err error) {
-	ctx, postponed := storeapi.CountPostponed(ctx)
 	result, err := s.store.Settle(ctx, settlement)
 	return func() {
-		p.Count(s.Metrics, result, postponed())
+		p.Count(s.Metrics, result)
 		if len(settlement.Delivered) > 0 {
 			s.Health.EventsFlow()
 			s.Health.NoteHistory(result.History)
 		}
-		s.Health.LogPostponed(postponed())
+		s.Health.LogPostponed(result.Postponed)
 		if result.Missed > 0 && len(settlement.Dead) > 0 { // without its lease, the relay would send those events on and on
 			s.membership.RenewSoon()
 		}
