@@ -20,20 +20,14 @@ import (
 // which does not answer would hold up the events of the others.
 type Broker struct {
 	told
+	network
 
-	cfg     Config
-	links   links
-	router  router
 	servers servers
 	guard   *dropguard.Guard
-	// sentinels is empty without Config.SentinelMaster.
-	sentinels sentinels
 	// short has a key for each shard on which fewer replicas confirm than Config.WaitReplicas.
 	short sync.Map
 	// outages has a *failover.Outage for each address.
 	outages sync.Map
-	// membersLearned is when a cluster last named its nodes.
-	membersLearned atomic.Pointer[time.Time]
 	// scriptsRefused is when a server last refused a script, and scriptsRan says that one has run.
 	scriptsRefused atomic.Pointer[time.Time]
 	scriptsRan     atomic.Bool
@@ -56,7 +50,7 @@ func New(cfg Config) (*Broker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	b := &Broker{told: place.Tell("redis", cfg.URL), cfg: cfg}
+	b := &Broker{told: place.Tell("redis", cfg.URL), network: network{cfg: cfg}}
 	b.guard = dropguard.New(cfg.AcceptDrops, b.router.checkName, b.checkEviction)
 	return b, nil
 }

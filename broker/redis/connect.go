@@ -11,7 +11,9 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -21,35 +23,46 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
+// network finds the servers, and keeps a link to each.
+type network struct {
+	cfg    Config
+	links  links
+	router router
+	// sentinels is empty without Config.SentinelMaster.
+	sentinels sentinels
+	// membersLearned is when a cluster last named its nodes.
+	membersLearned atomic.Pointer[time.Time]
+}
+
 // findHome returns the address of the master, or of any node of a cluster.
-func (b *Broker) findHome(ctx context.Context) (string, error) {
+func (nw *network) findHome(ctx context.Context) (string, error) {
 	// A busy node must not delay a call for other nodes of its cluster.
-	if home := b.router.home(); b.links.busy(home) {
+	if home := nw.router.home(); nw.links.busy(home) {
 		return home, nil
 	}
-	l, err := b.connect(ctx)
+	l, err := nw.connect(ctx)
 	if err != nil {
 		return "", err
 	}
-	b.links.give(l)
+	nw.links.give(l)
 	return l.addr, nil
 }
 
 // connect returns a link to the master, or to any node of a cluster. Its error
 // is that of a whole call: nothing has been sent.
-func (b *Broker) connect(ctx context.Context) (*link, error) {
-	if b.links.closed() {
+func (nw *network) connect(ctx context.Context) (*link, error) {
+	if nw.links.closed() {
 		return nil, relay.Unavailable(errClosed)
 	}
 	if ctx.Err() != nil {
-		return nil, b.connectError(ctx, nil, nil)
+		return nil, nw.connectError(ctx, nil, nil)
 	}
-	home := b.router.home()
+	home := nw.router.home()
 	var failed error
 	if home != "" {
-		take := b.take
-		if b.membersAreOld() {
-			take = b.takeMember
+		take := nw.take
+		if nw.membersAreOld() {
+			take = nw.takeMember
 		}
 		l, err := take(ctx, home)
 		if err == nil || ctx.Err() != nil {
@@ -57,15 +70,15 @@ func (b *Broker) connect(ctx context.Context) (*link, error) {
 		}
 		failed = err
 	}
-	hosts, err := b.masters(ctx)
+	hosts, err := nw.masters(ctx)
 	if err != nil {
 		return nil, err
 	}
 	hosts = slices.DeleteFunc(hosts, func(addr string) bool { return addr == home }) // one dial in a call is enough
 	for ctx, addr := range failover.Each(ctx, hosts) {
-		l, err := b.takeMember(ctx, addr)
+		l, err := nw.takeMember(ctx, addr)
 		if err == nil {
-			b.router.settle(addr)
+			nw.router.settle(addr)
 			return l, nil
 		}
 		failed = err
@@ -74,33 +87,33 @@ func (b *Broker) connect(ctx context.Context) (*link, error) {
 }
 
 // masters are the addresses at which the master may be.
-func (b *Broker) masters(ctx context.Context) ([]string, error) {
-	if b.cfg.SentinelMaster != "" {
-		masters, err := b.namedMasters(ctx)
+func (nw *network) masters(ctx context.Context) ([]string, error) {
+	if nw.cfg.SentinelMaster != "" {
+		masters, err := nw.namedMasters(ctx)
 		if err != nil {
 			return nil, err
 		}
-		return b.router.candidates(masters), nil
+		return nw.router.candidates(masters), nil
 	}
-	a, err := b.cfg.address()
+	a, err := nw.cfg.address()
 	if err != nil {
-		return nil, b.connectError(ctx, nil, err)
+		return nil, nw.connectError(ctx, nil, err)
 	}
-	return b.router.candidates(slices.Concat(a.hosts, membersOf(a.hosts).others)), nil
+	return nw.router.candidates(slices.Concat(a.hosts, membersOf(a.hosts).others)), nil
 }
 
 // take returns a link to an address for the use of one call.
-func (b *Broker) take(ctx context.Context, addr string) (*link, error) {
-	release := b.links.reserve(ctx, addr)
+func (nw *network) take(ctx context.Context, addr string) (*link, error) {
+	release := nw.links.reserve(ctx, addr)
 	if release == nil {
-		return nil, b.connectError(ctx, nil, nil)
+		return nil, nw.connectError(ctx, nil, nil)
 	}
-	l := b.links.use(addr)
+	l := nw.links.use(addr)
 	if l == nil {
 		var err error
-		if l, err = b.open(ctx, b.newLink(addr, b.cfg.db(), b.cfg.login)); err != nil {
+		if l, err = nw.open(ctx, nw.newLink(addr, nw.cfg.db(), nw.cfg.login)); err != nil {
 			release()
-			b.lost(ctx, addr)
+			nw.lost(ctx, addr)
 			return nil, err
 		}
 	}
@@ -110,17 +123,17 @@ func (b *Broker) take(ctx context.Context, addr string) (*link, error) {
 
 // lost forgets a server that does not answer or is no master any more, unless it
 // was the caller who broke off.
-func (b *Broker) lost(ctx context.Context, addr string) {
+func (nw *network) lost(ctx context.Context, addr string) {
 	if errors.Is(context.Cause(ctx), context.Canceled) {
 		return
 	}
-	b.router.lost(addr)
-	b.links.drop(addr)
+	nw.router.lost(addr)
+	nw.links.drop(addr)
 }
 
 // open connects a new link.
-func (b *Broker) open(ctx context.Context, l *link) (*link, error) {
-	if !b.links.add(l) {
+func (nw *network) open(ctx context.Context, l *link) (*link, error) {
+	if !nw.links.add(l) {
 		l.close()
 		return nil, relay.Unavailable(errClosed)
 	}
@@ -130,26 +143,26 @@ func (b *Broker) open(ctx context.Context, l *link) (*link, error) {
 	if err == nil || l.up.Load() && isAnswer(err) { // it may be that the user may not PING
 		return l, nil
 	}
-	err = b.connectError(ctx, l, err)
+	err = nw.connectError(ctx, l, err)
 	l.dead.Store(true)
-	b.links.give(l)
+	nw.links.give(l)
 	return nil, err
 }
 
 // connectError names what is wrong with a connection. No event was sent on it.
-func (b *Broker) connectError(ctx context.Context, l *link, err error) error {
+func (nw *network) connectError(ctx context.Context, l *link, err error) error {
 	if l != nil {
 		if refused := l.dialError(); refused != nil {
 			err = refused
 		}
 	}
-	if b.links.closed() {
+	if nw.links.closed() {
 		return relay.Unavailable(errClosed)
 	}
 	if ctx.Err() != nil {
 		return dial.Error("redis", context.Cause(ctx), "")
 	}
-	a, _ := b.cfg.address()
+	a, _ := nw.cfg.address()
 	hint := hintOf(err, a.tls)
 	if answer, ok := errors.AsType[goredis.Error](err); ok {
 		err = errors.New(reason(answer))

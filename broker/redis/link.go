@@ -41,7 +41,7 @@ type link struct {
 // login says who to be on a new connection.
 type login func(context.Context) (user, password string, err error)
 
-func (b *Broker) newLink(addr string, db int, who login) *link {
+func (nw *network) newLink(addr string, db int, who login) *link {
 	l := &link{addr: addr}
 	l.life, l.stop = context.WithCancel(context.Background())
 	l.client = goredis.NewClient(&goredis.Options{
@@ -53,7 +53,7 @@ func (b *Broker) newLink(addr string, db int, who login) *link {
 			if err := l.identify(ctx, conn); err != nil {
 				return err
 			}
-			return l.greet(ctx, conn, b.cfg.Name)
+			return l.greet(ctx, conn, nw.cfg.Name)
 		},
 		// What is tried again is the relay's decision.
 		MaxRetries: -1, DialerRetries: 1,

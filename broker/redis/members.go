@@ -33,40 +33,40 @@ func membersOf(hosts []string) members {
 }
 
 // membersAreOld is true for one caller after each membersAge.
-func (b *Broker) membersAreOld() bool {
-	learned := b.membersLearned.Load()
+func (nw *network) membersAreOld() bool {
+	learned := nw.membersLearned.Load()
 	if learned == nil || time.Since(*learned) < membersAge {
 		return false
 	}
-	return b.membersLearned.CompareAndSwap(learned, new(time.Now()))
+	return nw.membersLearned.CompareAndSwap(learned, new(time.Now()))
 }
 
 // takeMember is take, and asks the server for the members of its cluster.
-func (b *Broker) takeMember(ctx context.Context, addr string) (*link, error) {
-	l, err := b.take(ctx, addr)
-	if err != nil || b.cfg.SentinelMaster != "" {
+func (nw *network) takeMember(ctx context.Context, addr string) (*link, error) {
+	l, err := nw.take(ctx, addr)
+	if err != nil || nw.cfg.SentinelMaster != "" {
 		return l, err
 	}
-	if err := b.learnMembers(ctx, l); err != nil {
+	if err := nw.learnMembers(ctx, l); err != nil {
 		l.dead.Store(true)
-		b.links.give(l)
-		b.lost(ctx, addr)
+		nw.links.give(l)
+		nw.lost(ctx, addr)
 		return nil, err
 	}
 	return l, nil
 }
 
 // learnMembers fails if a member's address now belongs to an unrelated server.
-func (b *Broker) learnMembers(ctx context.Context, l *link) error {
-	a, err := b.cfg.address()
+func (nw *network) learnMembers(ctx context.Context, l *link) error {
+	a, err := nw.cfg.address()
 	if err != nil {
-		return b.connectError(ctx, nil, err)
+		return nw.connectError(ctx, nil, err)
 	}
 	defer l.cutAfter(ctx)()
 	slots, err := l.client.ClusterSlots(ctx).Result() //nolint:staticcheck // its successor needs Redis 7
 	// Delivery needs no answer: single servers and proxies have none, and the user may lack the privilege.
 	if ctx.Err() != nil {
-		return b.connectError(ctx, l, err)
+		return nw.connectError(ctx, l, err)
 	}
 	known, found := membersOf(a.hosts), l.members(slots, a.hosts)
 	related := slices.ContainsFunc(found.ids, func(id string) bool { return slices.Contains(known.ids, id) })
@@ -76,7 +76,7 @@ func (b *Broker) learnMembers(ctx context.Context, l *link) error {
 	}
 	if len(found.ids) > 0 {
 		knownMembers.Store(strings.Join(a.hosts, ","), found)
-		b.membersLearned.Store(new(time.Now()))
+		nw.membersLearned.Store(new(time.Now()))
 	}
 	return nil
 }

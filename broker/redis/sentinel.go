@@ -93,29 +93,29 @@ func (s *sentinel) serve(b *Broker) {
 }
 
 // query asks one sentinel. It has a timeout of its own because it serves many calls.
-func (b *Broker) query(addr string) view {
-	ctx, cancel := context.WithTimeout(context.Background(), b.cfg.ConnectTimeout)
+func (nw *network) query(addr string) view {
+	ctx, cancel := context.WithTimeout(context.Background(), nw.cfg.ConnectTimeout)
 	defer cancel()
-	if l := b.links.use(addr); l != nil {
+	if l := nw.links.use(addr); l != nil {
 		// A firewall may have closed the idle connection. That is no failure of the sentinel.
-		if v := b.queryOn(ctx, l); v.err == nil || ctx.Err() != nil {
+		if v := nw.queryOn(ctx, l); v.err == nil || ctx.Err() != nil {
 			return v
 		}
 	}
-	l, err := b.open(ctx, b.newLink(addr, 0, b.cfg.sentinelLogin))
+	l, err := nw.open(ctx, nw.newLink(addr, 0, nw.cfg.sentinelLogin))
 	if err != nil {
 		return view{err: err}
 	}
-	return b.queryOn(ctx, l)
+	return nw.queryOn(ctx, l)
 }
 
 // queryOn runs a query on a link and returns the link to the pool.
-func (b *Broker) queryOn(ctx context.Context, l *link) (v view) {
-	defer b.links.give(l)
+func (nw *network) queryOn(ctx context.Context, l *link) (v view) {
+	defer nw.links.give(l)
 	defer l.cutAfter(ctx)()
 	pipe := l.client.Pipeline()
-	named := goredis.NewStringSliceCmd(ctx, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", b.cfg.SentinelMaster)
-	state := goredis.NewMapStringStringCmd(ctx, "SENTINEL", "MASTER", b.cfg.SentinelMaster)
+	named := goredis.NewStringSliceCmd(ctx, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", nw.cfg.SentinelMaster)
+	state := goredis.NewMapStringStringCmd(ctx, "SENTINEL", "MASTER", nw.cfg.SentinelMaster)
 	_ = pipe.BatchProcess(ctx, named, state) // only queues them
 	_, _ = pipe.Exec(ctx)                    // each command has its own error
 	addr, err := named.Result()
@@ -124,10 +124,10 @@ func (b *Broker) queryOn(ctx context.Context, l *link) (v view) {
 	}
 	switch {
 	case errors.Is(err, goredis.Nil), err == nil && len(addr) != 2:
-		err = fmt.Errorf("no master %q", b.cfg.SentinelMaster)
+		err = fmt.Errorf("no master %q", nw.cfg.SentinelMaster)
 		v.err = relay.Hint(err, "check sentinel_master: SENTINEL MASTERS lists the names")
 	case err != nil:
-		v.err = b.connectError(ctx, l, err)
+		v.err = nw.connectError(ctx, l, err)
 	case state.Err() != nil:
 		return view{master: joinHostPort(addr[0], addr[1]), addressOnly: true}
 	default:
@@ -182,12 +182,12 @@ func (s *sentinels) at(addrs []string) []*sentinel {
 
 // survey asks all sentinels of the URL at once. Unless complete is set, it does not
 // wait for failing sentinels once another sentinel has answered.
-func (b *Broker) survey(ctx context.Context, complete bool) ([]reply, error) {
-	a, err := b.cfg.address()
+func (nw *network) survey(ctx context.Context, complete bool) ([]reply, error) {
+	a, err := nw.cfg.address()
 	if err != nil {
-		return nil, b.connectError(ctx, nil, err)
+		return nil, nw.connectError(ctx, nil, err)
 	}
-	pending := b.sentinels.at(a.hosts)
+	pending := nw.sentinels.at(a.hosts)
 	in := make(chan reply, len(pending))
 	for _, s := range pending {
 		s.ask(b, in)
@@ -205,7 +205,7 @@ func (b *Broker) survey(ctx context.Context, complete bool) ([]reply, error) {
 					s.failing.Store(true)
 				}
 			}
-			return nil, b.connectError(ctx, nil, nil)
+			return nil, nw.connectError(ctx, nil, nil)
 		}
 	}
 	return replies, nil
@@ -213,8 +213,8 @@ func (b *Broker) survey(ctx context.Context, complete bool) ([]reply, error) {
 
 // namedMasters returns the master's address according to the sentinels with the
 // newest configuration. They may know the master by different addresses.
-func (b *Broker) namedMasters(ctx context.Context) ([]string, error) {
-	replies, err := b.survey(ctx, false)
+func (nw *network) namedMasters(ctx context.Context) ([]string, error) {
+	replies, err := nw.survey(ctx, false)
 	if err != nil {
 		return nil, err
 	}
@@ -234,7 +234,7 @@ func (b *Broker) namedMasters(ctx context.Context) ([]string, error) {
 		}
 	}
 	if promoting {
-		err = fmt.Errorf("redis master %q: a failover is in progress", b.cfg.SentinelMaster)
+		err = fmt.Errorf("redis master %q: a failover is in progress", nw.cfg.SentinelMaster)
 		return nil, relay.Unavailable(relay.Hint(err, "delivery resumes when the sentinels have promoted a replica; if it does not, see their logs"))
 	}
 	if len(masters) == 0 {
@@ -246,33 +246,33 @@ func (b *Broker) namedMasters(ctx context.Context) ([]string, error) {
 
 // stillMaster returns nil if what was written on a link so far went to the master.
 // Otherwise the events are sent again, so the new master may get them twice.
-func (b *Broker) stillMaster(ctx context.Context, l *link) error {
-	if b.cfg.SentinelMaster == "" {
+func (nw *network) stillMaster(ctx context.Context, l *link) error {
+	if nw.cfg.SentinelMaster == "" {
 		return nil
 	}
-	masters, err := b.namedMasters(ctx)
+	masters, err := nw.namedMasters(ctx)
 	if err == nil && !slices.Contains(masters, l.addr) {
 		err = fmt.Errorf("redis %s is no longer the master after a failover", l.addr)
 		err = relay.Unavailable(relay.Hint(err, "the relay sends the events to the new master"))
 	}
 	if err != nil {
 		// The next call asks the sentinels before it writes.
-		b.lost(ctx, l.addr)
+		nw.lost(ctx, l.addr)
 		l.dead.Store(true)
 	}
 	return err
 }
 
 // checkSentinels reports what could hide a failover from the broker.
-func (b *Broker) checkSentinels(ctx context.Context) ([]relay.Finding, error) {
-	if b.cfg.SentinelMaster == "" {
+func (nw *network) checkSentinels(ctx context.Context) ([]relay.Finding, error) {
+	if nw.cfg.SentinelMaster == "" {
 		return nil, nil
 	}
-	replies, err := b.survey(ctx, true)
+	replies, err := nw.survey(ctx, true)
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(replies, func(a, b reply) int { return strings.Compare(a.from.addr, b.from.addr) })
+	slices.SortFunc(replies, func(a, b reply) int { return strings.Compare(a.from.addr, nw.from.addr) })
 	const risk = "a planned failover can lose the events of about a second"
 	var found []relay.Finding
 	total := 0

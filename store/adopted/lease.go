@@ -89,39 +89,10 @@ func (s *Store) Attend(ctx context.Context, f driver.Fence, others []driver.Memb
 	return absent, err
 }
 
-// Evict implements storeapi.Leaser.
-func (s *Store) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
-	return s.cfg.Own.Evict(ctx, f, dead)
-}
-
-// Claim implements storeapi.Leaser.
-func (s *Store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
-	return s.cfg.Own.Claim(ctx, f, lanes)
-}
-
 // RestoreLanes implements storeapi.LaneRestorer. It does nothing if Config.Own is no LaneRestorer.
 func (s *Store) RestoreLanes(ctx context.Context) error {
 	if own, ok := s.cfg.Own.(storeapi.LaneRestorer); ok {
 		return own.RestoreLanes(ctx)
 	}
 	return nil
-}
-
-// Release implements storeapi.Leaser.
-func (s *Store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
-	return s.cfg.Own.Release(ctx, f, lanes)
-}
-
-// Leave implements storeapi.Leaser.
-func (s *Store) Leave(ctx context.Context, f driver.Fence) error { return s.cfg.Own.Leave(ctx, f) }
-
-// Convert implements storeapi.Leaser.
-func (s *Store) Convert(ctx context.Context) error { return s.cfg.Own.Convert(ctx) }
-
-// Places implements storeapi.Leaser.
-func (s *Store) Places(ctx context.Context) (string, error) { return s.cfg.Own.Places(ctx) }
-
-// SetPlaces implements storeapi.Leaser.
-func (s *Store) SetPlaces(ctx context.Context, record string) error {
-	return s.cfg.Own.SetPlaces(ctx, record)
 }

@@ -25,11 +25,7 @@ type claimer struct {
 // The claim's transaction is open while publish runs, at most Config.PublishTimeout. A
 // relay that is paused for longer than twice that loses the connection, and with it
 // the claim: the server's own timeout lets the rows go.
-func (s *Store) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (claimed storeapi.Claimed, err error) {
-	return s.claimer.compete(ctx, q, publish)
-}
-
-func (cl *claimer) compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (claimed storeapi.Claimed, err error) {
+func (cl *claimer) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (claimed storeapi.Claimed, err error) {
 	if cl.db.opened.Load() == nil {
 		return claimed, errNotOpen
 	}

@@ -53,11 +53,7 @@ func (le *leaser) transact(ctx context.Context, what string, f func(context.Cont
 }
 
 // Join implements storeapi.Leaser.
-func (s *Store) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
-	return s.leaser.join(ctx, m)
-}
-
-func (le *leaser) join(ctx context.Context, m driver.Member) (driver.Fence, error) {
+func (le *leaser) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	return le.beats.Join(m, lease.RivalAge, lease.Table{
 		Insert: func() (int64, []driver.Member, error) { return le.insertLease(ctx, m) },
 		Remove: func(rival driver.Member) error { return wrap("join", le.end(ctx, rival)) },
@@ -85,11 +81,7 @@ func (le *leaser) insertLease(ctx context.Context, m driver.Member) (epoch int64
 }
 
 // Renew implements storeapi.Leaser.
-func (s *Store) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
-	return s.leaser.renew(ctx, f, report)
-}
-
-func (le *leaser) renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
+func (le *leaser) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
 	return le.attendance.Renew(f, func(attends int64) ([]driver.Member, error) { return le.heartbeat(ctx, f, report, attends) })
 }
 
@@ -122,11 +114,7 @@ func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, report string, 
 }
 
 // Evict implements storeapi.Leaser.
-func (s *Store) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (evicted bool, err error) {
-	return s.leaser.evict(ctx, f, dead)
-}
-
-func (le *leaser) evict(ctx context.Context, f driver.Fence, dead driver.Member) (evicted bool, err error) {
+func (le *leaser) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (evicted bool, err error) {
 	fenced := false
 	err = le.transact(ctx, "evict", func(ctx context.Context, c *conn) error {
 		fenced, evicted = false, false
@@ -153,11 +141,7 @@ func (le *leaser) evict(ctx context.Context, f driver.Fence, dead driver.Member)
 }
 
 // Claim implements storeapi.Leaser.
-func (s *Store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (took driver.Lanes, err error) {
-	return s.leaser.claim(ctx, f, lanes)
-}
-
-func (le *leaser) claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (took driver.Lanes, err error) {
+func (le *leaser) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (took driver.Lanes, err error) {
 	err = le.transact(ctx, "claim", func(ctx context.Context, c *conn) error {
 		took = driver.Lanes{}
 		if live, err := le.fence(ctx, c, f); err != nil || !live {
@@ -179,11 +163,7 @@ func (le *leaser) claim(ctx context.Context, f driver.Fence, lanes driver.Lanes)
 }
 
 // Release implements storeapi.Leaser.
-func (s *Store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
-	return s.leaser.release(ctx, f, lanes)
-}
-
-func (le *leaser) release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
+func (le *leaser) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
 	return le.transact(ctx, "release", func(ctx context.Context, c *conn) error {
 		if live, err := le.fence(ctx, c, f); err != nil || !live {
 			return cmp.Or(err, lease.Lost(f))
@@ -193,11 +173,7 @@ func (le *leaser) release(ctx context.Context, f driver.Fence, lanes driver.Lane
 }
 
 // Leave implements storeapi.Leaser. Leaving a lease that has ended is no error.
-func (s *Store) Leave(ctx context.Context, f driver.Fence) error {
-	return s.leaser.leave(ctx, f)
-}
-
-func (le *leaser) leave(ctx context.Context, f driver.Fence) error {
+func (le *leaser) Leave(ctx context.Context, f driver.Fence) error {
 	le.attendance.End(f)
 	return le.end(ctx, driver.Member{Fence: f, Beat: -1})
 }
@@ -278,11 +254,7 @@ WITH RECURSIVE n (lane) AS (SELECT 0 UNION ALL SELECT lane + 1 FROM n WHERE lane
 SELECT lane FROM n WHERE EXISTS (SELECT 1 FROM {{version}})`
 
 // RestoreLanes implements storeapi.LaneRestorer.
-func (s *Store) RestoreLanes(ctx context.Context) error {
-	return s.leaser.restoreLanes(ctx)
-}
-
-func (le *leaser) restoreLanes(ctx context.Context) error {
+func (le *leaser) RestoreLanes(ctx context.Context) error {
 	err := le.transact(ctx, "restore lanes", func(ctx context.Context, c *conn) error {
 		return c.query(ctx, le.db.cfg.expand(queryRestoreLanes))
 	})
@@ -301,11 +273,7 @@ type namedLocks struct {
 
 // Attend implements storeapi.Attender. The relay holds a named lock on the connection of the
 // leases. It is unsupported on Galera, where each node has its own locks.
-func (s *Store) Attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
-	return s.leaser.attend(ctx, f, others)
-}
-
-func (le *leaser) attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
+func (le *leaser) Attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
 	absent, err := le.attendance.Attend(f, others, func(watched []driver.Fence) (held bool, absent []string, err error) {
 		err = le.transact(ctx, "attend", func(ctx context.Context, c *conn) (err error) {
 			held, absent, err = le.checkLocks(ctx, c, f, watched)

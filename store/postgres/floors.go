@@ -17,11 +17,7 @@ import (
 // A statement that writes the outbox holds a ROW EXCLUSIVE lock on it from before it draws
 // an id until its transaction ends, so the lock table lists all writers. Neither xmin nor a
 // row's xid would do: an id is drawn before its transaction has an xid.
-func (s *Store) Floors(ctx context.Context, q storeapi.FloorQuery) (map[string]storeapi.RowID, storeapi.RowID, error) {
-	return s.fetcher.floors(ctx, q)
-}
-
-func (fe *fetcher) floors(ctx context.Context, q storeapi.FloorQuery) (map[string]storeapi.RowID, storeapi.RowID, error) {
+func (fe *fetcher) Floors(ctx context.Context, q storeapi.FloorQuery) (map[string]storeapi.RowID, storeapi.RowID, error) {
 	if fe.db.opened.Load() == nil {
 		return nil, storeapi.RowID{}, errNotOpen
 	}

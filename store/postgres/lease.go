@@ -32,11 +32,7 @@ type leaser struct {
 }
 
 // Join implements storeapi.Leaser.
-func (s *Store) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
-	return s.leaser.join(ctx, m)
-}
-
-func (le *leaser) join(ctx context.Context, m driver.Member) (driver.Fence, error) {
+func (le *leaser) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	return le.beats.Join(m, lease.RivalAge, lease.Table{
 		Insert: func() (int64, []driver.Member, error) { return le.insertLease(ctx, m) },
 		Remove: func(rival driver.Member) error { return wrap("join", le.end(ctx, rival)) },
@@ -62,11 +58,7 @@ func (le *leaser) insertLease(ctx context.Context, m driver.Member) (epoch int64
 }
 
 // Renew implements storeapi.Leaser.
-func (s *Store) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
-	return s.leaser.renew(ctx, f, report)
-}
-
-func (le *leaser) renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
+func (le *leaser) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
 	return le.attendance.Renew(f, func(attends int64) ([]driver.Member, error) { return le.heartbeat(ctx, f, report, attends) })
 }
 
@@ -96,11 +88,7 @@ func (le *leaser) listMembers(first string, members *[]driver.Member) statement 
 }
 
 // Evict implements storeapi.Leaser.
-func (s *Store) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
-	return s.leaser.evict(ctx, f, dead)
-}
-
-func (le *leaser) evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
+func (le *leaser) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
 	var evicted, fenced int
 	err := le.db.runLease(ctx,
 		statement{sql: le.db.sql.pair, params: []param{textParam(f.Instance), textParam(dead.Instance)}},
@@ -120,11 +108,7 @@ func (le *leaser) evict(ctx context.Context, f driver.Fence, dead driver.Member)
 }
 
 // Claim implements storeapi.Leaser.
-func (s *Store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
-	return s.leaser.claim(ctx, f, lanes)
-}
-
-func (le *leaser) claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
+func (le *leaser) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
 	var fenced int
 	var took driver.Lanes
 	err := le.db.runLease(ctx,
@@ -143,11 +127,7 @@ func (le *leaser) claim(ctx context.Context, f driver.Fence, lanes driver.Lanes)
 }
 
 // Release implements storeapi.Leaser.
-func (s *Store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
-	return s.leaser.release(ctx, f, lanes)
-}
-
-func (le *leaser) release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
+func (le *leaser) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
 	var fenced int
 	err := le.db.runLease(ctx,
 		statement{sql: le.db.sql.fenced, params: fenceParams(f), affected: &fenced},
@@ -162,11 +142,7 @@ func (le *leaser) release(ctx context.Context, f driver.Fence, lanes driver.Lane
 }
 
 // Leave implements storeapi.Leaser. Leaving a lease that has ended is no error.
-func (s *Store) Leave(ctx context.Context, f driver.Fence) error {
-	return s.leaser.leave(ctx, f)
-}
-
-func (le *leaser) leave(ctx context.Context, f driver.Fence) error {
+func (le *leaser) Leave(ctx context.Context, f driver.Fence) error {
 	le.attendance.End(f)
 	return wrap("leave", le.end(ctx, driver.Member{Fence: f, Beat: -1}))
 }
@@ -265,11 +241,7 @@ const locksKey = "postrider.locks"
 // Attend implements storeapi.Attender. The relay holds a session-level advisory lock on the
 // connection of the leases. Behind a pooler it only watches, because the lock would stay with
 // a server session that outlives the relay.
-func (s *Store) Attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
-	return s.leaser.attend(ctx, f, others)
-}
-
-func (le *leaser) attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
+func (le *leaser) Attend(ctx context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
 	absent, err := le.attendance.Attend(f, others, func(watched []driver.Fence) (bool, []string, error) {
 		return le.checkLocks(ctx, f, watched)
 	})

@@ -69,11 +69,7 @@ type notifier struct {
 }
 
 // Arm implements storeapi.Waker.
-func (s *Store) Arm(ctx context.Context) error {
-	return s.notifier.arm(ctx)
-}
-
-func (no *notifier) arm(ctx context.Context) error {
+func (no *notifier) Arm(ctx context.Context) error {
 	if err := no.haveBell(); err != nil {
 		return err
 	}
@@ -108,11 +104,7 @@ func (no *notifier) haveBell() error {
 // It first makes sure that its session is its own, because a pooler in transaction mode would
 // pass the LISTEN on to other clients. It then proves that a NOTIFY reaches it, with a probe that
 // is sent over a pooled connection. Otherwise the bell could be silent for ever.
-func (s *Store) Listen(ctx context.Context, ring func()) error {
-	return s.notifier.listen(ctx, ring)
-}
-
-func (no *notifier) listen(ctx context.Context, ring func()) error {
+func (no *notifier) Listen(ctx context.Context, ring func()) error {
 	if open := no.db.opened.Load(); open != nil && open.noBell == noTrigger {
 		if err := no.db.run(ctx, nil, no.refresh()); err != nil {
 			return wrap("listen", err)

@@ -35,11 +35,7 @@ type claimer struct {
 
 // Compete implements [storeapi.Claimer]. The context that publish is given ends
 // after Config.PublishTimeout.
-func (s *Store) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (storeapi.Claimed, error) {
-	return s.claimer.compete(ctx, q, publish)
-}
-
-func (cl *claimer) compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (storeapi.Claimed, error) {
+func (cl *claimer) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (storeapi.Claimed, error) {
 	c, err := cl.claim(ctx, q)
 	if err != nil || len(c.rows) == 0 {
 		return storeapi.Claimed{}, cl.db.explain("claim events of outbox", err)

@@ -39,11 +39,7 @@ func scanHeld(ctx context.Context, rows *sql.Rows) (h heldRow, err error) {
 }
 
 // ReadKeys implements [storeapi.Store].
-func (s *Store) ReadKeys(ctx context.Context, keys []storeapi.Key, limit int) ([]storeapi.KeyRead, error) {
-	return s.keys.read(ctx, keys, limit)
-}
-
-func (kr *keyReader) read(ctx context.Context, keys []storeapi.Key, limit int) ([]storeapi.KeyRead, error) {
+func (kr *keyReader) ReadKeys(ctx context.Context, keys []storeapi.Key, limit int) ([]storeapi.KeyRead, error) {
 	var out []storeapi.KeyRead
 	err := kr.db.read(ctx, func(tx transaction) error {
 		tx, release := prepareOnce(tx)
@@ -182,11 +178,7 @@ func (kr *keyReader) unheld(ctx context.Context, tx transaction, topic string, u
 const keysLooked = 20000
 
 // HeldKeys implements [storeapi.Store].
-func (s *Store) HeldKeys(ctx context.Context, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
-	return s.keys.heldKeys(ctx, after, limit)
-}
-
-func (kr *keyReader) heldKeys(ctx context.Context, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
+func (kr *keyReader) HeldKeys(ctx context.Context, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
 	err = kr.db.read(ctx, func(tx transaction) error {
 		var ms int64
 		if err := tx.QueryRowContext(ctx, selectNow).Scan(&ms); err != nil {

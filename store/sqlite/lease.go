@@ -53,11 +53,7 @@ type leaser struct {
 
 // Join implements [storeapi.Leaser]. Rows of another claim mode that have stood
 // still for Config.GoneAfter are leftovers and are removed.
-func (s *Store) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
-	return s.leaser.join(ctx, m)
-}
-
-func (le *leaser) join(ctx context.Context, m driver.Member) (driver.Fence, error) {
+func (le *leaser) Join(ctx context.Context, m driver.Member) (driver.Fence, error) {
 	f, err := le.beats.Join(m, le.db.cfg.GoneAfter, lease.Table{
 		Insert: func() (int64, []driver.Member, error) { return le.insertLease(ctx, m) },
 		Remove: func(rival driver.Member) error {
@@ -93,11 +89,7 @@ func (le *leaser) insertLease(ctx context.Context, m driver.Member) (epoch int64
 }
 
 // Renew implements [storeapi.Leaser].
-func (s *Store) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
-	return s.leaser.renew(ctx, f, report)
-}
-
-func (le *leaser) renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
+func (le *leaser) Renew(ctx context.Context, f driver.Fence, report string) ([]driver.Member, error) {
 	return le.attendance.Renew(f, func(attends int64) ([]driver.Member, error) { return le.heartbeat(ctx, f, report, attends) })
 }
 
@@ -121,11 +113,7 @@ func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, report string, 
 }
 
 // Evict implements [storeapi.Leaser].
-func (s *Store) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
-	return s.leaser.evict(ctx, f, dead)
-}
-
-func (le *leaser) evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
+func (le *leaser) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
 	var done bool
 	err := le.db.write(ctx, true, func(tx transaction) error {
 		lost, err := le.lost(ctx, tx, f)
@@ -142,11 +130,7 @@ func (le *leaser) evict(ctx context.Context, f driver.Fence, dead driver.Member)
 }
 
 // Claim implements [storeapi.Leaser].
-func (s *Store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
-	return s.leaser.claim(ctx, f, lanes)
-}
-
-func (le *leaser) claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
+func (le *leaser) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
 	if lanes.Len() == 0 {
 		return driver.Lanes{}, nil
 	}
@@ -182,11 +166,7 @@ func (s *Store) RestoreLanes(ctx context.Context) error {
 
 // Release implements [storeapi.Leaser]. It does nothing unless lanes are all
 // lanes: there is one, and its owner must not lose it by giving up a part.
-func (s *Store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
-	return s.leaser.release(ctx, f, lanes)
-}
-
-func (le *leaser) release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
+func (le *leaser) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
 	if lanes != storeapi.AllLanes {
 		return nil
 	}
@@ -204,11 +184,7 @@ func (le *leaser) release(ctx context.Context, f driver.Fence, lanes driver.Lane
 }
 
 // Leave implements [storeapi.Leaser].
-func (s *Store) Leave(ctx context.Context, f driver.Fence) error {
-	return s.leaser.leave(ctx, f)
-}
-
-func (le *leaser) leave(ctx context.Context, f driver.Fence) error {
+func (le *leaser) Leave(ctx context.Context, f driver.Fence) error {
 	le.attendance.End(f)
 	err := le.db.write(ctx, true, func(tx transaction) error {
 		_, err := le.removeRelay(ctx, tx, f, nil)
@@ -286,11 +262,7 @@ func (le *leaser) lost(ctx context.Context, tx transaction, f driver.Fence) (boo
 
 // Attend implements [storeapi.Attender]. On Linux, it locks a byte of the directory of the database
 // file. Elsewhere it holds an empty file in that directory.
-func (s *Store) Attend(_ context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
-	return s.leaser.attend(f, others)
-}
-
-func (le *leaser) attend(f driver.Fence, others []driver.Member) ([]string, error) {
+func (le *leaser) Attend(_ context.Context, f driver.Fence, others []driver.Member) ([]string, error) {
 	absent, err := le.attendance.Attend(f, others, func(watched []driver.Fence) (bool, []string, error) {
 		if le.db.cfg.DB != nil && le.db.borrowedFile.Load() == nil {
 			return false, nil, errors.New("store not open")

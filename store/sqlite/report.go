@@ -23,11 +23,7 @@ type reporter struct {
 }
 
 // Report implements [storeapi.Reporter].
-func (s *Store) Report(ctx context.Context) (driver.Report, error) {
-	return s.reporter.report(ctx)
-}
-
-func (re *reporter) report(ctx context.Context) (driver.Report, error) {
+func (re *reporter) Report(ctx context.Context) (driver.Report, error) {
 	var r *report
 	err := re.db.read(ctx, func(tx transaction) error {
 		r = &report{topics: map[string]*driver.TopicReport{}, oldest: map[string]int64{}}
