@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -171,10 +172,8 @@ func (s *Service[T]) awaitSchema(ctx context.Context) error {
 		if ctx.Err() == nil {
 			s.cfg.Logger.Warn("waiting for the database", "error", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
@@ -317,7 +318,7 @@ func (k *checkpointer) transact(ctx context.Context, do func(context.Context, tr
 		if k.c.attempts.DB.Classify(err) == inboxdb.Unavailable {
 			failed, pause = true, k.c.database.Fail(began, err)
 		}
-		if !wait(ctx, nil, pause) {
+		if !xtime.Sleep(ctx, pause) {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/outage"
@@ -127,7 +128,7 @@ func (c *Consumer) receive(ctx context.Context, begin func(*job)) {
 	stop()
 	if err != nil {
 		if ctx.Err() == nil {
-			wait(ctx, nil, c.source.Fail(time.Now(), err))
+			xtime.Sleep(ctx, c.source.Fail(time.Now(), err))
 		}
 		return
 	}
@@ -201,7 +202,7 @@ const settleTimeout = 5 * time.Second
 
 // extend tells the client from time to time that what is in hand is still worked on.
 func (c *Consumer) extend(ctx context.Context, e Extender) {
-	for wait(ctx, nil, max(e.Patience()/3, time.Millisecond)) {
+	for xtime.Sleep(ctx, max(e.Patience()/3, time.Millisecond)) {
 		if err := e.Extend(ctx, c.hand.receipts()); err != nil && ctx.Err() == nil {
 			c.cfg.Logger.Debug("messages not extended: they may come twice", "error", text(err))
 		}
@@ -234,7 +235,7 @@ func (c *Consumer) check(ctx context.Context) error {
 		if c.attempts.DB.Classify(err) == inboxdb.Refused && ctx.Err() == nil {
 			return fmt.Errorf("consumer %q: database cannot be used: %w", c.cfg.Name, c.attempts.DB.Explain(err))
 		}
-		wait(ctx, nil, c.database.Fail(began, err))
+		xtime.Sleep(ctx, c.database.Fail(began, err))
 	}
 	return nil
 }

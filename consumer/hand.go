@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/receive/attempt"
 )
 
@@ -70,7 +71,7 @@ func (h *hand) room(ctx context.Context) int {
 		case n > 0 && (waited || n >= h.messages/4):
 			return n
 		case n > 0:
-			wait(ctx, nil, 5*time.Millisecond)
+			xtime.Sleep(ctx, 5*time.Millisecond)
 			waited = true
 		default:
 			select {

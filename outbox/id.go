@@ -3,10 +3,9 @@ package outbox
 import (
 	"crypto/rand"
 	"encoding/binary"
-	"encoding/hex"
-	"fmt"
 	"sync/atomic"
 	"time"
+	"uuid"
 )
 
 // ID identifies an event for ever: a UUID, version 7 where NewID makes it. It
@@ -27,16 +26,13 @@ var newest atomic.Uint64
 // is the order of the rows, never that of the ids.
 func NewID() ID { return newID(time.Now()) }
 
+// newID is not uuid.NewV7, whose ids fall when the clock is set back.
 func newID(now time.Time) ID {
 	stamp := nextStamp(now)
 	var id ID
 	// The top 48 bits are the milliseconds, the low 12 the fraction.
 	binary.BigEndian.PutUint64(id[:8], stamp>>12<<16|stamp&0xfff)
-	if _, err := rand.Read(id[8:]); err != nil {
-		// crypto/rand documents that it never returns an error; an id that
-		// might repeat must not be handed out.
-		panic(fmt.Sprintf("random bytes for an event id: %v", err))
-	}
+	rand.Read(id[8:])
 	id[6] = id[6]&0x0f | 0x70 // version 7
 	id[8] = id[8]&0x3f | 0x80 // RFC 9562 variant
 	return id
@@ -59,28 +55,15 @@ func nextStamp(now time.Time) uint64 {
 // ParseID reads the 36 characters of a UUID of any version, in either case:
 // xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx.
 func ParseID(s string) (ID, error) {
-	if len(s) != 36 || s[8] != '-' || s[13] != '-' || s[18] != '-' || s[23] != '-' {
+	id, err := uuid.Parse(s)
+	if err != nil || len(s) != 36 { // uuid reads other spellings too
 		return ID{}, errMalformedID
 	}
-	var id ID
-	compact := s[:8] + s[9:13] + s[14:18] + s[19:23] + s[24:]
-	if _, err := hex.Decode(id[:], []byte(compact)); err != nil {
-		return ID{}, errMalformedID
-	}
-	return id, nil
+	return ID(id), nil
 }
 
 // String returns the 36 lower-case characters that ParseID reads.
-func (id ID) String() string {
-	var b [36]byte
-	hex.Encode(b[:8], id[:4])
-	hex.Encode(b[9:13], id[4:6])
-	hex.Encode(b[14:18], id[6:8])
-	hex.Encode(b[19:23], id[8:10])
-	hex.Encode(b[24:], id[10:])
-	b[8], b[13], b[18], b[23] = '-', '-', '-', '-'
-	return string(b[:])
-}
+func (id ID) String() string { return uuid.UUID(id).String() }
 
 // IsZero reports whether id is the zero ID, which stands for "not set".
 func (id ID) IsZero() bool { return id == ID{} }

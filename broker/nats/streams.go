@@ -214,12 +214,11 @@ func (b *Broker) createWith(ctx context.Context, js jetstream.JetStream, name st
 		AllowAtomicPublish: true,
 	}
 	_, err := js.CreateStream(ctx, cfg)
-	var api *jetstream.APIError
-	if errors.As(err, &api) && api.ErrorCode == errInvalidJSON {
+	if api, ok := errors.AsType[*jetstream.APIError](err); ok && api.ErrorCode == errInvalidJSON {
 		cfg.AllowAtomicPublish = false
 		_, err = js.CreateStream(ctx, cfg)
 	}
-	if errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) || errors.As(err, &api) && api.ErrorCode == errSubjectsOverlap {
+	if api, ok := errors.AsType[*jetstream.APIError](err); errors.Is(err, jetstream.ErrStreamNameAlreadyInUse) || ok && api.ErrorCode == errSubjectsOverlap {
 		return nil
 	}
 	return err

@@ -82,7 +82,7 @@ func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]re
 			return errors.Join(ch.Tx(), ch.PublishWithContext(ctx, exchange, key, false, false, amqp.Publishing{}), ch.TxRollback())
 		})
 	})
-	var refused *amqp.Error
+	refused, isRefusal := errors.AsType[*amqp.Error](err)
 	switch {
 	case err == nil && exchange != "":
 		return nil, errors.ErrUnsupported
@@ -92,7 +92,7 @@ func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]re
 			return nil, errors.ErrUnsupported
 		}
 		return found, err
-	case !errors.As(err, &refused) || !soft(refused):
+	case !isRefusal || !soft(refused):
 		return nil, relay.Unavailable(fmt.Errorf("ask rabbitmq for exchange %q: %w", exchange, err))
 	}
 	what, hint := refusal(exchange, refused)
@@ -109,10 +109,10 @@ func (l *link) judge(ctx context.Context, name string) (found []relay.Finding, m
 	add := func(format, hint string) {
 		found = append(found, relay.Finding{Problem: fmt.Sprintf(format, name), Hint: hint})
 	}
-	var refused *amqp.Error
+	refused, isRefusal := errors.AsType[*amqp.Error](err)
 	switch {
 	case err == nil:
-	case !errors.As(err, &refused) || !soft(refused):
+	case !isRefusal || !soft(refused):
 		return nil, 0, relay.Unavailable(fmt.Errorf("ask rabbitmq for queue %q: %w", name, err))
 	case refused.Code == amqp.NotFound && reserved(name):
 		add("there is no queue %q", reservedHint)

@@ -116,19 +116,19 @@ func (c Config) Connect(ctx context.Context) (*amqp.Connection, error) {
 
 func connectError(ctx context.Context, err error) error {
 	hint := ""
-	var refused *amqp.Error
-	var op *net.OpError
+	refused, isRefusal := errors.AsType[*amqp.Error](err)
+	_, isNetwork := errors.AsType[*net.OpError](err)
 	switch {
 	case ctx.Err() != nil:
 		err = context.Cause(ctx)
 	case relay.HintOf(err) != "": // from explainLogin
-	case errors.Is(err, amqp.ErrCredentials), errors.As(err, &refused) && refused.Code == amqp.AccessRefused:
+	case errors.Is(err, amqp.ErrCredentials), isRefusal && refused.Code == amqp.AccessRefused:
 		hint = "check user and password of the broker; the user guest may log in from the server's own host only"
-	case errors.As(err, &refused) && refused.Code == amqp.NotAllowed:
+	case isRefusal && refused.Code == amqp.NotAllowed:
 		hint = "check that the vhost in the broker's URL exists, that the user may access it, and its limit of connections"
 	case strings.Contains(err.Error(), amqp.ErrFrameTooLarge.Reason): // another protocol's greeting, read as a frame
 		hint = "the server does not speak AMQP 0-9-1 on this port: check the port, and use amqp10:// for Artemis or sb:// for Service Bus"
-	case errors.As(err, &op):
+	case isNetwork:
 		hint = "check that the server runs and that host and port in the broker's URL are right"
 	}
 	return dial.Error("rabbitmq", err, hint)
@@ -148,8 +148,8 @@ func (b *Broker) dial(ctx context.Context) (*link, error) {
 			return l, nil
 		}
 		errs = append(errs, err)
-		var refused *amqp.Error
-		if errors.As(err, &refused) && (refused.Code == amqp.AccessRefused || refused.Code == amqp.NotAllowed) {
+		refused, isRefusal := errors.AsType[*amqp.Error](err)
+		if isRefusal && (refused.Code == amqp.AccessRefused || refused.Code == amqp.NotAllowed) {
 			failover.Leave(host) // its users or its virtual host may be out of date
 			break
 		}

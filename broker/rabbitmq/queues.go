@@ -91,8 +91,8 @@ func (q *queues) declare(l *link, name, kind string) error {
 		_, err := ch.QueueDeclarePassive(name, true, false, false, false, nil)
 		return err
 	})
-	var refused *amqp.Error
-	if !errors.As(err, &refused) || refused.Code != amqp.NotFound {
+	refused, isRefusal := errors.AsType[*amqp.Error](err)
+	if !isRefusal || refused.Code != amqp.NotFound {
 		return err
 	}
 	if !q.count(1) {

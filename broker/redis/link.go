@@ -46,7 +46,7 @@ func (nw *network) newLink(addr string, db int, who login) *link {
 	l.life, l.stop = context.WithCancel(context.Background())
 	l.client = goredis.NewClient(&goredis.Options{
 		Addr:                       addr,
-		Dialer:                     func(context.Context, string, string) (net.Conn, error) { return l.dial(b), nil },
+		Dialer:                     func(context.Context, string, string) (net.Conn, error) { return l.dial(nw), nil },
 		CredentialsProviderContext: who, AuthEmptyPassword: true,
 		DB: db,
 		OnConnect: func(ctx context.Context, conn *goredis.Conn) error {
@@ -85,10 +85,10 @@ func (l *link) greet(ctx context.Context, conn *goredis.Conn, name string) error
 
 // dial never fails for the client, which would write that to the standard error
 // and then dial by itself once a second: it gets a connection that is broken.
-func (l *link) dial(b *Broker) net.Conn {
-	ctx, cancel := context.WithTimeout(l.life, b.cfg.ConnectTimeout)
+func (l *link) dial(nw *network) net.Conn {
+	ctx, cancel := context.WithTimeout(l.life, nw.cfg.ConnectTimeout)
 	defer cancel()
-	conn, err := b.cfg.dial(ctx, l.addr)
+	conn, err := nw.cfg.dial(ctx, l.addr)
 	if err != nil {
 		l.refused.Store(&err)
 		return broken{err}

@@ -56,7 +56,7 @@ type sentinel struct {
 const sentinelRetry = time.Second
 
 // ask sends one reply to a channel, which must have room for it.
-func (s *sentinel) ask(b *Broker, to chan<- reply) {
+func (s *sentinel) ask(nw *network, to chan<- reply) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.failure != nil && (s.running || time.Now().Before(s.retryAt)) {
@@ -66,19 +66,19 @@ func (s *sentinel) ask(b *Broker, to chan<- reply) {
 	s.waiting = append(s.waiting, to)
 	if !s.running {
 		s.running = true
-		go s.serve(b)
+		go s.serve(nw)
 	}
 }
 
 // serve runs queries until no caller waits. Closing the broker ends a query.
-func (s *sentinel) serve(b *Broker) {
+func (s *sentinel) serve(nw *network) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(s.waiting) > 0 {
 		callers := s.waiting
 		s.waiting = nil
 		s.mu.Unlock()
-		v := b.query(s.addr)
+		v := nw.query(s.addr)
 		s.mu.Lock()
 		s.failing.Store(v.err != nil)
 		s.failure, s.retryAt = v.err, time.Now().Add(sentinelRetry)
@@ -190,7 +190,7 @@ func (nw *network) survey(ctx context.Context, complete bool) ([]reply, error) {
 	pending := nw.sentinels.at(a.hosts)
 	in := make(chan reply, len(pending))
 	for _, s := range pending {
-		s.ask(b, in)
+		s.ask(nw, in)
 	}
 	var replies []reply
 	working := func(s *sentinel) bool { return !s.failing.Load() }
@@ -272,7 +272,7 @@ func (nw *network) checkSentinels(ctx context.Context) ([]relay.Finding, error) 
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(replies, func(a, b reply) int { return strings.Compare(a.from.addr, nw.from.addr) })
+	slices.SortFunc(replies, func(a, b reply) int { return strings.Compare(a.from.addr, b.from.addr) })
 	const risk = "a planned failover can lose the events of about a second"
 	var found []relay.Finding
 	total := 0

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -190,15 +191,5 @@ func (hs *hosts) book(ctx context.Context, h *host) (at time.Time, inTime bool) 
 
 // waitFor blocks until t. It reports false if ctx ended first.
 func waitFor(ctx context.Context, t time.Time) bool {
-	if !t.After(time.Now()) {
-		return true
-	}
-	timer := time.NewTimer(time.Until(t))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return !t.After(time.Now()) || xtime.Sleep(ctx, time.Until(t))
 }

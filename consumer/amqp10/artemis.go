@@ -10,6 +10,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/internal/protocol/redelivery"
 )
@@ -64,13 +65,15 @@ func (s *subscription) attachToArtemis(ctx context.Context) (*amqp.Session, *amq
 			return nil, nil, err
 		}
 		if s.cfg.Shared {
-			return session, receiver, pause(ctx, handoverPause)
+			xtime.Sleep(ctx, handoverPause)
+			return session, receiver, context.Cause(ctx)
 		}
 		// Reading the queue's settings would need the permission to manage the server. A second link
 		// shows as much, and Artemis assigns no message group to a link without credit.
 		switch err := s.attachAndDetach(); {
 		case amqp10conn.AtConsumerLimit(err):
-			return session, receiver, pause(ctx, handoverPause)
+			xtime.Sleep(ctx, handoverPause)
+			return session, receiver, context.Cause(ctx)
 		case err != nil:
 			return nil, nil, err
 		}
@@ -101,8 +104,8 @@ func (s *subscription) awaitTurn(ctx context.Context) (*amqp.Session, *amqp.Rece
 	s.log.Info("standing by: the queue has as many consumers as it admits", "queue", s.cfg.Queue)
 	for amqp10conn.AtConsumerLimit(err) {
 		signal(s.accepted)
-		if err := pause(ctx, standbyInterval); err != nil {
-			return nil, nil, err
+		if !xtime.Sleep(ctx, standbyInterval) {
+			return nil, nil, context.Cause(ctx)
 		}
 		session, receiver, err = s.attach()
 	}
@@ -110,13 +113,4 @@ func (s *subscription) awaitTurn(ctx context.Context) (*amqp.Session, *amqp.Rece
 		s.log.Info("taking over the queue", "queue", s.cfg.Queue)
 	}
 	return session, receiver, err
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/Azure/go-amqp"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 )
 
@@ -122,10 +123,8 @@ const statusLockLost = http.StatusGone
 // allow for a clock that differs from the server's.
 func keepLock(ctx context.Context, until time.Time, renew func() (time.Time, error)) error {
 	for {
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, min(max(time.Until(until)/3, time.Second), 20*time.Second)) {
 			return nil
-		case <-time.After(min(max(time.Until(until)/3, time.Second), 20*time.Second)):
 		}
 		next, err := renew()
 		switch status := amqp10conn.Status(err); {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/internal/protocol/redelivery"
 )
@@ -231,10 +232,8 @@ func (s *subscription) attachAndDetach() error {
 func (s *subscription) watch(ctx context.Context) {
 	failedBefore := false
 	for {
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, s.conn.Timeout()/2) {
 			return
-		case <-time.After(s.conn.Timeout() / 2):
 		}
 		var err error
 		if !s.delivered.Swap(false) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )
@@ -107,7 +108,7 @@ var applyCases = []testCase{
 			before := p.Status().Received + other.Status().Received
 			s.send(t, event("k", round))
 			<-began
-			pause(t.Context(), 3*e.Patience())
+			xtime.Sleep(t.Context(), 3*e.Patience())
 			goOn <- struct{}{}
 			eventually(t, "the event is applied", func() bool {
 				return slices.Contains(l.applied(t), round) && p.Status().InHand+other.Status().InHand == 0

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )
@@ -157,7 +158,7 @@ func next(t testing.TB, c consumer.Client, limit int) []consumer.Delivery {
 		if err == nil {
 			return deliveries
 		}
-		if pause(ctx, 50*time.Millisecond); ctx.Err() != nil {
+		if xtime.Sleep(ctx, 50*time.Millisecond); ctx.Err() != nil {
 			t.Fatalf("no message came: %v", err)
 		}
 	}
@@ -172,13 +173,6 @@ func receive(t testing.TB, c consumer.Client, n int) (all []consumer.Delivery) {
 	return all
 }
 
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}
-
 // eventually waits until a condition holds.
 func eventually(t testing.TB, what string, holds func() bool) {
 	t.Helper()
@@ -186,7 +180,7 @@ func eventually(t testing.TB, what string, holds func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("never: %s", what)
 		}
-		pause(t.Context(), 10*time.Millisecond)
+		xtime.Sleep(t.Context(), 10*time.Millisecond)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	_ "github.com/jackc/pgx/v5/stdlib" // the driver of the suite's database
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
@@ -206,7 +207,7 @@ var killCases = []testCase{
 		p := s.start(t, l, func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
 			began.Add(1)
 			defer ended.Add(1)
-			pause(ctx, 20*time.Millisecond)
+			xtime.Sleep(ctx, 20*time.Millisecond)
 			if ctx.Err() != nil {
 				t.Error("a handler was cut short")
 			}
@@ -236,7 +237,7 @@ var killCases = []testCase{
 func chaos(t *testing.T, h Harness, s *Source, l *ledger, end func(*process)) {
 	const rounds, perRound = 4, 60
 	slow := func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
-		pause(ctx, rand.N(4*time.Millisecond))
+		xtime.Sleep(ctx, rand.N(4*time.Millisecond))
 		return note(ctx, tx, e)
 	}
 	var sent []string

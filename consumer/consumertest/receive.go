@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -246,7 +247,7 @@ var returnCases = []testCase{
 			extending.Go(func() {
 				for ctx.Err() == nil {
 					_ = extender.Extend(ctx, []consumer.Receipt{held[0].Receipt})
-					pause(ctx, extender.Patience()/5)
+					xtime.Sleep(ctx, extender.Patience()/5)
 				}
 			})
 			copies, _ := other.Receive(ctx, 1)
@@ -275,7 +276,7 @@ func expect(t testing.TB, h Harness, c consumer.Client, ids ...string) {
 			t.Fatalf("never came: %v (%v)", missing, err)
 		}
 		if err != nil {
-			pause(ctx, 50*time.Millisecond)
+			xtime.Sleep(ctx, 50*time.Millisecond)
 			continue
 		}
 		for _, d := range deliveries {

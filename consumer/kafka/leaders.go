@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/internal/contract/xtime"
 )
 
 // leadersAge is how long the client believes who leads its partitions.
@@ -14,11 +16,9 @@ const leadersAge = 5 * time.Second
 // not know that it was replaced, and answers each fetch without records and without an error.
 func followLeaders(ctx context.Context, client *kgo.Client) {
 	for {
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, leadersAge) {
 			return
-		case <-time.After(leadersAge):
-			client.ForceMetadataRefresh()
 		}
+		client.ForceMetadataRefresh()
 	}
 }

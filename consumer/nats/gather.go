@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/internal/contract/xtime"
 )
 
 // gather is one step of collecting what is outstanding. It asks the server how many messages
@@ -53,7 +55,8 @@ func (c *Client) gather(ctx context.Context, limit int) error {
 		_, err := c.hand.doubt()
 		return err
 	}
-	return pause(ctx, 5*time.Millisecond) // acknowledgements are on their way
+	xtime.Sleep(ctx, 5*time.Millisecond) // acknowledgements are on their way
+	return context.Cause(ctx)
 }
 
 // awaitMissing asks for the messages that another client had. Until they are due again, the server
@@ -64,8 +67,8 @@ func (c *Client) awaitMissing(ctx context.Context, missing int) error {
 		return c.next(ctx, missing)
 	}
 	if c.redelivered == 0 && c.follows > 0 {
-		if err := pause(ctx, min(c.Patience()/probes, pull/4)); err != nil {
-			return err
+		if !xtime.Sleep(ctx, min(c.Patience()/probes, pull/4)) {
+			return context.Cause(ctx)
 		}
 	}
 	return c.next(ctx, min(2*c.redelivered+1, missing)) // a request for more would stand until its end
@@ -97,7 +100,8 @@ func (c *Client) standBy(ctx context.Context) error {
 	if err := c.handOver(ctx); err != nil {
 		return err
 	}
-	return pause(ctx, pull/4+rand.N(pull)) // two that meet must not wait in step
+	xtime.Sleep(ctx, pull/4+rand.N(pull)) // two that meet must not wait in step
+	return context.Cause(ctx)
 }
 
 // handBack returns what was kept back to the server.
@@ -109,15 +113,4 @@ func (c *Client) handBack(ctx context.Context) error {
 		failed = cmp.Or(failed, r.Return(ctx))
 	}
 	return failed
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -3,6 +3,8 @@ package nats
 import (
 	"context"
 	"time"
+
+	"github.com/postrider/postrider/internal/contract/xtime"
 )
 
 // pinHolder returns the server's name for the client that it had pinned at the last look, or "".
@@ -33,7 +35,8 @@ func (c *Client) awaitHandOver(ctx context.Context, _ int) error {
 	if c.handingOver = !c.hand.empty(); !c.handingOver {
 		return nil
 	}
-	return pause(ctx, 10*time.Millisecond)
+	xtime.Sleep(ctx, 10*time.Millisecond)
+	return context.Cause(ctx)
 }
 
 // unpin lets another client continue at once. If it fails, the pin expires after AckWait. The

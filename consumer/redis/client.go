@@ -11,6 +11,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
@@ -137,10 +138,7 @@ func (c *Client) wait(ctx context.Context, r reply) error {
 			return err
 		}
 	case "standby":
-		select {
-		case <-time.After(maxWait):
-		case <-ctx.Done():
-		}
+		xtime.Sleep(ctx, maxWait)
 	}
 	return nil
 }

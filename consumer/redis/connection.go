@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/conn/failover"
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
 )
 
 const (
@@ -77,9 +78,7 @@ func (c *connection) do(ctx context.Context, request func(context.Context, *gore
 	running, done := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
 	defer done()
 	defer context.AfterFunc(ctx, func() {
-		select {
-		case <-running.Done():
-		case <-time.After(cancelGrace):
+		if xtime.Sleep(running, cancelGrace) {
 			_ = client.Close() // the next read fails and reconnects
 		}
 	})()

@@ -151,7 +151,7 @@ func TestTwoInstancesNeverClaimTheSameRow(t *testing.T) {
 				for range 2 {
 					store := s.open(t, sent)
 					group.Go(func() {
-						for n := 1; n > 0; {
+						for n := (storeapi.Claimed{Rows: 1}); n.Rows > 0; {
 							var err error
 							n, err = store.Compete(t.Context(), storeapi.ClaimQuery{Rows: 7}, func(_ context.Context, rows []relay.Row) relay.Settlement {
 								for _, r := range rows {

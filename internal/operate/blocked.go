@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
 )
 
 // BlockerFinder is an optional interface of a [Backend] whose statements wait for locks.
@@ -34,7 +35,7 @@ func UnlessBlocked(ctx context.Context, backend any, writes bool, work func(cont
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := time.AfterFunc(lockPatience, func() {
-		for ; ctx.Err() == nil; wait(ctx, time.Second) {
+		for ; ctx.Err() == nil; xtime.Sleep(ctx, time.Second) {
 			if session := finder.Blocker(ctx, writes); session != "" {
 				cancel(blockedBy(session))
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/contract/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/relay/spec"
 )
 
@@ -74,10 +75,8 @@ func (c Confirmation) Await(ctx context.Context, t Target) (Evidence, error) {
 			return e, errclass.Hint(fmt.Errorf("the pause of %s is stored, but its events may still be sent: no confirmation within %v from %s",
 				t, limit, strings.Join(silent, ", ")), `see "postrider status", and pause again to wait longer`)
 		}
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, confirmEvery) {
 			return Evidence{}, fmt.Errorf("the pause of %s is stored, but not confirmed: %w", t, ctx.Err())
-		case <-time.After(confirmEvery):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/stored/selfreport"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/relay/spec"
 )
 
@@ -128,10 +129,8 @@ func (w Waits) request(ctx context.Context, t Target, by Actor, waits map[waitID
 			return errclass.Hint(fmt.Errorf("not every relay has confirmed within %v that the wait of %s is over", confirmWithin, t),
 				`see "postrider status", and try again`)
 		}
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, confirmEvery) {
 			return ctx.Err()
-		case <-time.After(confirmEvery):
 		}
 		leases, err := w.monitor().Leases(ctx)
 		if err != nil {

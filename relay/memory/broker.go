@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/relay/driver"
 )
 
@@ -161,14 +162,8 @@ func (b *Broker) isClosed() error {
 
 // pause waits for d, or until ctx is done.
 func pause(ctx context.Context, d time.Duration) error {
-	if d > 0 {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
-	}
-	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("publish to memory: %w", err)
+	if !xtime.Sleep(ctx, d) {
+		return fmt.Errorf("publish to memory: %w", ctx.Err())
 	}
 	return nil
 }

@@ -22,10 +22,10 @@ type claimLimits struct {
 }
 
 func (s *claimLimits) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []relay.Row) relay.Settlement) (storeapi.Claimed, error) {
-	if limit > 100 {
+	if q.Rows > 100 {
 		s.wide.Add(1)
 	}
-	s.highest.Store(max(s.highest.Load(), int64(limit)))
+	s.highest.Store(max(s.highest.Load(), int64(q.Rows)))
 	return s.Store.Compete(ctx, q, publish)
 }
 

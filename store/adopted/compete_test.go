@@ -29,8 +29,8 @@ func TestCompete_AFrozenRelayLetsGo(t *testing.T) {
 		if n := <-claimed; n != 1 {
 			t.Errorf("claimed %d rows", n)
 		}
-		taken := 0
-		for began := time.Now(); taken == 0 && time.Since(began) < patience; time.Sleep(50 * time.Millisecond) {
+		var taken storeapi.Claimed
+		for began := time.Now(); taken.Rows == 0 && time.Since(began) < patience; time.Sleep(50 * time.Millisecond) {
 			var err error
 			taken, err = other.Compete(t.Context(), storeapi.ClaimQuery{Rows: 10}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 				return storeapi.Settlement{Delivered: refs(rows)}
@@ -40,7 +40,7 @@ func TestCompete_AFrozenRelayLetsGo(t *testing.T) {
 				break
 			}
 		}
-		if taken != 1 {
+		if taken.Rows != 1 {
 			t.Errorf("the other relay took %d rows", taken)
 		}
 		close(thaw)

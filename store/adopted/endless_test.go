@@ -25,9 +25,10 @@ var passes = map[string]func(*testing.T, *Store) (int, error){
 		return len(rows), err
 	},
 	spec.ClaimCompeting: func(t *testing.T, s *Store) (int, error) {
-		return s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 100}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
+		claimed, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 100}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 			return storeapi.Settlement{Delivered: refs(rows)}
 		})
+		return claimed.Rows, err
 	},
 }
 

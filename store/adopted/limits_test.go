@@ -34,7 +34,7 @@ func TestCompete_ClaimsDoNotVisitSettledRows(t *testing.T) {
 	d.create(t, "events", plain+` WITH (autovacuum_enabled = off); CREATE INDEX ON %s (id) WHERE sent = 0;
 		INSERT INTO %s (id, payload) SELECT i, 'p' FROM generate_series(1, 2000) i`, "SELECT, UPDATE")
 	s := d.open(t, Config{Table: "events", Mapping: plainMapping})
-	for n := 1; n > 0; {
+	for n := (storeapi.Claimed{Rows: 1}); n.Rows > 0; {
 		var err error
 		n, err = s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 100}, deliverAll)
 		must(t, err)

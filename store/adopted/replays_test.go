@@ -116,7 +116,7 @@ func TestDelete_CompetingClaimsSendReplaysToo(t *testing.T) {
 	everyKind(t, func(t *testing.T, d *database) {
 		s := d.withoutOrigin(t).open(t, deletingTable(t, d))
 		claim := func() (sent []string) {
-			for n := 1; n > 0; {
+			for n := (storeapi.Claimed{Rows: 1}); n.Rows > 0; {
 				var err error
 				n, err = s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 1}, func(_ context.Context, rows []storeapi.Row) storeapi.Settlement {
 					sent = append(sent, string(rows[0].Payload)+strings.TrimPrefix(rows[0].Identity, s.table.IdentityPrefix))

@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/store/internal/horizon"
 )
 
@@ -76,9 +77,7 @@ func (w insertWatch) seesNone(ctx context.Context, c *conn) (bool, error) {
 		if none, err := w.look(ctx, c, database, i%listEvery == listEvery/2); err != nil || none {
 			return none, err
 		}
-		select {
-		case <-time.After(lookPause):
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, lookPause) {
 			return false, ctx.Err()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
 )
 
@@ -169,9 +170,7 @@ func (w *waker) look(ctx context.Context, commits *commitWatch, ring func()) err
 	}
 	// In steps, because the ring may bring an event, which shortens the rest.
 	for began := time.Now(); time.Since(began) < restAfter(w.quiet()); {
-		select {
-		case <-time.After(min(restAfter(w.quiet())-time.Since(began), commitRest)):
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, min(restAfter(w.quiet())-time.Since(began), commitRest)) {
 			return ctx.Err()
 		}
 	}

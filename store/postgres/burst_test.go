@@ -93,7 +93,7 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 	}
 	limit := int4Param(int32(batch))
 	run("report", fetchSettings, store.fetcher.count(int32(batch), nil, nil))
-	run("compete", settleSettings, store.claimStatement(t.Context(), batch, nil))
+	run("compete", settleSettings, store.claimStatement(t.Context(), storeapi.ClaimQuery{Rows: batch}))
 	run("copy", settleSettings, store.settler.copyStatement(all))
 	run("split", splitSettings, store.splitter.moveStatement(branches.PartOf(splitOf([]storeapi.Row{{Ref: ref, Key: storeapi.Key{Topic: "t"}}})), "", nil))
 	run("topics of copies", settleSettings, store.splitter.topicsOfCopies([]string{"t"}, new([]string)))

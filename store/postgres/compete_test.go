@@ -39,7 +39,7 @@ func TestCompete_S14_NeverMoreThanTheLimit(t *testing.T) {
 				for range 20 {
 					n := 0
 					err := store.db.run(t.Context(), settings, statement{
-						sql: store.db.sql.compete, params: store.claimStatement(t.Context(), int(limit), nil).params,
+						sql: store.db.sql.compete, params: store.claimStatement(t.Context(), storeapi.ClaimQuery{Rows: int(limit)}).params,
 						row: func([][]byte) error { n++; return nil },
 					})
 					if err != nil || n != int(limit) {

@@ -87,7 +87,7 @@ func TestCompete_ClaimsDoNotVisitSettledRows(t *testing.T) {
 	s.Exec(t, `ALTER TABLE {{outbox}} SET (autovacuum_enabled = off)`)
 	s.insert(t, rows)
 	store := s.open(t)
-	for n := 1; n > 0; {
+	for n := (storeapi.Claimed{Rows: 1}); n.Rows > 0; {
 		var err error
 		n, err = store.Compete(t.Context(), storeapi.ClaimQuery{Rows: 100}, deliverClaimed)
 		must(t, err)

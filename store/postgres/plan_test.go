@@ -219,7 +219,7 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 	store.fetcher.inUse.Store(&horizon.Floors{Topics: known, High: high})
 	forbid(t, "promote with floors", s, store.explain(t, settleSettings, store.fetcher.promotion(batch, "")), batch)
 	forbid(t, "held floor", s, store.explain(t, fetchSettings, store.db.sql.findHeldFloor(horizon.Horizon{}, true, nil, nil)), floorKeys)
-	forbid(t, "compete", s, store.explain(t, settleSettings, store.claimStatement(t.Context(), batch, nil)), 2*batch)
+	forbid(t, "compete", s, store.explain(t, settleSettings, store.claimStatement(t.Context(), storeapi.ClaimQuery{Rows: batch})), 2*batch)
 	forbid(t, "copy", s, store.explain(t, settleSettings, store.settler.copyStatement(storeapi.Settlement{Delivered: refs})), batch)
 	forbid(t, "topics of copies", s, store.explain(t, settleSettings, store.splitter.topicsOfCopies([]string{"t"}, new([]string))), batch)
 	forbid(t, "ring", s, store.explain(t, nil, statement{sql: store.db.sql.ringState, params: []param{int8Param(1)}}), batch)

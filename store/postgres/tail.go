@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/sqlcode"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -180,10 +181,8 @@ type tailCheck struct {
 
 func (c tailCheck) repeat(ctx context.Context, every time.Duration) error {
 	for {
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, every) {
 			return ctx.Err()
-		case <-time.After(every):
 		}
 		switch err := c.run(ctx); {
 		case errors.Is(err, errNoSlot): // it was there, so the address is right

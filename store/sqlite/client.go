@@ -18,6 +18,7 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/db/sqlite/sqlitefile"
 	"github.com/postrider/postrider/outbox"
 )
@@ -256,10 +257,8 @@ func (db *client) retry(ctx context.Context, f func(*pool) error) error {
 			return err
 		}
 		db.retries.Add(1)
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, time.Duration(try*try)*5*time.Millisecond) {
 			return err
-		case <-time.After(time.Duration(try*try) * 5 * time.Millisecond):
 		}
 	}
 }

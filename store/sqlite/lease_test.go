@@ -129,11 +129,11 @@ func TestCompete_TwoClaimsNeverShareARow(t *testing.T) {
 	equal(t, "second claim", inner, []string{"3", "4", "5"})
 	// Rows without an outcome are as they were.
 	equal(t, "left", payloads(fetch(t, s, storeapi.FetchQuery{}).Closed), []string{"", ""})
-	if n.Rows := count(t, db, `SELECT count(*) FROM outbox WHERE held IS NULL AND retry_at IS NULL`); n.Rows != 2 {
-		t.Errorf("%d rows as they were", n.Rows)
+	if n := count(t, db, `SELECT count(*) FROM outbox WHERE held IS NULL AND retry_at IS NULL`); n != 2 {
+		t.Errorf("%d rows as they were", n)
 	}
-	if n.Rows := count(t, db, `SELECT count(*) FROM outbox WHERE held = 'retry' AND attempts = 1`); n.Rows != 1 {
-		t.Errorf("%d rows to retry", n.Rows)
+	if n := count(t, db, `SELECT count(*) FROM outbox WHERE held = 'retry' AND attempts = 1`); n != 1 {
+		t.Errorf("%d rows to retry", n)
 	}
 }
 

@@ -44,12 +44,12 @@ func (f Form) Parse(raw string) (URL, bool) {
 		return URL{}, false
 	}
 	parsed := URL{Scheme: scheme}
-	if at := strings.LastIndexByte(rest, '@'); at >= 0 {
-		u, err := url.Parse(scheme + "://" + rest[:at] + "@host")
+	if login, hosts, found := strings.CutLast(rest, "@"); found {
+		u, err := url.Parse(scheme + "://" + login + "@host")
 		if err != nil || u.User == nil {
 			return URL{}, false
 		}
-		parsed.User, rest = u.User, rest[at+1:]
+		parsed.User, rest = u.User, hosts
 	}
 	if f.Path {
 		rest, parsed.Path, _ = strings.Cut(rest, "/")

@@ -19,11 +19,11 @@ func CopyTopic(topic, branch string) string { return topic + CopyMark + branch }
 
 // CutBranch undoes [CopyTopic]. For any other topic, it returns that topic and no branch.
 func CutBranch(stored string) (topic, branch string) {
-	at := strings.LastIndex(stored, CopyMark)
-	if at < 0 || at+len(CopyMark) == len(stored) {
+	topic, branch, _ = strings.CutLast(stored, CopyMark)
+	if branch == "" {
 		return stored, ""
 	}
-	return stored[:at], stored[at+len(CopyMark):]
+	return topic, branch
 }
 
 // MatchTopic reports whether a topic matches a pattern, in which * is any text,

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/operate"
 )
 
@@ -78,10 +79,8 @@ func (o Outbox) settledRelays(ctx context.Context) ([]Relay, Lanes, error) {
 		if err != nil || lanes.unowned(relays) == 0 || time.Now().After(end) {
 			return relays, lanes, err
 		}
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, moveWithin/25) {
 			return relays, lanes, nil
-		case <-time.After(moveWithin / 25):
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/db/mongodb/mongoapp"
 	"github.com/postrider/postrider/internal/db/mongodb/mongobase"
 	"github.com/postrider/postrider/internal/operate/dbapi"
@@ -68,10 +69,8 @@ func repeat(ctx context.Context, f func(context.Context) error, again func(error
 		if !again(err) || time.Now().After(end) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, repeatPause) {
 			return err
-		case <-time.After(repeatPause):
 		}
 	}
 }

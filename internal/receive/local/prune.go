@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -41,12 +42,10 @@ type Pruner struct {
 // Run prunes from time to time, and returns nil when ctx ends.
 func (p *Pruner) Run(ctx context.Context) error {
 	for pause := outage.Jitter(firstPrune); ; pause = time.Until(p.due) {
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, pause) {
 			return nil
-		case <-time.After(pause):
-			p.PruneIfDue(ctx)
 		}
+		p.PruneIfDue(ctx)
 	}
 }
 

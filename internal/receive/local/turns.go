@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
 )
 
 // SQLite has one write lock and no queue for it: a writer that finds it taken tries again, at last
@@ -26,9 +27,7 @@ func (t *turns) run(ctx context.Context, transaction func() error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if idle := time.Since(t.ended); idle >= othersTurn || t.ended.Sub(t.began) >= longestTurn {
-		select {
-		case <-time.After(othersTurn - idle):
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, othersTurn-idle) {
 			return errclass.Unavailable(context.Cause(ctx))
 		}
 		t.began = time.Now()

@@ -2,7 +2,6 @@
 package backoff
 
 import (
-	"context"
 	"math"
 	"math/rand/v2"
 	"time"
@@ -69,19 +68,6 @@ func Saturated(attempts int) int {
 		return math.MaxInt32
 	}
 	return attempts + 1
-}
-
-// Sleep waits for d. It reports false if ctx ended first.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 { // in a synctest bubble, many expired timers at once can crash the race detector
-		return ctx.Err() == nil
-	}
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // ResumeWithin is the longest pause before a running relay repeats a statement that delivery

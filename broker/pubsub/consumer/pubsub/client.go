@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/receive/outage"
 )
 
@@ -73,9 +74,7 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 		if err == nil && !c.checked.IsZero() { // the pull has not just timed out
 			outage.Answered(ctx)
 		}
-		select {
-		case <-time.After(emptyPause):
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, emptyPause) {
 			return nil, context.Cause(ctx)
 		}
 	}

@@ -84,8 +84,8 @@ func (w *weak) table() string {
 
 // role is the relay's, for a statement.
 func (w *weak) role() string {
-	if at := strings.LastIndex(w.Role, "@"); w.Dialect == outbox.MySQL && at >= 0 {
-		return w.sql().quoted(w.Role[:at]) + "@" + w.sql().quoted(w.Role[at+1:])
+	if user, host, found := strings.CutLast(w.Role, "@"); w.Dialect == outbox.MySQL && found {
+		return w.sql().quoted(user) + "@" + w.sql().quoted(host)
 	}
 	return w.sql().quoted(w.Role)
 }

@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/relay"
 )
@@ -131,10 +132,8 @@ func waitFor(ctx context.Context, every time.Duration, done func() (bool, error)
 		if ok || err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, every) {
 			return ctx.Err()
-		case <-time.After(every):
 		}
 	}
 }

@@ -22,11 +22,11 @@ import (
 
 // mysqlQuoteAccount quotes a name of the catalog: USER@HOST, or ROLE@ on MariaDB.
 func mysqlQuoteAccount(name string) string {
-	at := strings.LastIndexByte(name, '@')
-	if at < 0 || at == len(name)-1 {
-		return mysql.Quote(strings.TrimSuffix(name, "@"))
+	user, host, _ := strings.CutLast(name, "@")
+	if host == "" {
+		return mysql.Quote(user)
 	}
-	return mysql.Quote(name[:at]) + "@" + mysql.Quote(name[at+1:])
+	return mysql.Quote(user) + "@" + mysql.Quote(host)
 }
 
 func mysqlAccount(ctx context.Context, db *sql.DB, outbox TableName, name string) (account, error) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/avro/schemaregistry"
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
@@ -61,7 +62,7 @@ func (s *source) decodeAll(ctx context.Context, deliveries []consumer.Delivery) 
 		d := deliveries[len(events)]
 		if dec, err := s.Decoder.withValue(ctx, d.Message, d.Topic); err == nil {
 			events = append(events, dec.decode(d))
-		} else if ctx.Err() != nil || !sleep(ctx, s.outage.Fail(time.Now(), err)) {
+		} else if ctx.Err() != nil || !xtime.Sleep(ctx, s.outage.Fail(time.Now(), err)) {
 			returnAll(ctx, deliveries)
 			return nil, false
 		}

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
@@ -135,7 +136,7 @@ func (r *Reader) countQueue(ctx context.Context) {
 	queue, again := r.source.Source.(interface {
 		Backlog(context.Context) (int64, error)
 	})
-	for ; again; again = sleep(ctx, queueInterval) {
+	for ; again; again = xtime.Sleep(ctx, queueInterval) {
 		messages, err := queue.Backlog(ctx)
 		if err != nil {
 			messages = sourcelog.Unknown
@@ -171,13 +172,3 @@ func (r *Reader) AwaitsSource() bool { return !r.source.outage.Reached() && !r.F
 
 // Full reports whether the reading has stopped at [Config].MaxBacklog or [Config].MaxStored.
 func (r *Reader) Full() bool { return r.backlog.full.Load() }
-
-// sleep reports whether d has passed before the end of ctx.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

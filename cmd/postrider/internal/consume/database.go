@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/outage"
@@ -33,9 +34,9 @@ func (db *database) retry(ctx context.Context, do func(context.Context) error) b
 		}
 		if db.hindered.Add(1); db.Table.Classify(err) == inboxdb.Busy {
 			conflicts++
-			sleep(ctx, outage.Jitter(5*time.Millisecond<<min(conflicts, 8)))
+			xtime.Sleep(ctx, outage.Jitter(5*time.Millisecond<<min(conflicts, 8)))
 		} else if ctx.Err() == nil {
-			sleep(ctx, db.outage.Fail(began, err))
+			xtime.Sleep(ctx, db.outage.Fail(began, err))
 		}
 	}
 	return false
@@ -45,7 +46,7 @@ func (db *database) attempt(stop context.Context, do func(context.Context) error
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(stop), attemptTimeout)
 	defer cancel()
 	defer context.AfterFunc(stop, func() {
-		sleep(ctx, db.DrainTimeout)
+		xtime.Sleep(ctx, db.DrainTimeout)
 		cancel()
 	})()
 	return do(ctx)

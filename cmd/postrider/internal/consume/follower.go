@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/stored/sourcereport"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
@@ -186,7 +187,7 @@ func (f *follower) catchUp(ctx context.Context, name string, to int64) error {
 		f.Logger.Warn("messages were read again: the database was restored, lost commits or was rewound", "partition", name, "messages", n)
 	}
 	if err != nil && !errors.Is(err, sourcelog.ErrMoved) && !errors.Is(err, errShrunk) && ctx.Err() == nil {
-		sleep(ctx, f.gaps.Fail(time.Now(), fmt.Errorf("read %s from position %d: %w", name, f.positions[name], err)))
+		xtime.Sleep(ctx, f.gaps.Fail(time.Now(), fmt.Errorf("read %s from position %d: %w", name, f.positions[name], err)))
 	}
 	return err
 }
@@ -208,7 +209,7 @@ func (f *follower) step(ctx context.Context, name string, to int64) error {
 		return f.pass(ctx, p, from, min(p.First, to))
 	}
 	for began := time.Now(); !f.backlog.hasRoom(ctx); {
-		if !sleep(ctx, time.Until(f.backlog.nextCount)) || time.Since(began) > surveyInterval {
+		if !xtime.Sleep(ctx, time.Until(f.backlog.nextCount)) || time.Since(began) > surveyInterval {
 			return ctx.Err() // the next step asks the log again
 		}
 	}

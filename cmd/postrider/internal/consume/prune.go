@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -19,7 +20,7 @@ const (
 
 // pruneInbox removes the reader's old entries from the inbox, at once and then regularly.
 func (c *Config) pruneInbox(ctx context.Context) {
-	for again := true; again; again = sleep(ctx, outage.Jitter(pruneInterval)) {
+	for again := true; again; again = xtime.Sleep(ctx, outage.Jitter(pruneInterval)) {
 		keep, err := c.retention(ctx)
 		var removed int64
 		if err == nil && keep > 0 {

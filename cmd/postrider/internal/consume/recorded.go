@@ -31,9 +31,7 @@ func IsSubstitute(entry string) bool { return strings.HasSuffix(entry, substitut
 // "postrider consume" stands for. The source is "" if the entry names none.
 func ParseInboxID(entry string) (source, id string) {
 	entry = strings.TrimSuffix(entry, substituteMark)
-	if at := strings.LastIndex(entry, " generation "); at >= 0 {
-		entry = entry[:at]
-	}
+	entry, _, _ = strings.CutLast(entry, " generation ")
 	source, id, qualified := strings.Cut(entry, " ")
 	if !qualified {
 		return "", wire.DecodeValue(entry)

@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/outage"
@@ -179,7 +180,7 @@ func (r *rewinder) moveBack(ctx context.Context, w *withdrawal) (bool, error) {
 		if err == nil || !errors.Is(err, sourcelog.ErrMoved) && r.Table.Classify(err) != inboxdb.Busy {
 			return err == nil, err
 		}
-		if !sleep(ctx, outage.Jitter(5*time.Millisecond)) {
+		if !xtime.Sleep(ctx, outage.Jitter(5*time.Millisecond)) {
 			return false, relay.Hint(err, "the consumer is too busy: stop it, and run the command again")
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
@@ -63,7 +64,7 @@ func (s *source) start(ctx context.Context) (stop func()) {
 	var extending sync.WaitGroup
 	if e, ok := s.Source.(consumer.Extender); ok {
 		extending.Go(func() {
-			for sleep(ctx, max(e.Patience()/3, time.Millisecond)) {
+			for xtime.Sleep(ctx, max(e.Patience()/3, time.Millisecond)) {
 				receipts, _ := s.unsettled()
 				if err := e.Extend(ctx, receipts); err != nil {
 					s.Logger.Debug("messages not extended: they may come twice", "error", err)
@@ -127,14 +128,14 @@ func (s *source) gather(messages []*message) []*message {
 // because a message that cannot be stored may use up its deliveries.
 func (s *source) receive(ctx context.Context, limit int) []*message {
 	if s.database.Cause() != "" {
-		sleep(ctx, recheckFull)
+		xtime.Sleep(ctx, recheckFull)
 		return nil
 	}
 	waiting, stop := s.outage.Await(ctx)
 	deliveries, err := s.Source.Receive(waiting, limit)
 	if stop(); err != nil {
 		if ctx.Err() == nil {
-			sleep(ctx, s.outage.Fail(time.Now(), err))
+			xtime.Sleep(ctx, s.outage.Fail(time.Now(), err))
 		}
 		return nil
 	}

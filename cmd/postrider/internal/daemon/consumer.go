@@ -21,6 +21,7 @@ import (
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/contract/sqlcode"
 	"github.com/postrider/postrider/internal/contract/stored/sourcereport"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/relay"
@@ -186,10 +187,8 @@ func (c *Consumer) migrateUp(ctx context.Context, d config.Database, log *slog.L
 func (c *Consumer) retryMigration(ctx context.Context, d config.Database, log *slog.Logger, err error) error {
 	for pause := 250 * time.Millisecond; err != nil && isOutage(err); pause = min(2*pause, 5*time.Second) {
 		log.Warn("waiting for the database to migrate the tables", "error", err, "hint", relay.HintOf(err))
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 		err = c.migrateUp(ctx, d, log)
 	}

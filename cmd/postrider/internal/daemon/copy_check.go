@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/connect"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/operate/doctor"
 )
 
@@ -30,10 +31,8 @@ func newCopyCheck(conn connect.Connector, running *Assembled, log *slog.Logger) 
 func (c *copyCheck) run(ctx context.Context) {
 	for {
 		c.check(ctx)
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, copyCheckInterval) {
 			return
-		case <-time.After(copyCheckInterval):
 		}
 	}
 }

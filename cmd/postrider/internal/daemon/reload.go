@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -130,9 +131,7 @@ func (r *reloader) loadStable(ctx context.Context, file *config.File) (*config.C
 			return cfg, err
 		}
 		*file = read
-		select {
-		case <-time.After(stableFor):
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, stableFor) {
 			return nil, ctx.Err()
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/broker/nats"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/store/sqlite"
@@ -110,10 +111,7 @@ func keepWriting(ctx context.Context, db *database, w *outbox.Writer) error {
 }
 
 func pause(ctx context.Context) error {
-	select {
-	case <-time.After(100 * time.Millisecond):
-	case <-ctx.Done():
-	}
+	xtime.Sleep(ctx, 100*time.Millisecond)
 	return ctx.Err()
 }
 

@@ -17,6 +17,7 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/db/sqlite/sqlitefile"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -135,9 +136,7 @@ func (c patientConnector) Connect(ctx context.Context) (sqldriver.Conn, error) {
 		if refusal, ok := errors.AsType[*driver.Error](err); !ok || refusal.Code()&0xff != sqlite3.SQLITE_BUSY {
 			return conn, err
 		}
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, 10*time.Millisecond) {
 			return nil, err
 		}
 	}

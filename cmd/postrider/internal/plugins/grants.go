@@ -39,9 +39,9 @@ func mysqlCaptureGrants(d config.Database, account string) (statements []string)
 
 // mysqlAccount quotes USER or USER@HOST.
 func mysqlAccount(user string) string {
-	host := "%"
-	if at := strings.LastIndexByte(user, '@'); at >= 0 {
-		user, host = user[:at], user[at+1:]
+	user, host, found := strings.CutLast(user, "@")
+	if !found {
+		host = "%"
 	}
 	return sqldialect.MySQL.Quote(user) + "@" + sqldialect.MySQL.Quote(host)
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+
+	"github.com/postrider/postrider/internal/contract/xtime"
 )
 
 const (
@@ -39,10 +41,8 @@ func AwaitTransactions(ctx context.Context, db *DB) error {
 			_, err = db.Session.DeleteOne(ctx, bson.M{"_id": bson.M{"$in": bson.A{}}}) // it waits for all earlier writes
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, awaitEvery) {
 			return ctx.Err()
-		case <-time.After(awaitEvery):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
 )
 
 // # The change stream of an outbox
@@ -205,8 +206,5 @@ func (c *Changes) Close(ctx context.Context) {
 		}
 		c.session.EndSession(ctx)
 	}()
-	select {
-	case <-ctx.Done():
-	case <-time.After(250 * time.Millisecond):
-	}
+	xtime.Sleep(ctx, 250*time.Millisecond)
 }

@@ -10,6 +10,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
+
+	"github.com/postrider/postrider/internal/contract/xtime"
 )
 
 // # Transactions of a dead process
@@ -84,10 +86,8 @@ func repeat(ctx context.Context, f func(context.Context) error) (stop func()) {
 			bounded, cancel := context.WithTimeout(ctx, deadAfter)
 			_ = f(bounded)
 			cancel()
-			select {
-			case <-ctx.Done():
+			if !xtime.Sleep(ctx, beatEvery) {
 				return
-			case <-time.After(beatEvery):
 			}
 		}
 	})

@@ -10,6 +10,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
+
+	"github.com/postrider/postrider/internal/contract/xtime"
 )
 
 // Snapshot calls read with a context in which all queries see the same majority-committed state.
@@ -55,10 +57,8 @@ func Transact(ctx context.Context, session *mongo.Session, f func(context.Contex
 		if !HasCode(err, CodeWriteConflict, CodeLockTimeout) && !interrupted && !killed(err) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, wait+rand.N(wait)) {
 			return err
-		case <-time.After(wait + rand.N(wait)):
 		}
 	}
 }

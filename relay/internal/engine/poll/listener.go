@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/cadence"
 	"github.com/postrider/postrider/relay/internal/engine/env"
@@ -107,7 +108,7 @@ func (l *Listener) stayConnected(ctx context.Context) {
 		if time.Since(began) > time.Minute {
 			retry.Reset()
 		}
-		backoff.Sleep(ctx, retry.Next())
+		xtime.Sleep(ctx, retry.Next())
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
 	"github.com/postrider/postrider/internal/contract/stored/place"
-	"github.com/postrider/postrider/relay/internal/backoff"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
 
@@ -252,7 +252,7 @@ func (a *auditor) last(ctx context.Context) error {
 		_ = a.round(ctx, d, true)
 		forgotten := a.record.Forgotten(a.hosts)
 		waits := a.pauses.known() && slices.ContainsFunc(forgotten, func(p checkpoint.Period) bool { return !p.Refused })
-		if !waits || a.record.MayRepeat(a.sender.ID, a.now) || !backoff.Sleep(ctx, waitStep) {
+		if !waits || a.record.MayRepeat(a.sender.ID, a.now) || !xtime.Sleep(ctx, waitStep) {
 			break
 		}
 	}

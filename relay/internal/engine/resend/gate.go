@@ -11,9 +11,9 @@ import (
 	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
-	"github.com/postrider/postrider/relay/internal/backoff"
 )
 
 // gate lets batches through to a [driver.Locator] only within a span that is on record, and only to that
@@ -84,7 +84,7 @@ func (g *gate) await(ctx context.Context, keys []storeapi.Key, lowest int64) (pe
 	for waited := false; ; waited = true {
 		p, changed, err := g.ask(keys, lowest, waited)
 		if errors.Is(err, errclass.ErrNotSent) {
-			backoff.Sleep(ctx, drainPause)
+			xtime.Sleep(ctx, drainPause)
 		}
 		if changed == nil {
 			return p, err

@@ -12,8 +12,8 @@ import (
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
 
@@ -124,7 +124,7 @@ func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broke
 		}
 	}
 	if errors.Is(err, errclass.ErrNotSent) {
-		backoff.Sleep(ctx, drainPause)
+		xtime.Sleep(ctx, drainPause)
 	}
 	if err != nil {
 		return errclass.SameResult(err, len(events))

@@ -13,10 +13,10 @@ import (
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
-	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
@@ -109,7 +109,7 @@ func (a *auditor) conclude(ctx context.Context, b *batches) {
 	}
 	// Until the record says so, any relay would send the events once more.
 	for a.change(ctx, record) != nil {
-		if !backoff.Sleep(ctx, waitStep) {
+		if !xtime.Sleep(ctx, waitStep) {
 			return
 		}
 	}

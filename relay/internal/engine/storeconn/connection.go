@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 )
@@ -50,7 +51,7 @@ func (c *Connection) Open(ctx context.Context, tried func(error)) error {
 		refusal := errclass.IsMisconfigured(err) || c.Loop.IsDrain() && refusesLogin(err)
 		if refusal && !refused {
 			refused = true
-			if !backoff.Sleep(ctx, retry.Next()) {
+			if !xtime.Sleep(ctx, retry.Next()) {
 				return nil
 			}
 			continue
@@ -73,7 +74,7 @@ func (c *Connection) Open(ctx context.Context, tried func(error)) error {
 			return err
 		}
 		c.Health.NoteFirstOpen(err)
-		if !backoff.Sleep(ctx, retry.Next()) {
+		if !xtime.Sleep(ctx, retry.Next()) {
 			return nil
 		}
 	}
@@ -93,7 +94,7 @@ func (c *Connection) reopen(retry backoff.Backoff) {
 	c.Loop.Statement(openTimeout, func(ctx context.Context) func() {
 		server, err := c.store.Open(ctx)
 		if err != nil {
-			backoff.Sleep(stopped, retry.Next())
+			xtime.Sleep(stopped, retry.Next())
 		}
 		return func() {
 			c.Health.Note("open", err)

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/db/sighting"
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/backoff"
 	"github.com/postrider/postrider/relay/internal/engine/env"
 )
 
@@ -31,7 +31,7 @@ func keepFollowing(ctx context.Context, f driver.Follower, lease time.Duration, 
 		if failures == 3 && ctx.Err() == nil { // other work reports a short outage
 			log.Warn("switchover check fails", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
 		}
-		if !backoff.Sleep(ctx, pause) {
+		if !xtime.Sleep(ctx, pause) {
 			return
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
@@ -355,10 +356,8 @@ func (p *progress) awaitOlderRows(ctx context.Context) error {
 		if still, err := open(); err != nil || !still {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, startWait/20) {
 			return ctx.Err()
-		case <-time.After(startWait / 20):
 		}
 	}
 	return errclass.Hint(errors.New("start: now waits for an open transaction that writes the table"), "the relay starts when that transaction has ended")

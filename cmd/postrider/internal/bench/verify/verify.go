@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/outbox"
 )
@@ -124,10 +125,8 @@ func (t Test) drained(ctx context.Context) error {
 		if pending, err := t.Tables.Pending(ctx); err != nil || !pending {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, 250*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(250 * time.Millisecond):
 		}
 	}
 }

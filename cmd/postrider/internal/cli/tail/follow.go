@@ -15,6 +15,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/text/instant"
 )
@@ -100,10 +101,8 @@ func (f *Follower) Run(ctx context.Context, outage func(error)) error {
 		if failing {
 			rest = retryAfter
 		}
-		select {
-		case <-ctx.Done():
+		if !xtime.Sleep(ctx, rest) {
 			return nil
-		case <-time.After(rest):
 		}
 	}
 }

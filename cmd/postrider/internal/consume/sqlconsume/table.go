@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
@@ -119,10 +120,7 @@ func (t *Table) Store(ctx context.Context, b dbapi.Batch) ([]int, error) {
 // yieldLock pauses after a transaction for as long as it took. Writers poll for the lock of a
 // database file, so transactions without gaps would starve the relay and the application.
 func yieldLock(ctx context.Context, began time.Time) {
-	select {
-	case <-time.After(min(time.Since(began), 20*time.Millisecond)):
-	case <-ctx.Done():
-	}
+	xtime.Sleep(ctx, min(time.Since(began), 20*time.Millisecond))
 }
 
 // rejectedIfData recognizes SQLSTATE class 22, such as a character that the database's encoding lacks.
