@@ -18,7 +18,7 @@ def attach(calls: Calls) -> tuple[Mock, list[str], list[dict]]:
 
 def test_only_the_next_relay_gets_an_outcome_from_between_two_relays():
     may_return = threading.Event()
-    calls = Calls(lambda _: may_return.wait(PATIENCE), concurrency=1, job_concurrency=0, default_retries=True)
+    calls = Calls(lambda _: may_return.wait(PATIENCE), concurrency=1, job_concurrency=0)
     with closing(calls):
         first, _, _ = attach(calls)
         calls._begin(first, "call", Received(id="1"))

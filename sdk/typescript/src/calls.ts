@@ -38,7 +38,6 @@ interface Settings {
   concurrency: number;
   jobConcurrency?: number | undefined;
   timeout: number;
-  defaultRetries: boolean;
   log: (line: string) => void;
 }
 
@@ -106,10 +105,10 @@ export class Calls {
 
   /** Serves one relay until its output ends, and passes on what it prints. It rejects for a broken frame. */
   serve(writer: FrameWriter, output: Readable, print: (text: Buffer) => void): Promise<void> {
-    const { concurrency, jobConcurrency, defaultRetries } = this.settings;
+    const { concurrency, jobConcurrency } = this.settings;
     const running = [...this.#running.keys(), ...this.#outcomes.map(({ call }) => call)];
     const types = typeRules.get(this.handler);
-    writer.send({ kind: "start", concurrency, job_concurrency: jobConcurrency, ahead: true, default_retries: defaultRetries, running, types });
+    writer.send({ kind: "start", concurrency, job_concurrency: jobConcurrency, ahead: true, running, types });
     const reader = new FrameReader();
     this.#relay = { writer, reader };
     this.#requestTurn();

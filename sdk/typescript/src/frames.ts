@@ -26,7 +26,7 @@ export interface TypeRule {
 
 /** A frame for the relay. */
 export type Message =
-  | { kind: "start"; concurrency: number; job_concurrency?: number | undefined; ahead: boolean; default_retries: boolean; running: string[]; types?: TypeRule[] | undefined }
+  | { kind: "start"; concurrency: number; job_concurrency?: number | undefined; ahead: boolean; running: string[]; types?: TypeRule[] | undefined }
   | { kind: "stop" }
   | (Outcome & { call: string });
 

@@ -118,12 +118,12 @@ export async function drainRelay({ timeLimit, ...options }: DrainOptions): Promi
 
 const logToConsole = (line: string): void => console.error(line);
 
-function callsOf({ handler, concurrency, timeout = defaultTimeout, maxAttempts, config, log = logToConsole }: RelayOptions): Calls | undefined {
+function callsOf({ handler, concurrency, timeout = defaultTimeout, log = logToConsole }: RelayOptions): Calls | undefined {
   if (!handler) return undefined;
   const forwarder = concurrency === undefined ? forwarders.get(handler) : undefined;
   const jobConcurrency = forwarder && !forwarder.onlyJobs ? forwarderConcurrency : undefined;
   concurrency ??= forwarder?.onlyJobs ? forwarderConcurrency : defaultConcurrency;
-  return new Calls(handler, { concurrency, jobConcurrency, timeout, defaultRetries: maxAttempts === undefined && !config, log });
+  return new Calls(handler, { concurrency, jobConcurrency, timeout, log });
 }
 
 function commandOf(options: RelayOptions, flags: string[]): Command {

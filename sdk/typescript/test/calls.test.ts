@@ -57,7 +57,7 @@ test.each(vectors("frames").filter(({ heads }) => heads?.length))("frames share 
 });
 
 /** Plays the relay of a handler. */
-function serve(handler: Handler, log = vi.fn(), calls = new Calls(handler, { concurrency: 2, timeout: 600_000, defaultRetries: false, log })) {
+function serve(handler: Handler, log = vi.fn(), calls = new Calls(handler, { concurrency: 2, timeout: 600_000, log })) {
   const [pipe, sent] = [new PassThrough(), new Feed<Message>()];
   const ended = calls.serve({ send: sent.push, flush() {} } as unknown as FrameWriter, pipe, () => {});
   const writer = new FrameWriter((frames) => pipe.write(frames));

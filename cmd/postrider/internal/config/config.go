@@ -120,7 +120,8 @@ type Sending struct {
 	Resolve     string            `yaml:"resolve" doc:"A query that builds payloads when events are sent. It takes a list of ids and returns the id and payload of each."`
 	Avro        Avro              `yaml:"avro" doc:"For Kafka: encodes JSON payloads as Avro, with schemas from a registry."`
 
-	maxCrashes int // only of a library's handler
+	attemptsSet bool // MaxAttempts has a value, which may be 0
+	maxCrashes  int  // only of a library's handler
 }
 
 // Retry is the schedule on which a route's rejected events are tried again. First and Longest

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/failurepolicy"
@@ -9,14 +10,17 @@ import (
 // HandlerScheme is that of the broker which stands for the handler of a relay's parent process.
 const HandlerScheme = "handler"
 
-// UseHandlerPolicy is for a library's handler without a file. Its options can set the attempts and
-// on_failure of the routes, but no waits.
-func (c *Config) UseHandlerPolicy(attemptsSet bool) {
-	for i := range c.Routes {
-		r := &c.Routes[i]
-		p := Handler{MaxAttempts: r.MaxAttempts, OnFailure: r.OnFailure, attemptsSet: attemptsSet}.Policy()
-		r.MaxAttempts, r.maxCrashes, r.OnFailure = p.MaxAttempts, p.MaxCrashes, p.OnFailure
-		r.Retry.fill(p)
+// useHandlerPolicy gives a route to a library's handler the defaults of a handler, in place of a route's.
+func (s *Sending) useHandlerPolicy() {
+	p := Handler{MaxAttempts: s.MaxAttempts, OnFailure: s.OnFailure, Retry: s.Retry, attemptsSet: s.attemptsSet}.Policy()
+	s.MaxAttempts, s.maxCrashes, s.OnFailure = p.MaxAttempts, p.MaxCrashes, p.OnFailure
+	s.Retry.fill(p)
+}
+
+// noteGiven is told each field for which the file or the environment has a value.
+func (s *Sending) noteGiven(field string) {
+	if field == "max_attempts" {
+		s.attemptsSet = true
 	}
 }
 
@@ -63,4 +67,9 @@ func (h *Handler) completeRetries() {
 	p := h.Policy()
 	h.SetMaxAttempts(p.MaxAttempts)
 	h.Retry.fill(p)
+}
+
+// isHandler reports whether the broker of this name stands for a library's handler.
+func (c *Config) isHandler(broker string) bool {
+	return slices.ContainsFunc(c.Brokers, func(b Broker) bool { return b.Name == broker && b.scheme() == HandlerScheme })
 }

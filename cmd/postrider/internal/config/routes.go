@@ -28,10 +28,16 @@ func (c *Config) completeRoutes(problems *Problems) {
 		}
 		c.Routes = []Route{defaults[Route]()}
 	}
+	targets := c.Targets()
+	for _, t := range targets {
+		if c.isHandler(cmp.Or(t.Broker, fallback)) {
+			t.useHandlerPolicy()
+		}
+		t.attemptsSet = false // it is spent, and must not make equal routes differ
+	}
 	for i := range c.Routes {
 		c.Routes[i].complete()
 	}
-	targets := c.Targets()
 	if len(c.Brokers) == 0 {
 		if len(targets) > 0 && !c.brokerOptional {
 			problems.add("brokers", "missing: there are routes")

@@ -43,7 +43,6 @@ type message struct {
 	Concurrency    int                   `json:"concurrency"`
 	JobConcurrency int                   `json:"job_concurrency"`
 	Ahead          bool                  `json:"ahead"`
-	DefaultRetries bool                  `json:"default_retries"`
 	Running        []string              `json:"running"`
 	Types          []selfreport.TypeRule `json:"types"`
 

@@ -21,12 +21,11 @@ type Stream struct {
 	// Hosts lets the pause of a topic hold all its queues, as it does for a webhook.
 	destination.Hosts
 
-	in             *reader
-	out            *writer
-	calls, jobs    *calls.Pool // the same, unless jobs have places of their own
-	withJobs       sync.Map    // the names of the destinations that have used those
-	defaultRetries bool
-	types          typetable.Table[struct{}] // empty if one function gets all events
+	in          *reader
+	out         *writer
+	calls, jobs *calls.Pool               // the same, unless jobs have places of their own
+	withJobs    sync.Map                  // the names of the destinations that have used those
+	types       typetable.Table[struct{}] // empty if one function gets all events
 
 	ended chan struct{}
 	err   error // why it has ended
@@ -54,7 +53,6 @@ func Open(in io.Reader, out io.Writer) (*Stream, error) {
 	for _, rule := range start.Types {
 		s.types.Add(rule.Type, typetable.Entry[struct{}]{Ignored: rule.Ignored})
 	}
-	s.defaultRetries = start.DefaultRetries
 	return s, nil
 }
 
@@ -71,9 +69,6 @@ func (s *Stream) poolOf(name string) *calls.Pool {
 	}
 	return s.calls
 }
-
-// WantsDefaultRetries reports whether the application leaves the attempts to the relay.
-func (s *Stream) WantsDefaultRetries() bool { return s.defaultRetries }
 
 // Output replaces the command's standard output.
 func (s *Stream) Output() io.Writer { return s.out }

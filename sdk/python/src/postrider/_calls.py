@@ -28,7 +28,6 @@ class Calls:
         handler: Callable[[Received], object],
         concurrency: int,
         job_concurrency: int,
-        default_retries: bool,
         types: list[dict[str, object]] | None = None,
     ) -> None:
         self._handler = handler
@@ -36,7 +35,6 @@ class Calls:
             "kind": "start",
             "concurrency": concurrency,
             "job_concurrency": job_concurrency,
-            "default_retries": default_retries,
         }
         if types:
             self._start["types"] = types

@@ -221,8 +221,7 @@ class Relay:
                 if loop is None and is_asynchronous(self._handler):
                     loop = undo.enter_context(_own_loop())
                 handle = partial(run.call, _finishing(self._handler, loop))
-                default_retries = self._max_attempts is None and not self._config
-                calls = Calls(handle, *self._places(), default_retries, types_of(self._handler))
+                calls = Calls(handle, *self._places(), types_of(self._handler))
                 undo.callback(calls.close)  # last, because a stopping relay waits for the outcomes
             command = Command(self._arguments(flags), self._environment(), calls)
             child = spawn(command, self._timeout + _STOP_MARGIN)

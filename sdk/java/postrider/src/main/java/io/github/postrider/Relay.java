@@ -349,7 +349,7 @@ public final class Relay implements AutoCloseable {
     }
 
     @Nullable RelayCalls calls() {
-      return handler == null ? null : new RelayCalls(handler, concurrency, maxAttempts == null && config == null);
+      return handler == null ? null : new RelayCalls(handler, concurrency);
     }
 
     Map<String, String> variables() {

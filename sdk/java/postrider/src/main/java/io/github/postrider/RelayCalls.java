@@ -25,7 +25,6 @@ import org.jspecify.annotations.Nullable;
 final class RelayCalls implements AutoCloseable {
   private final Relay.Handler handler;
   private final int concurrency;
-  private final boolean defaultRetries;
   private final String typesField;
   private final ExecutorService threads = Executors.newCachedThreadPool(task -> Relay.daemon("postrider-handler", task));
   private final Set<Thread> inHandler = ConcurrentHashMap.newKeySet();
@@ -33,10 +32,9 @@ final class RelayCalls implements AutoCloseable {
   private final Map<String, Outcome> unsent = new HashMap<>(); // Their calls have ended between two relays.
   private @Nullable Sender relay;
 
-  RelayCalls(Relay.Handler handler, int concurrency, boolean defaultRetries) {
+  RelayCalls(Relay.Handler handler, int concurrency) {
     this.handler = handler;
     this.concurrency = concurrency;
-    this.defaultRetries = defaultRetries;
     typesField = handler instanceof Handlers table ? ",\"types\":" + table.toJson() : "";
   }
 
@@ -56,7 +54,7 @@ final class RelayCalls implements AutoCloseable {
 
   /** Begins the stream of a new relay, after the output of the last has ended. */
   synchronized void attach(Sender next) {
-    next.send("{\"kind\":\"start\",\"concurrency\":" + concurrency + ",\"default_retries\":" + defaultRetries
+    next.send("{\"kind\":\"start\",\"concurrency\":" + concurrency
         + ",\"running\":" + running.stream().map(Json::quote).collect(joining(",", "[", "]")) + typesField + "}");
     unsent.forEach((call, outcome) -> next.send(outcome.head(call)));
     running.removeAll(unsent.keySet());

@@ -75,7 +75,7 @@ class RelayStreamTest {
 
   private static String outcome(Relay.Handler handler) throws Exception {
     var heads = new LinkedBlockingQueue<byte[]>();
-    try (var calls = new RelayCalls(handler, 1, false)) {
+    try (var calls = new RelayCalls(handler, 1)) {
       calls.attach(new RelayFrames.Sender(new ByteArrayOutputStream() {
         @Override
         public void flush() {
