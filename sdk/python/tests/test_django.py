@@ -1,12 +1,17 @@
 """Django's manual transactions, test databases and connections."""
 
+import asyncio
 import sqlite3
 from contextlib import closing
 
 import pytest
+from asgiref.testing import ApplicationCommunicator
+from django.core.handlers.asgi import ASGIHandler
 from django.core.management import call_command
 from django.db import connections, transaction
-from django.test import override_settings, utils
+from django.http import HttpResponse
+from django.test import Client, override_settings, utils
+from django.urls import path
 
 from postrider import Event, Inbox, Names, NoTransactionError, Outbox, Received
 
@@ -129,21 +134,48 @@ def test_a_data_migration_that_comes_first_can_write(db, tmp_path, monkeypatch):
                 manage("migrate", db, app_label=label, migration_name="zero")
 
 
+def another_writer_must_wait(sqlite):
+    with closing(sqlite3.connect(sqlite.url, timeout=0, isolation_level=None)) as relay:
+        try:
+            relay.execute("BEGIN IMMEDIATE")
+        except sqlite3.OperationalError:
+            return True
+    return False
+
+
 @pytest.mark.parametrize(
     ("options", "project", "locks"),
     [({}, {}, True), ({"transaction_mode": "DEFERRED"}, {}, False), ({}, {"inbox_only": True}, False)],
 )
 def test_sqlite_takes_the_write_lock_at_the_start(sqlite, monkeypatch, options, project, locks):
-    def another_writer_must_wait():
-        with closing(sqlite3.connect(sqlite.url, timeout=0, isolation_level=None)) as relay:
-            try:
-                relay.execute("BEGIN IMMEDIATE")
-            except sqlite3.OperationalError:
-                return True
-        return False
-
     with closing(connections["sqlite"]) as conn, override_settings(POSTRIDER=project):
         conn.close()
         monkeypatch.setitem(conn.settings_dict, "OPTIONS", options)
         with transaction.atomic("sqlite"):
-            assert another_writer_must_wait() == locks
+            assert another_writer_must_wait(sqlite) == locks
+
+
+@pytest.mark.parametrize("method", ["GET", "HEAD", "POST"])
+@pytest.mark.parametrize("interface", ["wsgi", "asgi"])
+def test_sqlite_takes_no_write_lock_in_a_reading_request(sqlite, interface, method):
+    def view(_):
+        with closing(connections["sqlite"]), transaction.atomic("sqlite"):
+            locked.append(another_writer_must_wait(sqlite))
+        return HttpResponse()
+
+    async def request_by_asgi():
+        server = ApplicationCommunicator(ASGIHandler(), {"type": "http", "method": method, "path": "/"})
+        await server.send_input({"type": "http.request"})
+        await server.wait(timeout=60)
+
+    class Urls:
+        urlpatterns = (path("", view),)
+
+    locked = []
+    with override_settings(ROOT_URLCONF=Urls, ALLOWED_HOSTS=["*"]):
+        if interface == "wsgi":
+            Client().generic(method, "/")
+        else:
+            asyncio.run(request_by_asgi())
+    view(None)  # outside a request
+    assert locked == [method == "POST", True]

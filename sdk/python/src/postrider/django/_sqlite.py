@@ -1,5 +1,7 @@
 """Lets a project's transactions on SQLite wait for the relay."""
 
+import threading
+from collections.abc import Mapping
 from typing import Any
 
 from django.conf import settings
@@ -7,20 +9,36 @@ from django.conf import settings
 from ._tables import has_app
 
 
+class _Request(threading.local):
+    """Under WSGI and ASGI, a request's signals and its transactions run in one thread."""
+
+    only_reads = False
+
+
+_request = _Request()
+
+
+def note_request(
+    environ: Mapping[str, object] | None = None, scope: Mapping[str, object] | None = None, **_: Any
+) -> None:
+    """Receive the start of a request, or its end, which has neither argument."""
+    method = (environ or {}).get("REQUEST_METHOD") or (scope or {}).get("method")
+    _request.only_reads = method in ("GET", "HEAD")
+
+
 def begin_immediately(connection: Any, **_: Any) -> None:
     """Make a new connection take the write lock at BEGIN, unless the project has chosen a mode.
 
     A deferred transaction that has read cannot wait for that lock, and fails when a relay writes.
+    GET and HEAD requests stay deferred, because with the lock they would run one at a time.
     """
     if connection.vendor != "sqlite" or connection.is_in_memory_db() or not has_app(connection):
         return
-    if getattr(settings, "POSTRIDER", {}).get("inbox_only"):
-        return
-    if not hasattr(connection, "transaction_mode"):  # before Django 5.1
-        connection._start_transaction_under_autocommit = lambda: _begin(connection)
-    elif connection.transaction_mode is None:
-        connection.transaction_mode = "IMMEDIATE"
+    connection._start_transaction_under_autocommit = lambda: connection.cursor().execute(_begin(connection))
 
 
-def _begin(connection: Any) -> None:
-    connection.cursor().execute("BEGIN IMMEDIATE")
+def _begin(connection: Any) -> str:
+    if chosen := getattr(connection, "transaction_mode", None):
+        return f"BEGIN {chosen}"
+    deferred = _request.only_reads or getattr(settings, "POSTRIDER", {}).get("inbox_only")
+    return "BEGIN" if deferred else "BEGIN IMMEDIATE"

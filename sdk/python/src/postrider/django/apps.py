@@ -2,13 +2,14 @@
 
 from django.apps import AppConfig
 from django.core import checks
+from django.core.signals import request_finished, request_started
 from django.db import connections
 from django.db.backends.signals import connection_created
 from django.db.models.signals import pre_migrate
 
 from ._checks import celery_serializer
 from ._schema import check_schema
-from ._sqlite import begin_immediately
+from ._sqlite import begin_immediately, note_request
 from ._tables import create_before_data_migrations, create_without_migrations
 
 
@@ -20,6 +21,8 @@ class PostriderConfig(AppConfig):  # type: ignore[misc]
         pre_migrate.connect(check_schema, sender=self)
         pre_migrate.connect(create_without_migrations, sender=self)
         pre_migrate.connect(create_before_data_migrations, sender=self)
+        request_started.connect(note_request)
+        request_finished.connect(note_request)
         connection_created.connect(begin_immediately)
         for connection in connections.all(initialized_only=True):  # another application may have connected
             begin_immediately(connection)
