@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/outage"
@@ -276,7 +277,7 @@ func (k *checkpointer) advance(ctx context.Context, p sourcelog.Partition, to in
 		k.gate.confirm(p.Name, next)
 		if k.positions[p.Name] = next; removed {
 			k.c.cfg.Logger.Warn("the broker has removed messages that may not have been applied", "partition", p.Name, "first", at, "last", next-1,
-				"hint", `"postrider reconcile" finds the missing events`)
+				"hint", advice.RepairAtProducer)
 		}
 	}
 	return nil

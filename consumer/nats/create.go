@@ -10,11 +10,12 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/receive/outage"
 )
 
 var errVanished = errors.New("the durable consumer was deleted, so events may be lost " +
-	`(hint: add it again, or restart this process to create it; "postrider reconcile" finds the missing events)`)
+	"(hint: add it again, or restart this process to create it; " + advice.RepairAtProducer + ")")
 
 // errPendingLimit says that the server, the account or the stream allows fewer unacknowledged messages.
 var errPendingLimit = &jetstream.APIError{ErrorCode: 10121}
@@ -46,9 +47,9 @@ func (c *Client) create(ctx context.Context) (jetstream.Consumer, error) {
 	switch {
 	case unknown != nil:
 		log.Warn("durable consumer created again: it was deleted, or its stream was replaced", "error", unknown,
-			"hint", `"postrider reconcile" finds lost events; allow publishing to $JS.API.STREAM.INFO.`+c.cfg.Stream+" to tell the two apart")
+			"hint", "allow publishing to $JS.API.STREAM.INFO."+c.cfg.Stream+" to tell the two apart; "+advice.RepairAtProducer)
 	case again:
-		log.Warn("durable consumer created again: its stream was replaced", "hint", `"postrider reconcile" finds the events that were lost with the old stream`)
+		log.Warn("durable consumer created again: its stream was replaced", "hint", advice.RepairAtProducer)
 	default:
 		log.Info("durable consumer created")
 	}

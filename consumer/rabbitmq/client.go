@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/protocol/redelivery"
 	"github.com/postrider/postrider/internal/receive/outage"
 )
@@ -108,7 +109,7 @@ func (c *Client) connect(ctx context.Context) error {
 			c.queue.created = false
 			outage.Logger(ctx).Warn("queue created: it has no bindings", "queue", c.cfg.Queue,
 				"hint", `if the queue should have existed, check its name; if events go to an exchange, bind the queue to it; `+
-					`if it was deleted, send the lost events again with "postrider replay"`)
+					"if it was deleted, events may be lost; "+advice.RepairAtProducer)
 		}
 		if o.err == nil && o.source.limitUnknown && !c.warned {
 			c.warned = true

@@ -8,6 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/protocol/amqpqueue"
 	"github.com/postrider/postrider/internal/protocol/redelivery"
@@ -60,8 +61,9 @@ func (s *subscription) ensure(cfg Config, queue *presence) error {
 }
 
 // vanishedHint is a part of the error's text, because a consumer logs a hint only at the start of an outage.
-const vanishedHint = `declare it again with its bindings, and send the lost events again with "postrider replay"; ` +
-	"do that first, because a restart or a new replica creates the queue without bindings, and is then ready but receives nothing from an exchange"
+const vanishedHint = "declare it again with its bindings; " +
+	"do that first, because a restart or a new replica creates the queue without bindings, and is then ready but receives nothing from an exchange; " +
+	advice.RepairAtProducer
 
 // consume begins to receive from a queue, and refuses a stream. A stream does not keep
 // track of what is acknowledged: each subscriber gets all that is published after it began.

@@ -11,6 +11,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/receive/outage"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
@@ -89,6 +90,7 @@ func (c *Client) poll(ctx context.Context, limit int) (reply, error) {
 	if r.outcome == "created" {
 		c.logCreation(ctx, r.detail)
 	}
+	c.sawGroup = c.sawGroup || err == nil && r.outcome != "version"
 	if err == nil && len(r.entries) == 0 {
 		err = c.wait(polling, r)
 	}
@@ -105,16 +107,19 @@ func (c *Client) poll(ctx context.Context, limit int) (reply, error) {
 
 func (c *Client) logCreation(ctx context.Context, what string) {
 	log := outage.Logger(ctx).With("stream", c.cfg.Stream, "group", c.cfg.Group)
-	if what == "stream" {
+	switch {
+	case c.sawGroup:
+		log.Error("group created again: the server has lost it, so events may be lost", "hint", "check the server's persistence and eviction; "+advice.RepairAtProducer)
+	case what == "stream":
 		log.Warn("stream and group created", "hint", "if events were sent to the stream already, check its name")
-		return
+	default:
+		log.Info("group created")
 	}
-	log.Info("group created")
 }
 
 // read runs read.lua.
 func (c *Client) read(ctx context.Context, limit int) (r reply, err error) {
-	args := []any{c.cfg.Group, c.lease, c.cfg.Lease.Milliseconds(), limit, !c.sawGroup, c.cfg.startID()}
+	args := []any{c.cfg.Group, c.lease, c.cfg.Lease.Milliseconds(), limit, c.cfg.startID()}
 	for id := range c.held.Range {
 		args = append(args, id)
 	}
@@ -123,7 +128,6 @@ func (c *Client) read(ctx context.Context, limit int) (r reply, err error) {
 		r = reply{at[string](result, 0), at[string](result, 1), at[[]any](result, 2)}
 		return err
 	})
-	c.sawGroup = c.sawGroup || err == nil && r.outcome != "version"
 	return r, err
 }
 

@@ -1,7 +1,7 @@
 -- Takes or renews the lease and reads entries. The reply is {outcome, detail, entries}.
--- The arguments after the sixth are the ids of the entries that the client holds.
+-- The arguments after the fifth are the ids of the entries that the client holds.
 local stream, group, me = KEYS[1], ARGV[1], ARGV[2]
-local lease, limit, mayCreate = tonumber(ARGV[3]), tonumber(ARGV[4]), ARGV[5] == '1'
+local lease, limit, start = tonumber(ARGV[3]), tonumber(ARGV[4]), ARGV[5]
 
 -- This member owns all pending entries, so deleting a lease's member drops no entry.
 local reader = 'postrider'
@@ -25,9 +25,8 @@ if not redis.REDIS_VERSION then return {'version', '', {}} end
 
 local state = findGroup()
 if not state then
-  if not mayCreate then return {'deleted', '', {}} end
   -- A group that began beyond the last entry would skip what is added in between.
-  local before = ARGV[6] ~= '0' and redis.call('XREVRANGE', stream, ARGV[6], '-', 'COUNT', 1)[1]
+  local before = start ~= '0' and redis.call('XREVRANGE', stream, start, '-', 'COUNT', 1)[1]
   local created = redis.call('EXISTS', stream) == 0 and 'stream' or 'group'
   redis.call('XGROUP', 'CREATE', stream, group, before and before[1] or '0', 'MKSTREAM')
   return {'created', created, {}}
@@ -46,8 +45,8 @@ redis.call('XREADGROUP', 'GROUP', group, me, 'STREAMS', stream, '0')
 
 local position = state['last-delivered-id']
 local held, entries, missing = {}, {}, {}
-for i = 7, #ARGV do held[ARGV[i]] = true end
-for _, pending in ipairs(redis.call('XPENDING', stream, group, '-', position, #ARGV - 6 + limit)) do
+for i = 6, #ARGV do held[ARGV[i]] = true end
+for _, pending in ipairs(redis.call('XPENDING', stream, group, '-', position, #ARGV - 5 + limit)) do
   local id = pending[1]
   if not held[id] then
     local entry = redis.call('XRANGE', stream, id, id)[1]

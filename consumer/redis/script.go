@@ -7,6 +7,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/protocol/property"
 	"github.com/postrider/postrider/wire"
 )
@@ -46,20 +47,17 @@ func at[T any](array any, i int) (element T) {
 
 // refusal says why reading on would lose or reorder events, or returns nil.
 func (r reply) refusal(stream, group string) error {
-	const replay = `send the lost events again with "postrider replay"`
 	switch r.outcome {
 	case "read", "standby", "created":
 		return nil
 	case "version":
 		return errors.New("the server cannot tell whether unread entries were trimmed (hint: use Redis 7 or later, or Valkey)")
-	case "deleted":
-		return fmt.Errorf("the stream or the group was deleted, so events may be lost (hint: check the server's persistence and eviction; to go on, run XGROUP CREATE %q %q 0 MKSTREAM and %s)", stream, group, replay)
 	case "rival":
 		return fmt.Errorf("another program reads the group as %q and takes events away (hint: stop it, or give each program its own group)", r.detail)
 	case "missing":
-		return fmt.Errorf("entries were trimmed or deleted before they were acknowledged (hint: raise or remove max_len; to go on, run XACK %q %q %s and %s)", stream, group, r.detail, replay)
+		return fmt.Errorf("entries were trimmed or deleted before they were acknowledged (hint: raise or remove max_len; to go on, run XACK %q %q %s; %s)", stream, group, r.detail, advice.RepairAtProducer)
 	case "trimmed":
-		return fmt.Errorf("%s entries were trimmed before they were read (hint: raise or remove max_len; to go on, run XGROUP SETID %q %q 0 and %s)", r.detail, stream, group, replay)
+		return fmt.Errorf("%s entries were trimmed before they were read (hint: raise or remove max_len; to go on, run XGROUP SETID %q %q 0; %s)", r.detail, stream, group, advice.RepairAtProducer)
 	}
 	return fmt.Errorf("unexpected reply %q", r.outcome)
 }

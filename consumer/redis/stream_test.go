@@ -3,6 +3,7 @@ package redis_test
 import (
 	"context"
 	"crypto/rand"
+	"log/slog"
 	"regexp"
 	"strings"
 	"testing"
@@ -93,8 +94,6 @@ func TestReceive_StopsAtALossUntilItsRemedyIsRun(t *testing.T) {
 	for _, c := range []struct{ name, damage, cause, rest string }{
 		{"unread entries trimmed", "XTRIM STREAM MAXLEN 1", "2 entries were trimmed", "ef"},
 		{"all entries trimmed", "XTRIM STREAM MAXLEN 0", "3 entries were trimmed", "f"},
-		{"stream deleted", "DEL STREAM", "was deleted", "f"},
-		{"group deleted", "XGROUP DESTROY STREAM billing", "was deleted", "abcdef"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newStream(t, testenv.Redis(t), "abcde")
@@ -109,7 +108,32 @@ func TestReceive_StopsAtALossUntilItsRemedyIsRun(t *testing.T) {
 	}
 }
 
-var remedy = regexp.MustCompile(`run (X.*) and send`)
+func TestReceive_CreatesALostGroupAgainAndReportsIt(t *testing.T) {
+	for damage, want := range map[string]string{"DEL STREAM": "f", "XGROUP DESTROY STREAM billing": "abcdef"} {
+		t.Run(damage, func(t *testing.T) {
+			s := newStream(t, testenv.Redis(t), "abcde")
+			client := s.open()
+			ack(t, expect(t, client, "ab"))
+			s.do(damage)
+			s.add("f")
+			var log strings.Builder
+			tracker := &outage.Tracker{Log: slog.New(slog.NewTextHandler(&log, nil))}
+			ctx, stop := tracker.Await(t.Context())
+			defer stop()
+			deliveries, err := client.Receive(ctx, 10)
+			testutil.Must(t, err)
+			got := ""
+			for _, d := range deliveries {
+				got += string(d.Payload)
+			}
+			if got != want || !strings.Contains(log.String(), "ERROR") || !strings.Contains(log.String(), "events may be lost") {
+				t.Errorf("got %q, want %q and an error in the log: %s", got, want, &log)
+			}
+		})
+	}
+}
+
+var remedy = regexp.MustCompile(`run (X.*); to get`)
 
 func TestReceive_StopsAtTrimmedPendingEntries(t *testing.T) {
 	s := newStream(t, testenv.Redis(t), "abcd")

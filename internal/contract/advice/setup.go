@@ -16,3 +16,7 @@ func ReplaceFile(flagName string) string {
 
 // CreateStream is for a new configuration whose subject has no JetStream stream.
 const CreateStream = "create a JetStream stream for it, or run init again with --create-stream --force, which replaces the file"
+
+// RepairAtProducer follows a loss in a consumer's broker. It quotes no command, because a log completes
+// those with the flags of the consumer, which does not know the producer's database.
+const RepairAtProducer = "to get the lost events, run reconcile with --repair on the producer's database, as docs/guides/reconcile.md shows"
