@@ -109,7 +109,9 @@ func TestBisect_FindsEachLockInTime(t *testing.T) {
 func TestPromote_PassesALockedSchedule(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	s := newSetup(t)
+	// By default, the server would end the locking transaction after a minute, which a busy machine needs.
+	server := testenv.StartMongoDB(t, testenv.MongoDBConfig{Options: []string{"--setParameter", "transactionLifetimeLimitSeconds=3600"}})
+	s := setupAt(t, server.Database(t))
 	store := s.open(t)
 	docs := make([]bson.M, 25000)
 	for i := range docs {
