@@ -37,6 +37,7 @@ import (
 const patience = 3 * time.Minute
 
 func TestMain(m *testing.M) {
+	testenv.OwnServers() // floors and tailing wait for all transactions of a server
 	os.Exit(leaktest.Run(m))
 }
 

@@ -19,6 +19,11 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
+func TestMain(m *testing.M) {
+	testenv.OwnServers() // some tests read the operations and counters of a whole server
+	m.Run()
+}
+
 // setup is a migrated database, and a client of the test's own.
 type setup struct {
 	*mongobase.DB

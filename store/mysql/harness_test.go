@@ -25,6 +25,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	testenv.OwnServers() // floors and tailing wait for all transactions of a server
 	os.Exit(leaktest.Run(m))
 }
 

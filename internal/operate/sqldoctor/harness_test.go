@@ -24,6 +24,11 @@ import (
 	"github.com/postrider/postrider/store/sqlite"
 )
 
+func TestMain(m *testing.M) {
+	testenv.OwnServers() // doctor looks at a whole server
+	m.Run()
+}
+
 // canary is in the statements of other sessions, and must be in no checkup.
 const canary = "canary_of_a_payload"
 

@@ -27,11 +27,11 @@ func TestCode_NoInitOutsideCmd(t *testing.T) {
 // it a type made for sharing. The exceptions have reasons.
 func TestCode_NoPackageState(t *testing.T) {
 	exceptions := map[string]bool{
-		"cmd/postrider.release":                true, // the linker sets it
-		"outbox.newest":                        true, // ids grow within a process only if all callers share it
-		"internal/test/testenv.leash":          true, // the watchdog's pipe lives as long as the process
-		"internal/test/testenv.sharedPostgres": true, // servers are shared by a test binary
-		"internal/test/testenv.taken":          true, // ports are held as long as the process lives
+		"cmd/postrider.release":               true, // the linker sets it
+		"outbox.newest":                       true, // ids grow within a process only if all callers share it
+		"internal/test/testenv.leash":         true, // the watchdog's pipe lives as long as the process
+		"internal/test/testenv.postgresKinds": true, // servers are shared by a test binary
+		"internal/test/testenv.taken":         true, // ports are held as long as the process lives
 
 		"cmd/postrider/internal/test/clitest.entry": true, // TestMain sets it, which avoids an import cycle
 		"outbox/internal/tap.Events":                true, // one line of a test binary reaches all its writers

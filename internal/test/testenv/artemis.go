@@ -29,12 +29,14 @@ type ArtemisServer struct {
 
 var artemisServers = &kind[*ArtemisServer]{
 	name: "Artemis", env: "POSTRIDER_TEST_ARTEMIS",
-	given: func(url string) *ArtemisServer { return &ArtemisServer{server: server{name: "Artemis"}, given: url} },
-	find:  findArtemis, program: "ActiveMQ Artemis", install: `run "make deps" (it needs Java too), or set POSTRIDER_TEST_ARTEMIS to a URL`,
+	given: func(url string) (*ArtemisServer, error) {
+		return &ArtemisServer{server: server{name: "Artemis"}, given: url}, nil
+	},
+	find: findArtemis, program: "ActiveMQ Artemis", install: `run "make deps" (it needs Java too), or set POSTRIDER_TEST_ARTEMIS to a URL`,
 	make: newArtemis,
 }
 
-// Artemis returns the server that all tests of this test binary share, or the one that
+// Artemis returns the server that tests share, or the one that
 // POSTRIDER_TEST_ARTEMIS names. Take queues of your own.
 func Artemis(t testing.TB) *ArtemisServer {
 	t.Helper()

@@ -12,7 +12,7 @@ import (
 // artifact returns a folder whose contents are expensive to make and never change, such as a
 // server's fresh data folder. The first caller fills it while the others wait.
 //
-// scripts/test.sh names a folder in POSTRIDER_TEST_RUN, through which all test binaries of a
+// scripts/gotest.sh names a folder in POSTRIDER_TEST_RUN, through which all test binaries of a
 // run share their artifacts. Without it, each test binary makes its own.
 func artifact(name string, fill func(dir string) error) (string, error) {
 	who, err := serverAccount()

@@ -7,18 +7,18 @@
 // # Shared and private servers
 //
 // [Postgres], [MariaDB], [MySQL], [MongoDB], [Kafka], [Moto], [NATS], [RabbitMQ] and [Redis] are
-// shared by all tests of a test binary; a test takes a database, or names of its own,
-// from them and must not disturb the others. What begins with Start, and [PgBouncer], is
-// private to one test.
+// shared by all tests of a run of the scripts, or of one test binary in a plain "go test" and after
+// [OwnServers]. A test takes a database, or names of its own, from them and must not disturb the
+// others. What begins with Start, and [PgBouncer], is private to one test.
 //
 // # Nothing stays behind
 //
 // All servers of a test binary live in one temporary folder. A watchdog, a
 // small shell process that reads a pipe held by the test binary, sees the pipe
 // close when the binary ends, however it ends (also by SIGKILL), stops every
-// server and removes the folder. So no TestMain is needed, and no goroutine
-// runs in the test binary for a server. POSTRIDER_TEST_TMPDIR selects the parent of
-// the temporary folder.
+// server and removes the folder. For the servers that a run shares, it waits for the end
+// of that run. So no TestMain is needed, and no goroutine runs in the test binary for a
+// server. POSTRIDER_TEST_TMPDIR selects the parent of the temporary folder.
 //
 // # Versions of brokers
 //

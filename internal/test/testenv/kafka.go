@@ -34,8 +34,10 @@ type kafkaPorts struct{ controller, plain, login, tls, loginTLS int }
 
 var kafkaServers = &kind[*KafkaServer]{
 	name: "Kafka", env: "POSTRIDER_TEST_KAFKA",
-	given: func(url string) *KafkaServer { return &KafkaServer{server: server{name: "Kafka"}, given: url} },
-	find:  findKafka, program: "Apache Kafka", install: `run "make deps" (it needs Java too), or set POSTRIDER_TEST_KAFKA to a URL`,
+	given: func(url string) (*KafkaServer, error) {
+		return &KafkaServer{server: server{name: "Kafka"}, given: url}, nil
+	},
+	find: findKafka, program: "Apache Kafka", install: `run "make deps" (it needs Java too), or set POSTRIDER_TEST_KAFKA to a URL`,
 	make: func() (*KafkaServer, error) {
 		nodes, err := newKafka(1)
 		if err != nil {
@@ -51,7 +53,7 @@ var kafkaServers = &kind[*KafkaServer]{
 	},
 }
 
-// Kafka returns the server that all tests of this test binary share, or the one that
+// Kafka returns the server that tests share, or the one that
 // POSTRIDER_TEST_KAFKA names. Take topics and users of your own.
 func Kafka(t testing.TB) *KafkaServer {
 	t.Helper()

@@ -10,17 +10,19 @@ import (
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
-// kind is one kind of server: all tests of a test binary share one, or a test starts
-// one for itself. S is a type that embeds server.
+// kind is one kind of server: tests share one, or a test starts one for itself. S points to a type
+// that embeds server.
 type kind[S interface {
 	adopt(t testing.TB, last func() error)
 	start() error
 	Start()
+	base() *server
+	whereabouts() []any
 }] struct {
 	name string
 	// env is the variable that names a server to share in place of one of ours.
 	env   string
-	given func(url string) S
+	given func(url string) (S, error)
 	// find looks for the program; where there is none, program is what is missing,
 	// and install what to do about it.
 	find             func() (string, error)
@@ -37,19 +39,26 @@ type kind[S interface {
 // get returns the shared server; found is false where none is installed.
 func (k *kind[S]) get() (s S, found bool, err error) {
 	k.once.Do(func() {
-		if url := os.Getenv(k.env); url != "" {
-			k.one, k.found = k.given(url), true
-			return
-		}
-		if _, err := k.find(); err != nil {
-			return
-		}
 		k.found = true
-		if k.one, k.err = k.make(); k.err == nil {
-			k.err = k.one.start()
+		if url := os.Getenv(k.env); url != "" {
+			k.one, k.err = k.given(url)
+		} else if program, err := k.find(); err != nil {
+			k.found = false
+		} else if runsWithOthers() {
+			k.one, k.err = k.join(program)
+		} else {
+			k.one, k.err = k.startNew()
 		}
 	})
 	return k.one, k.found, k.err
+}
+
+func (k *kind[S]) startNew() (S, error) {
+	s, err := k.make()
+	if err != nil {
+		return s, err
+	}
+	return s, s.start()
 }
 
 func (k *kind[S]) shared(t testing.TB) S {

@@ -48,17 +48,17 @@ var mongoDB = &kind[*MongoDBServer]{
 	name: "MongoDB", env: "POSTRIDER_TEST_MONGODB",
 	program: "mongod " + MongoDBVersion(), install: `run "make deps AREA=mongodb" ("make soak-deps" for an older version)`,
 	find: findMongoDB,
-	given: func(given string) *MongoDBServer {
+	given: func(given string) (*MongoDBServer, error) {
 		u, err := url.Parse(given)
 		if err != nil {
-			panic("POSTRIDER_TEST_MONGODB is not a URL")
+			return nil, fmt.Errorf("POSTRIDER_TEST_MONGODB: %w", err)
 		}
-		return &MongoDBServer{server: server{name: "MongoDB"}, admin: *u}
+		return &MongoDBServer{server: server{name: "MongoDB"}, admin: *u}, nil
 	},
 	make: func() (*MongoDBServer, error) { return newMongoDB(MongoDBConfig{}) },
 }
 
-// MongoDB returns the server that all tests of this test binary share, or the one that
+// MongoDB returns the server that tests share, or the one that
 // POSTRIDER_TEST_MONGODB names. Take a database from it and leave everything else alone.
 func MongoDB(t testing.TB) *MongoDBServer {
 	t.Helper()

@@ -55,14 +55,14 @@ type MosquittoServer struct {
 
 var mosquittoServers = &kind[*MosquittoServer]{
 	name: "Mosquitto", env: "POSTRIDER_TEST_MQTT",
-	given: func(url string) *MosquittoServer {
-		return &MosquittoServer{server: server{name: "Mosquitto"}, given: url}
+	given: func(url string) (*MosquittoServer, error) {
+		return &MosquittoServer{server: server{name: "Mosquitto"}, given: url}, nil
 	},
 	find: binary("mosquitto"), program: "mosquitto", install: `run "make deps", or install the package mosquitto, or set POSTRIDER_TEST_MQTT to a URL`,
 	make: func() (*MosquittoServer, error) { return newMosquitto(MosquittoConfig{}) },
 }
 
-// Mosquitto returns the server that all tests of this test binary share, or the one that
+// Mosquitto returns the server that tests share, or the one that
 // POSTRIDER_TEST_MQTT names. Take topics of your own.
 func Mosquitto(t testing.TB) *MosquittoServer {
 	t.Helper()

@@ -24,12 +24,14 @@ type MotoServer struct {
 
 var motoServers = &kind[*MotoServer]{
 	name: "moto", env: "POSTRIDER_TEST_MOTO",
-	given: func(url string) *MotoServer { return &MotoServer{server: server{name: "moto"}, url: url} },
-	find:  findMoto, program: "moto, the emulator of AWS", install: `run "make deps", or set POSTRIDER_TEST_MOTO to a URL`,
+	given: func(url string) (*MotoServer, error) {
+		return &MotoServer{server: server{name: "moto"}, url: url}, nil
+	},
+	find: findMoto, program: "moto, the emulator of AWS", install: `run "make deps", or set POSTRIDER_TEST_MOTO to a URL`,
 	make: newMoto,
 }
 
-// Moto returns the server that all tests of this test binary share, or the one that
+// Moto returns the server that tests share, or the one that
 // POSTRIDER_TEST_MOTO names. Take queues and topics of your own.
 func Moto(t testing.TB) *MotoServer {
 	t.Helper()

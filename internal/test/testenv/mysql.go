@@ -6,11 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"os"
-	"sync"
 	"testing"
-
-	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // MySQLServer is a running MariaDB or MySQL server. Its methods may be called from
@@ -21,62 +17,36 @@ type MySQLServer struct {
 	ca    *authority
 }
 
-// MariaDB returns the MariaDB server that all tests of this test binary share, or
+// MariaDB returns the MariaDB server that tests share, or
 // the one that POSTRIDER_TEST_MARIADB names. Take a database from it and leave
 // everything else alone.
 func MariaDB(t testing.TB) *MySQLServer {
 	t.Helper()
-	tier.CI(t)
-	return mariadb.get(t, sharedMariaDB)
+	return mariadb.servers.shared(t)
 }
 
 // MySQL is [MariaDB] for MySQL, and POSTRIDER_TEST_MYSQL.
 func MySQL(t testing.TB) *MySQLServer {
 	t.Helper()
-	tier.CI(t)
-	return mysql8.get(t, sharedMySQL)
+	return mysql8.servers.shared(t)
 }
 
-var (
-	sharedMariaDB = sync.OnceValues(mariadb.startShared)
-	sharedMySQL   = sync.OnceValues(mysql8.startShared)
-)
-
-func (k *mysqlKind) get(t testing.TB, shared func() (*MySQLServer, error)) *MySQLServer {
-	t.Helper()
-	s, err := shared()
-	if err != nil {
-		t.Fatalf("shared %s: %v", k.name, err)
+// withServers completes k. env names a server to share, and install says how to get the program.
+func (k *mysqlKind) withServers(env, install string) *mysqlKind {
+	k.servers = &kind[*MySQLServer]{
+		name: k.name, program: k.name, env: env, find: k.find,
+		install: install + ", or set " + env + " to a superuser's URL (a test that stops its server needs a private one all the same)",
+		make:    func() (*MySQLServer, error) { return k.new([]string{"--max-connections=1000"}) },
+		given: func(given string) (*MySQLServer, error) {
+			u, err := url.Parse(given)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", env, err)
+			}
+			u.Path = "/"
+			return &MySQLServer{server: server{name: k.name}, admin: *u}, nil
+		},
 	}
-	if s == nil {
-		k.missing(t)
-	}
-	return s
-}
-
-func (k *mysqlKind) missing(t testing.TB) {
-	t.Helper()
-	tier.Missing(t, k.name, k.install+", or set "+k.env+" to a superuser's URL (a test that stops its server needs a private one all the same)")
-}
-
-// startShared returns nil, nil where no server is installed.
-func (k *mysqlKind) startShared() (*MySQLServer, error) {
-	if given := os.Getenv(k.env); given != "" {
-		u, err := url.Parse(given)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", k.env, err)
-		}
-		u.Path = "/"
-		return &MySQLServer{server: server{name: k.name}, admin: *u}, nil
-	}
-	if _, err := k.find(); err != nil {
-		return nil, nil //nolint:nilerr,nilnil // absent is not an error here
-	}
-	s, err := k.new(nil)
-	if err != nil {
-		return nil, err
-	}
-	return s, s.start()
+	return k
 }
 
 // MySQLConfig describes a private server.
@@ -94,29 +64,24 @@ type MySQLConfig struct {
 // system's and survives it.
 func StartMariaDB(t testing.TB, cfg MySQLConfig) *MySQLServer {
 	t.Helper()
-	tier.CI(t)
 	return mariadb.startPrivate(t, cfg)
 }
 
 // StartMySQL is [StartMariaDB] for MySQL.
 func StartMySQL(t testing.TB, cfg MySQLConfig) *MySQLServer {
 	t.Helper()
-	tier.CI(t)
 	return mysql8.startPrivate(t, cfg)
 }
 
 // StartUnsupportedMySQL starts a private MySQL 5.7, which Postrider refuses.
 func StartUnsupportedMySQL(t testing.TB) *MySQLServer {
 	t.Helper()
-	tier.CI(t)
 	return mysqlOfVersion("5.7.20").startPrivate(t, MySQLConfig{})
 }
 
 func (k *mysqlKind) startPrivate(t testing.TB, cfg MySQLConfig) *MySQLServer {
 	t.Helper()
-	if _, err := k.find(); err != nil {
-		k.missing(t)
-	}
+	k.servers.need(t)
 	s, err := k.new(cfg.Options)
 	if err == nil && cfg.TLS {
 		if s.ca, err = newAuthority(s.proc.dir); err == nil {
@@ -124,12 +89,7 @@ func (k *mysqlKind) startPrivate(t testing.TB, cfg MySQLConfig) *MySQLServer {
 				"--ssl-cert="+s.ca.file("server.pem"), "--ssl-key="+s.ca.file("server-key.pem"))
 		}
 	}
-	if err != nil {
-		t.Fatalf("private %s: %v", k.name, err)
-	}
-	s.adopt(t, nil)
-	s.Start()
-	return s
+	return k.servers.private(t, s, err)
 }
 
 // CAFile is the certificate by which clients know a server with TLS.

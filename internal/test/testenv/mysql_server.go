@@ -21,17 +21,17 @@ import (
 
 // mysqlKind is what tells MariaDB and MySQL apart here.
 type mysqlKind struct {
-	name, env, install string
-	find               func() (string, error)
+	name    string
+	servers *kind[*MySQLServer]
+	find    func() (string, error)
 	// initialise is the command that fills an empty data folder.
 	initialise func(bin, data string) ([]string, error)
 	options    []string
 }
 
-var mariadb = &mysqlKind{
-	name: "MariaDB", env: "POSTRIDER_TEST_MARIADB",
-	install: `run "make deps", or install the package mariadb-server`,
-	find:    func() (string, error) { return findBinary("mariadbd") },
+var mariadb = (&mysqlKind{
+	name: "MariaDB",
+	find: func() (string, error) { return findBinary("mariadbd") },
 	initialise: func(_, data string) ([]string, error) {
 		script, err := findBinary("mariadb-install-db")
 		return []string{
@@ -40,7 +40,7 @@ var mariadb = &mysqlKind{
 		}, err
 	},
 	options: []string{"--innodb-log-file-size=16M"},
-}
+}).withServers("POSTRIDER_TEST_MARIADB", `run "make deps", or install the package mariadb-server`)
 
 var mysql8 = mysqlOfVersion(MySQLVersion())
 
@@ -50,16 +50,16 @@ func mysqlOfVersion(version string) *mysqlKind {
 	if strings.HasPrefix(version, "5.") || strings.HasPrefix(version, "8.0.") {
 		redo = append(redo, "--innodb-log-file-size=32M")
 	}
-	return &mysqlKind{
-		name: "MySQL " + version, env: "POSTRIDER_TEST_MYSQL",
-		install: `run "make deps" ("make soak-deps" for an older version)`,
-		find:    func() (string, error) { return findMySQL(version) },
+	k := &mysqlKind{
+		name: "MySQL " + version,
+		find: func() (string, error) { return findMySQL(version) },
 		initialise: func(bin, data string) ([]string, error) {
 			return slices.Concat([]string{bin, "--no-defaults", "--initialize-insecure", "--datadir=" + data}, redo,
 				[]string{"--loose-innodb-redo-log-capacity=16M"}), nil
 		},
 		options: append(redo, "--loose-mysqlx=0", "--innodb-doublewrite=OFF", "--performance-schema=OFF"),
 	}
+	return k.withServers("POSTRIDER_TEST_MYSQL", `run "make deps" ("make soak-deps" for an older version)`)
 }
 
 // findMySQL looks for what "make deps" put into the cache. A mysqld on the PATH
@@ -116,7 +116,7 @@ func (k *mysqlKind) new(options []string) (*MySQLServer, error) {
 		"--innodb-flush-log-at-trx-commit=2", "--innodb-flush-method=nosync", "--innodb-use-native-aio=0",
 		"--innodb-buffer-pool-size=64M", "--max-connections=300", "--max-allowed-packet=64M",
 	}
-	if k != mariadb { // older builds do not find their error messages and plugins by themselves
+	if k.name != "MariaDB" { // older builds do not find their error messages and plugins by themselves
 		args = append(args, "--lc-messages-dir="+filepath.Join(filepath.Dir(bin), "..", "share", "mysql"),
 			"--plugin-dir="+filepath.Join(filepath.Dir(bin), "..", "lib", "plugin"))
 	}

@@ -57,12 +57,14 @@ var natsInstallations = newInstallations("POSTRIDER_TEST_NATS_VERSION",
 
 var natsServers = &kind[*NATSServer]{
 	name: "NATS", env: "POSTRIDER_TEST_NATS",
-	given: func(url string) *NATSServer { return &NATSServer{server: server{name: "NATS"}, given: url} },
-	find:  natsInstallations.find, program: natsInstallations.describe("nats-server"), install: `run "make deps", or set POSTRIDER_TEST_NATS to a URL`,
+	given: func(url string) (*NATSServer, error) {
+		return &NATSServer{server: server{name: "NATS"}, given: url}, nil
+	},
+	find: natsInstallations.find, program: natsInstallations.describe("nats-server"), install: `run "make deps", or set POSTRIDER_TEST_NATS to a URL`,
 	make: func() (*NATSServer, error) { return newNATS(NATSConfig{}) },
 }
 
-// NATS returns the server that all tests of this test binary share, or the one that
+// NATS returns the server that tests share, or the one that
 // POSTRIDER_TEST_NATS names. Take streams and subjects of your own.
 func NATS(t testing.TB) *NATSServer {
 	t.Helper()

@@ -7,14 +7,11 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"strconv"
 	"sync"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
-
-	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // Password is the password of every role that this package makes.
@@ -33,11 +30,10 @@ type PG struct {
 
 	syncReplica bool
 
-	templatesMu sync.Mutex
-	templates   map[databaseOptions]func() (string, error) // each returns the name of a migrated database
+	templates sync.Map // by databaseOptions: a function that returns the name of a migrated database
 }
 
-// Postgres returns the server that all tests of this test binary share,
+// Postgres returns the server that tests share,
 // version [DefaultPostgres], or the one that POSTRIDER_TEST_POSTGRES names. It
 // runs without fsync. Take a database from it and leave everything else alone.
 func Postgres(t testing.TB) *PG {
@@ -49,62 +45,26 @@ func Postgres(t testing.TB) *PG {
 // server stands only for [DefaultPostgres].
 func PostgresVersion(t testing.TB, version int) *PG {
 	t.Helper()
-	tier.CI(t)
-	pg, err := sharedPostgres.get(version)
-	if err != nil {
-		t.Fatalf("shared PostgreSQL: %v", err)
-	}
-	if pg == nil {
-		missingPostgres(t, version)
-	}
-	return pg
+	return postgresKind(version).shared(t)
 }
 
-func missingPostgres(t testing.TB, version int) {
-	t.Helper()
-	install := fmt.Sprintf(`run "make deps" ("make soak-deps" for an older version), or install the package postgresql-%d`, version)
+// postgresKinds has a *kind[*PG] for each major version.
+var postgresKinds sync.Map
+
+func postgresKind(version int) *kind[*PG] {
+	name := fmt.Sprint("PostgreSQL ", version)
+	k := &kind[*PG]{
+		name: name, program: name, given: givenPostgres,
+		install: fmt.Sprintf(`run "make deps" ("make soak-deps" for an older version), or install the package postgresql-%d`, version),
+		find:    func() (string, error) { return findPostgres(version) },
+		make:    func() (*PG, error) { return newPostgres(version, map[string]string{"max_connections": "1000"}) },
+	}
 	if version == DefaultPostgres() {
-		install += ", or set POSTRIDER_TEST_POSTGRES to a superuser's URL (a test that stops its server needs a private one all the same)"
+		k.env = "POSTRIDER_TEST_POSTGRES"
+		k.install += ", or set " + k.env + " to a superuser's URL (a test that stops its server needs a private one all the same)"
 	}
-	tier.Missing(t, fmt.Sprintf("PostgreSQL %d", version), install)
-}
-
-// sharedPostgres are the shared servers of this test binary, by version.
-var sharedPostgres sharedServers
-
-type sharedServers struct {
-	mu sync.Mutex
-	by map[int]func() (*PG, error)
-}
-
-// get returns nil, nil where no server of this version is installed. Only the
-// first caller of a version starts it; callers of others do not wait for that.
-func (s *sharedServers) get(version int) (*PG, error) {
-	s.mu.Lock()
-	start, ok := s.by[version]
-	if !ok {
-		start = sync.OnceValues(func() (*PG, error) { return startShared(version) })
-		if s.by == nil {
-			s.by = map[int]func() (*PG, error){}
-		}
-		s.by[version] = start
-	}
-	s.mu.Unlock()
-	return start()
-}
-
-func startShared(version int) (*PG, error) {
-	if given := os.Getenv("POSTRIDER_TEST_POSTGRES"); given != "" && version == DefaultPostgres() {
-		return givenPostgres(given)
-	}
-	if _, err := findPostgres(version); err != nil {
-		return nil, nil //nolint:nilerr,nilnil // absent is not an error here
-	}
-	pg, err := newPostgres(version, map[string]string{"max_connections": "300"})
-	if err != nil {
-		return nil, err
-	}
-	return pg, pg.start()
+	first, _ := postgresKinds.LoadOrStore(version, k)
+	return first.(*kind[*PG]) //nolint:errcheck // the map has nothing else
 }
 
 func givenPostgres(given string) (*PG, error) {

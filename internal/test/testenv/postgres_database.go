@@ -94,17 +94,11 @@ func (p *PG) createDatabase(name string, o databaseOptions) error {
 
 // copyDatabase copies the server's template for these options, which the first caller creates.
 func (p *PG) copyDatabase(name string, o databaseOptions) error {
-	p.templatesMu.Lock()
-	once := p.templates[o]
-	if once == nil {
-		once = sync.OnceValues(func() (string, error) {
-			template := "template_" + unique()
-			return template, p.createDatabase(template, o)
-		})
-		p.templates[o] = once
-	}
-	p.templatesMu.Unlock()
-	template, err := once()
+	once, _ := p.templates.LoadOrStore(o, sync.OnceValues(func() (string, error) {
+		template := "template_" + unique()
+		return template, p.createDatabase(template, o)
+	}))
+	template, err := once.(func() (string, error))() //nolint:errcheck // the map has nothing else
 	if err != nil {
 		return err
 	}

@@ -17,8 +17,6 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
-
-	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // PGConfig describes a private server.
@@ -40,13 +38,10 @@ type PGConfig struct {
 // machine, which no test here plays, needs fsync. Benches set fsync on.
 func StartPostgres(t testing.TB, cfg PGConfig) *PG {
 	t.Helper()
-	tier.CI(t)
 	if cfg.Version == 0 {
 		cfg.Version = DefaultPostgres()
 	}
-	if _, err := findPostgres(cfg.Version); err != nil {
-		missingPostgres(t, cfg.Version)
-	}
+	postgresKind(cfg.Version).need(t)
 	if cfg.TLS {
 		cfg.Settings = maps.Clone(cfg.Settings)
 		if cfg.Settings == nil {
@@ -98,9 +93,8 @@ func preparePostgres(version int) (*PG, error) {
 		return nil, err
 	}
 	pg := &PG{
-		Version:   version,
-		bin:       bin,
-		templates: map[databaseOptions]func() (string, error){},
+		Version: version,
+		bin:     bin,
 		admin: url.URL{
 			Scheme: "postgres", User: url.UserPassword("postgres", Password),
 			Host: loopback(port), Path: "/postgres", RawQuery: "sslmode=disable",

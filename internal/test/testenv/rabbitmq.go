@@ -47,14 +47,16 @@ const RabbitMQMaxMessage = 4 << 20
 
 var rabbitmqServers = &kind[*RabbitMQServer]{
 	name: "RabbitMQ", env: "POSTRIDER_TEST_RABBITMQ",
-	given: func(url string) *RabbitMQServer { return &RabbitMQServer{server: server{name: "RabbitMQ"}, given: url} },
-	find:  rabbitmqInstallations.find, program: rabbitmqInstallations.describe("rabbitmq-server"), install: `run "make deps", or set POSTRIDER_TEST_RABBITMQ to a URL`,
+	given: func(url string) (*RabbitMQServer, error) {
+		return &RabbitMQServer{server: server{name: "RabbitMQ"}, given: url}, nil
+	},
+	find: rabbitmqInstallations.find, program: rabbitmqInstallations.describe("rabbitmq-server"), install: `run "make deps", or set POSTRIDER_TEST_RABBITMQ to a URL`,
 	make: func() (*RabbitMQServer, error) {
 		return newRabbitMQ(RabbitMQConfig{Extra: fmt.Sprintf("{max_message_size, %d}", RabbitMQMaxMessage)})
 	},
 }
 
-// RabbitMQ returns the server that all tests of this test binary share, or the one that
+// RabbitMQ returns the server that tests share, or the one that
 // POSTRIDER_TEST_RABBITMQ names. Take queues and exchanges of your own.
 func RabbitMQ(t testing.TB) *RabbitMQServer {
 	t.Helper()

@@ -57,12 +57,14 @@ var redisInstallations = newInstallations("POSTRIDER_TEST_REDIS_VERSION",
 
 var redisServers = &kind[*RedisServer]{
 	name: "Redis", env: "POSTRIDER_TEST_REDIS",
-	given: func(url string) *RedisServer { return &RedisServer{server: server{name: "Redis"}, given: url} },
-	find:  redisInstallations.find, program: redisInstallations.describe("Valkey or Redis"), install: `run "make deps", or set POSTRIDER_TEST_REDIS to a URL`,
+	given: func(url string) (*RedisServer, error) {
+		return &RedisServer{server: server{name: "Redis"}, given: url}, nil
+	},
+	find: redisInstallations.find, program: redisInstallations.describe("Valkey or Redis"), install: `run "make deps", or set POSTRIDER_TEST_REDIS to a URL`,
 	make: func() (*RedisServer, error) { return newRedis(RedisConfig{}) },
 }
 
-// Redis returns the server that all tests of this test binary share, or the one that
+// Redis returns the server that tests share, or the one that
 // POSTRIDER_TEST_REDIS names. Take keys of your own.
 func Redis(t testing.TB) *RedisServer {
 	t.Helper()
