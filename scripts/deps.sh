@@ -121,7 +121,11 @@ need() {
 		actionlint) forge actionlint "$ACTIONLINT" ;;
 		golangci) cached tools/golangci-lint "$GOLANGCI" go_install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$GOLANGCI" ;;
 		lint) need python typescript java rust actionlint golangci; npm_tools weblint admin/testdata/lint ;;
-		maven) { have javac && have mvn; } || die "Java or Maven is missing; install Java 25 and Maven 3.10 first" ;; # Debian's are too old
+		maven) # Debian's are too old
+			{ have javac && have mvn; } || die "Java or Maven is missing; install Java 25 and Maven 3.10 first"
+			: "${java:=$("${JAVA_HOME:+$JAVA_HOME/bin/}javac" -version 2>&1 | sed -n 's/^javac \([0-9]*\).*/\1/p')}" # the one that Maven uses
+			[ "${java:-0}" -ge 25 ] || die "Java ${java:-of an unknown version} is too old; install Java 25, and put it into PATH and JAVA_HOME"
+			;;
 		venv) python3 -c 'import ensurepip' 2>/dev/null || packages="$packages python3-venv" ;;
 		*) die "unknown need \"$name\"" ;;
 		esac
@@ -199,7 +203,7 @@ unpack_promtool() (
 )
 
 [ $# -gt 0 ] || set -- all
-planning=true packages= folders=
+planning=true packages= folders= java=
 need "$@"
 [ -z "$packages" ] || echo "deps: will install from Debian: $(unique $packages)"
 [ -z "$folders" ] || echo "deps: will install into $cache: $(unique $folders)"

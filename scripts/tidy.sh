@@ -26,3 +26,6 @@ for dir in "$@"; do
 	{ cat "$tmp/go.sum"; [ -z "$ours" ] || echo "$ours"; } | write_sums "$dir"
 done
 sync_workspace
+# Go adds to go.work.sum whenever it resolves an import for the first time. Resolve all of them now,
+# so that no other target changes that file.
+GOWORK= go list -deps -test work github.com/nats-io/nats-server/v2 >/dev/null
