@@ -4,9 +4,8 @@
 # in_copy COMMAND... runs a command in a copy of the checkout that always has the same path, and
 # uses the checkout's history. Clones take turns.
 #
-# Go's cache has a package's folder in its key, so each clone would compile everything again. The
-# linter's cache holds absolute paths, at which it reads the nolint comments, so clones that shared
-# it would read each other's files.
+# The linter's cache holds absolute paths, at which it reads the nolint comments, so clones that shared
+# it would read each other's files. The copy also lets a long run ignore edits in the checkout.
 in_copy() (
 	if [ "${CHECKOUT_COPY:-}" = "$PWD" ]; then "$@"; exit; fi
 	dir=$cache/checkout
@@ -29,5 +28,5 @@ in_copy() (
 # and debug information. The engine keeps its inlining, because its simulations compute a lot.
 quick_goflags() {
 	own=github.com/postrider/postrider
-	echo "$(go env GOFLAGS) '-gcflags=$own/...=-l -dwarf=false' -gcflags=$own/relay/...=-dwarf=false"
+	echo "-trimpath $(go env GOFLAGS) '-gcflags=$own/...=-l -dwarf=false' -gcflags=$own/relay/...=-dwarf=false"
 }

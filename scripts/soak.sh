@@ -19,10 +19,10 @@ run() { # run "VARIABLE=VALUE …" [FLAGS AND PACKAGES OF GO TEST]
 	gotest "$run: $setting" "env $setting" -timeout 2h -parallel "$cores" $arguments "$@"
 }
 
-# long "FOLDER …" [FLAGS OF GO TEST] runs the tests that have a long form, in that form.
+# long "FOLDER …" [FLAGS OF GO TEST] runs the packages whose tests have a long form, in that form.
 long() {
-	selection=$("$tiers" long $1); shift
-	run POSTRIDER_SOAK=1 $selection "$@"
+	selection=$(scripts/packages.sh long $1); shift
+	run POSTRIDER_SOAK=1 "$@" $selection
 }
 
 # Below the full size, an older server gets the stores' tests without their variations.

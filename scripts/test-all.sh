@@ -3,30 +3,39 @@
 #
 #   test-all.sh "STAGE..." [ARGUMENT...]
 #
-# A package that has passed with the same inputs does not run again, unless RESUME=0. The stages use
-# the folder and the compiler's flags of .ci/run, so they share its compiled packages and its results.
+# It resumes, unless RESUME=0: a stage that has passed with the same files and arguments does not run
+# again, and within a stage, Go's cache has the packages that have passed. The stages use the folder
+# and the compiler's flags of .ci/run, so they share its compiled packages.
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh
 . scripts/copy.sh
 stages=${1:?usage: test-all.sh "STAGE..." [ARGUMENT...]}; shift
 GOFLAGS=$(quick_goflags)
-export GOFLAGS RESUME="${RESUME:-1}" TEST_RESULTS="$PWD/bin/test" SERVERS_FOLLOW=1
+tree=$({ git rev-parse 'HEAD^{tree}'; git diff HEAD --binary; git ls-files -zo --exclude-standard | xargs -0 cksum --; echo "$*"; env | grep '^POSTRIDER_' | sort; } | git hash-object --stdin)
+[ "${RESUME:-1}" = 0 ] || export RESUMED_TREE="$tree"
+export GOFLAGS TEST_RESULTS="$PWD/bin/test"
 
 run_stage() {
 	case $stage in
-	ci) scripts/test.sh quick "$@" && scripts/test.sh servers "$@" ;;
-	race | versions | audit) scripts/test.sh "$stage" "$@" ;;
+	race | versions) scripts/test.sh "$stage" "$@" ;;
 	*) scripts/test.sh full "$stage" "$@" ;;
 	esac
 }
 
+mkdir -p "$TEST_RESULTS"
 summary= code=0
 for stage in $stages; do
-	began=$(date +%s) verdict=passed
-	in_copy run_stage "$@" || { verdict=FAILED; code=1; }
+	began=$(date +%s) verdict=passed record=$TEST_RESULTS/passed-$stage
+	if [ -n "${RESUMED_TREE:-}" ] && grep -qsx "$tree" "$record"; then
+		verdict='passed earlier'
+	elif rm -f "$record"; in_copy run_stage "$@"; then
+		echo "$tree" >"$record"
+	else
+		verdict=FAILED code=1
+	fi
 	seconds=$(($(date +%s) - began))
-	summary=$(printf '%s\n%3d:%02d  %s  make test-all-%s' "$summary" $((seconds / 60)) $((seconds % 60)) $verdict "$stage")
+	summary=$(printf '%s\n%3d:%02d  %s  make test-all-%s' "$summary" $((seconds / 60)) $((seconds % 60)) "$verdict" "$stage")
 done
 echo "$summary"
 exit $code

@@ -19,7 +19,6 @@ scripts/deps.sh cc postgres mariadb mongodb maven
 checkout=$PWD usual=$cache cache=$cache/runtimes
 mkdir -p "$cache"
 for server in postgres mongodb; do ln -sfn "$usual/$server" "$cache/$server"; done
-unset RESUME # the same source can fail on newer packages
 GOFLAGS=$(quick_goflags)
 export GOFLAGS POSTRIDER_TEST_CACHE="$cache" POSTRIDER_TEST_REQUIRE=all POSTRIDER_TEST_TIER=ci
 export PYTHON="$cache/python/bin/python3"

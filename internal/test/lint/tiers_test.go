@@ -10,8 +10,6 @@ import (
 	"testing"
 )
 
-// These tests check what the source shows. "make test-all" ends with a check of what really ran.
-
 func words(t *testing.T, program string, args ...string) []string {
 	t.Helper()
 	out, err := command(repository(t), program, args...)
@@ -56,7 +54,7 @@ func TestTiers_EachLongTestIsInAPartOfTheSoak(t *testing.T) {
 	for _, call := range regexp.MustCompile(`\blong "(.*?)"`).FindAllStringSubmatch(string(script), -1) {
 		soaked = append(soaked, strings.Fields(call[1])...)
 	}
-	for _, folder := range words(t, "go", "run", "./internal/test/tier/tiers", "long", ".")[1:] {
+	for _, folder := range words(t, "scripts/packages.sh", "long", ".") {
 		if !slices.ContainsFunc(soaked, func(dir string) bool { return under(path.Clean(folder), dir) }) {
 			t.Errorf("add %s to a part in scripts/soak.sh", folder)
 		}

@@ -3,13 +3,12 @@
 //	make test       tests that call nothing in this package (go test -short)
 //	.ci/run         also those that call [CI], as every test with a server does
 //	make test-all   also those that call [Full]; so do an area's run and a plain go test
-//	make soak       those that call [Soak], [Soaking] or [Scale], directly or through a helper
+//	make soak       also those that call [Soak], and the long forms of [Soaking] and [Scale]
 //
-// "make test" builds few of the packages whose tests import testenv: see scripts/test.sh. CI runs
+// "make test" builds few of the packages whose tests import testenv: see scripts/packages.sh. CI runs
 // all that it leaves out.
 //
-// Put a test in the cheapest tier that can catch its fault. The command in the folder tiers
-// reads the tier of a skipped test from its message.
+// Put a test in the cheapest tier that can catch its fault.
 package tier
 
 import (

@@ -51,7 +51,7 @@ def _complete(library: Path) -> Path:
     if not go or not source.is_dir() or os.environ.get("SKIP_POSTRIDER_COMMAND"):
         return library
     # The flags are those of "make demo", so that both use the same compiled packages.
-    build = [go, "build", "-ldflags", "-s -w"]
+    build = [go, "build", "-trimpath", "-ldflags", "-s -w"]
     faster = {"GOGC": "400", "GOMEMLIMIT": "2GiB"}
     env = {**faster, **os.environ, "GOOS": "", "GOARCH": "", "GOWORK": str(ROOT / "go.work")}
     with tempfile.TemporaryDirectory() as temporary:

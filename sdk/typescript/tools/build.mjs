@@ -57,7 +57,7 @@ function buildCommand() {
   if (process.env.SKIP_POSTRIDER_COMMAND) return false;
   // The folder names the platform, because the library may be packed or copied for another.
   const binary = resolve("bin", `${process.platform}-${process.arch}`, process.platform === "win32" ? "postrider.exe" : "postrider");
-  const { status, error } = spawnSync("go", ["build", "-ldflags", "-s -w", "-o", binary], {
+  const { status, error } = spawnSync("go", ["build", "-trimpath", "-ldflags", "-s -w", "-o", binary], {
     cwd: "../../cmd/postrider",
     env: { GOGC: "400", GOMEMLIMIT: "2GiB", ...process.env, GOOS: "", GOARCH: "", GOWORK: resolve("../../go.work") },
     stdio: "inherit",
