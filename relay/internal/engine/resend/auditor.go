@@ -18,8 +18,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
 
-// auditor makes the rounds of a resender whose broker is an [brokerapi.Auditable]. Such a destination
-// does not drop repeated events, so only what it has forgotten is sent again, and by one relay.
+// auditor is the [protocol] for an [brokerapi.Auditable]. Such a destination does not drop repeated
+// events, so only what it may have forgotten is sent again, and by one relay.
 //
 //	record receipts ──► audit ──► hold the forgotten topics, open the gate ──► repeat (refill.go)
 //
@@ -27,12 +27,14 @@ import (
 // the first event. Unlike for a SQL inbox, batches wait for no span, and a checkpoint or a server that
 // cannot be asked stops nothing.
 type auditor struct {
-	*resender
+	*keeper
 	watch watch
 
-	sender checkpoint.Sender // this relay, as it is on record
-	hosts  string
-	epoch  string // in which the gate is open
+	sender  checkpoint.Sender // this relay, as it is on record
+	hosts   string
+	epoch   string    // in which the gate is open
+	behind  bool      // an audit is due
+	restsTo time.Time // when a repetition that has failed may be tried again
 	// holding says that this relay sends no event of a forgotten topic, and has recorded those that it has sent.
 	holding bool
 	// inherits says that the record has not been read yet, and may be that of another database.
@@ -51,8 +53,8 @@ const (
 	waitStep = 250 * time.Millisecond
 )
 
-func newAuditor(r *resender) *auditor {
-	return &auditor{resender: r, watch: watch{failed: map[string]time.Time{}}, sender: checkpoint.Sender{ID: rand.Text()[:8]}, inherits: true}
+func newAuditor(k *keeper) *auditor {
+	return &auditor{keeper: k, watch: watch{failed: map[string]time.Time{}}, sender: checkpoint.Sender{ID: rand.Text()[:8]}, inherits: true}
 }
 
 // auditableOf returns the broker with a name if a route uses it and it can be audited, or nil.

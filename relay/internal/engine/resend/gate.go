@@ -16,17 +16,17 @@ import (
 	"github.com/postrider/postrider/relay/internal/adapter"
 )
 
-// gate lets batches through to a [driver.Locator] only within a span that is on record, and only to that
-// span's server. Its resender opens and closes it. It is safe for concurrent use.
+// gate lets batches through only while it has a permit, and only to the server that the permit names.
+// Its [protocol] opens and closes it. It is safe for concurrent use.
 type gate struct {
-	wake chan struct{} // asks the resender for a round
+	wake chan struct{} // asks for a round
 
 	mu       sync.Mutex
 	permit   permit
 	demand   demand
 	refused  map[storeapi.Key]error // keys of which the server refuses an earlier event
 	passed   bool                   // a batch has passed since the gate was last drained
-	draining bool                   // the resender waits for all batches to return, so none may wait here
+	draining bool                   // a round waits for all batches to return, so none may wait here
 	err      error                  // of the last round
 	changed  chan struct{}          // closed when a round has news for the batches that wait
 }
@@ -51,15 +51,6 @@ type demand struct {
 
 func newGate() *gate {
 	return &gate{wake: make(chan struct{}, 1), changed: make(chan struct{}), demand: demand{gained: true}}
-}
-
-// publish sends the events of some items, or says why they must wait. lowest is their lowest position.
-func (g *gate) publish(ctx context.Context, b driver.Broker, events []driver.Event, keys []storeapi.Key, lowest int64) []error {
-	p, err := g.await(ctx, keys, lowest)
-	if err != nil {
-		return errclass.SameResult(err, len(events))
-	}
-	return g.send(ctx, p, b, events)
 }
 
 func (g *gate) send(ctx context.Context, p permit, b driver.Broker, events []driver.Event) []error {

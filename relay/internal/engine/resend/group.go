@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,7 +19,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
 
-// Group runs a resender for each [driver.Locator] and [brokerapi.Auditable] that a database's routes use. It is safe for concurrent use.
+// Group runs a protocol for each [driver.Locator] and [brokerapi.Auditable] that a database's routes use. It is safe for concurrent use.
 type Group struct {
 	*env.Env
 	cfg      Settings
@@ -33,11 +32,17 @@ type Group struct {
 
 	mu      sync.Mutex
 	ctx     context.Context //nolint:containedctx // the parent of what a reload adds
-	all     map[brokerKind]*resender
+	all     map[brokerKind]*guard
 	running sync.WaitGroup
 }
 
-// brokerKind names a resender. A reload can give a name to another kind of broker.
+// guard stands before one broker.
+type guard struct {
+	protocol
+	gate *gate
+}
+
+// brokerKind names a guard. A reload can give a name to another kind of broker.
 type brokerKind struct {
 	name    string
 	audited bool
@@ -73,11 +78,11 @@ func (g *Group) SetDatabase(identity string) {
 	}
 }
 
-// Start keeps the resenders running until stop is called, because batches need them while the
+// Start keeps the rounds running until stop is called, because batches need them while the
 // relay drains. stop makes their last rounds, and returns the errors that fail a Drain.
 func (g *Group) Start(ctx context.Context) (stop func() error) {
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	g.ctx, g.all = background, map[brokerKind]*resender{}
+	g.ctx, g.all = background, map[brokerKind]*guard{}
 	g.Metrics.InboxGaps.Store(0)
 	g.Gain(false)
 	return func() error {
@@ -96,7 +101,7 @@ func (g *Group) Start(ctx context.Context) (stop func() error) {
 	}
 }
 
-func lastRounds(ctx context.Context, all []*resender) error {
+func lastRounds(ctx context.Context, all []*guard) error {
 	errs := make([]error, len(all))
 	var rounds sync.WaitGroup
 	for i, r := range all {
@@ -106,8 +111,8 @@ func lastRounds(ctx context.Context, all []*resender) error {
 	return errors.Join(errs...)
 }
 
-// of returns the resender of a route's broker, or nil if it needs none.
-func (g *Group) of(rt *routing.Route) *resender {
+// of returns the guard of a route's broker, or nil if it needs none.
+func (g *Group) of(rt *routing.Route) *guard {
 	_, audited := rt.Adapter.(brokerapi.Auditable)
 	if l, ok := rt.Adapter.(driver.Locator); !audited && (!ok || !l.Moves()) {
 		return nil
@@ -122,13 +127,14 @@ func (g *Group) of(rt *routing.Route) *resender {
 	if g.archiver != nil {
 		archive = g.archiver.Archive()
 	}
-	r := &resender{Group: g, name: name, logger: g.Log.With("broker", name), archive: archive, gate: newGate(), unkept: g.Metrics.HistoryLost()}
+	k := &keeper{Group: g, name: name, logger: g.Log.With("broker", name), archive: archive, gate: newGate(), optional: audited, unkept: g.Metrics.HistoryLost()}
+	r := &guard{protocol: &resender{keeper: k}, gate: k.gate}
 	if audited {
-		r.auditor = newAuditor(r)
+		r.protocol = newAuditor(k)
 	}
 	g.all[kind] = r
 	if g.ctx.Err() == nil {
-		g.running.Go(func() { r.run(g.ctx) })
+		g.running.Go(func() { k.run(g.ctx, r.protocol) })
 	}
 	return r
 }
@@ -148,18 +154,7 @@ func (g *Group) Publish(ctx context.Context, rt *routing.Route, b driver.Broker,
 	if r == nil {
 		return adapter.Publish(ctx, b, events)
 	}
-	lowest := int64(math.MaxInt64)
-	for _, row := range rows {
-		lowest = min(lowest, r.archive.Position(row.Ref))
-	}
-	if r.auditor != nil { // its batches have one topic
-		return r.auditor.publish(ctx, rt, b, g.cfg.Outbox.Topic(rows[0].Topic, nil), events, lowest)
-	}
-	keys := make([]storeapi.Key, len(rows))
-	for i, row := range rows {
-		keys[i] = row.Key
-	}
-	return r.gate.publish(ctx, b, events, keys, lowest)
+	return r.publish(ctx, rt, b, rows, events)
 }
 
 // settled waits until the outcomes of a broker's batches so far have committed. Competing claims

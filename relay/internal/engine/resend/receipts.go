@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
 	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/relay/driver"
@@ -106,8 +107,9 @@ const (
 
 var errOffline = errclass.Unavailable(errclass.Hint(errors.New("the topic's stream does not answer"), "start the servers that hold it"))
 
-// publish sends a batch through the gate, and keeps its receipts.
-func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broker, t *routing.Topic, events []driver.Event, lowest int64) []error {
+// publish also keeps the receipts.
+func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broker, rows []*storeapi.Row, events []driver.Event) []error {
+	t, lowest := a.cfg.Outbox.Topic(rows[0].Topic, nil), a.lowest(rows) // a batch has one topic
 	permit, err := a.gate.await(ctx, nil, lowest)
 	if err != nil {
 		return errclass.SameResult(err, len(events))

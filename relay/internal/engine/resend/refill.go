@@ -124,7 +124,7 @@ func (a *auditor) conclude(ctx context.Context, b *batches) {
 	}
 }
 
-// batches is how a [resendRun] sends to an [brokerapi.Auditable]. A topic that fails leaves the others alone.
+// batches is one repetition of the forgotten periods. A topic that fails leaves the others alone.
 type batches struct {
 	auditor  *auditor
 	periods  []checkpoint.Period
@@ -175,12 +175,15 @@ func (b *batches) repeat(ctx context.Context, routes []*routing.Route) error {
 	})
 	defer claiming.Wait()
 	defer stop()
-	run := &resendRun{group: a.Group, broker: a.name, routes: routes, site: a.epoch, batches: b}
-	err := run.run(reading, a.archive, b.query)
+	history := a.history(routes)
+	history.wants = b.wants
+	missing, err := history.read(reading, b.query, func(e recalled) error {
+		return b.add(reading, periodTopic(&routing.Topic{Written: e.way.Written, Branch: e.branch}), e.way, e.row)
+	})
 	if err == nil {
 		err = b.flush(reading)
 	}
-	b.missing[""] = run.missing
+	b.missing[""] = missing
 	return err
 }
 

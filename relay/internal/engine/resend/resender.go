@@ -6,11 +6,9 @@
 package resend
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -22,8 +20,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/storeconn"
 )
 
-// resender keeps the checkpoint of one [driver.Locator] in one outbox, and sends events again when the
-// destination has moved. Package checkpoint has the rules of that record.
+// resender is the [protocol] for a [driver.Locator]. It sends events again when the destination has
+// moved. Package checkpoint has the rules of its record.
 //
 // It works in rounds, outside the loop: twice per lease, and when a batch waits at its gate.
 //
@@ -38,81 +36,36 @@ import (
 // A round without spans and without a batch asks the destination nothing, so an idle one can sleep.
 // A failure at any point leaves the spans on record, for the next round of any relay.
 type resender struct {
-	*Group
-	name    string // of the broker
-	logger  *slog.Logger
-	archive storeapi.Archive
-	gate    *gate
-	auditor *auditor // makes the rounds if the broker is an [brokerapi.Auditable]
-
-	gaps int // its share of the count in the status
-
+	*keeper
 	site driver.Site
-	// record is the checkpoint as it was at the time read, which was now by the database's clock.
-	record    checkpoint.Record
-	read, now time.Time
 
 	// unsettled are the spans of a former server for which this relay may still have outcomes to
 	// write. Another relay's repetition can miss those events, so it does not count.
 	unsettled []checkpoint.Span
 
-	behind   bool      // a catch-up is due
-	missed   bool      // a batch has reached another server, and no check has succeeded since
-	refused  bool      // the server has refused an event of the last repetition
-	restsTo  time.Time // when that repetition may be tried again
-	failing  time.Time // since when repetitions have failed at a server that answers checks
-	unkept   int64     // the events that had missed the history at the last update
-	volatile bool      // the database does not hold the checkpoint
-	tried    time.Time // when it was last asked to
+	behind  bool      // a catch-up is due
+	missed  bool      // a batch has reached another server, and no check has succeeded since
+	refused bool      // the server has refused an event of the last repetition
+	restsTo time.Time // when that repetition may be tried again
+	failing time.Time // since when repetitions have failed at a server that answers checks
 }
-
-// idleRead is the time between two reads of an empty checkpoint. It finds the spans of a relay that
-// died without owning a lane.
-const idleRead = time.Minute
-
-// spanLength outlasts the pause between two rounds, so that a busy relay never waits for a span.
-func (r *resender) spanLength() time.Duration { return max(r.cfg.Lease, 10*time.Second) }
 
 // grace is how long after the end of a span the outcomes of its batches may take to commit.
 func (r *resender) grace() time.Duration { return max(r.cfg.Lease, 3*r.cfg.PublishTimeout) }
 
-func (r *resender) run(ctx context.Context) {
-	tick := time.NewTicker(r.cfg.Lease / 2)
-	defer tick.Stop()
-	round := r.round
-	if r.auditor != nil {
-		round = r.auditor.round
+func (r *resender) publish(ctx context.Context, _ *routing.Route, b driver.Broker, rows []*storeapi.Row, events []driver.Event) []error {
+	keys := make([]storeapi.Key, len(rows))
+	for i, row := range rows {
+		keys[i] = row.Key
 	}
-	for failures, periodic := 0, true; ; {
-		err := round(ctx, r.gate.takeDemand(), periodic)
-		if ctx.Err() != nil {
-			return
-		}
-		r.gate.finish(err)
-		failures++
-		if err == nil || errors.Is(err, errPausesUnread) {
-			failures = 0
-		}
-		if failures == 3 { // other work reports a short outage
-			r.logger.Warn("switchover check fails", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
-		}
-		select {
-		case <-tick.C:
-			periodic = true
-		case <-r.gate.wake:
-			periodic = false
-		case <-ctx.Done():
-			return
-		}
+	p, err := r.gate.await(ctx, keys, r.lowest(rows))
+	if err != nil {
+		return errclass.SameResult(err, len(events))
 	}
+	return r.gate.send(ctx, p, b, events)
 }
 
-// last makes the round that follows the relay's last batch. It returns an error if the server is
-// known to lack events.
 func (r *resender) last(ctx context.Context) error {
-	if r.auditor != nil {
-		return r.auditor.last(ctx)
-	}
 	err := r.round(ctx, demand{gained: r.read.IsZero()}, true)
 	if err != nil {
 		r.logger.Warn("last switchover check failed", "error", errclass.SafeError(err), errclass.HintAttr("the next relay of this outbox repeats it"))
@@ -125,8 +78,6 @@ func (r *resender) last(ctx context.Context) error {
 	}
 	return nil
 }
-
-const gapHint = `"postrider status" has the period, and what to do`
 
 func (r *resender) round(ctx context.Context, d demand, periodic bool) error {
 	r.behind, r.missed = r.behind || d.gained, r.missed || d.missed
@@ -219,47 +170,6 @@ func (r *resender) renew(ctx context.Context, d demand, checked time.Time) (span
 	return span, err
 }
 
-// update changes the checkpoint. If the database can never hold it, delivery goes on with the copy in memory.
-func (r *resender) update(ctx context.Context, change func(*checkpoint.Record, time.Time)) error {
-	ctx, cancel := context.WithTimeout(ctx, storeconn.FollowTimeout)
-	defer cancel()
-	var record checkpoint.Record
-	var now time.Time
-	began, unkept := time.Now(), r.Metrics.HistoryLost()
-	apply := func(text string, at time.Time) string {
-		record, now = checkpoint.Decode(text), at
-		if unkept != r.unkept {
-			record.NoteUnkept()
-		}
-		change(&record, now)
-		return record.Encode()
-	}
-	err := errors.ErrUnsupported
-	if !r.volatile || r.auditor == nil || time.Since(r.tried) >= idleRead {
-		r.tried, err = began, r.archive.Update(ctx, r.name, apply)
-	}
-	volatile := errors.Is(err, errors.ErrUnsupported)
-	switch {
-	case volatile:
-		if !r.volatile && r.auditor != nil { // a table of the user's own needs none of Postrider's
-			r.logger.Info("no checkpoint: only while this relay runs does it notice that the broker forgets events", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
-		} else if !r.volatile {
-			r.logger.Warn("no checkpoint: a switchover of the destination can lose events if this relay stops", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
-		}
-		apply(r.record.Encode(), cmp.Or(now, time.Now()))
-	case err != nil:
-		return errclass.Unavailable(fmt.Errorf("checkpoint in the outbox's database: %w", err))
-	}
-	r.record, r.read, r.now, r.unkept, r.volatile = record, began, now, unkept, volatile
-	r.countGaps(len(record.Gaps()))
-	return nil
-}
-
-func (r *resender) countGaps(n int) {
-	r.Metrics.InboxGaps.Add(int64(n - r.gaps))
-	r.gaps = n
-}
-
 // lateOutcomes is how far beyond its spans a catch-up reads, for outcomes that waited for the database.
 const lateOutcomes = time.Hour
 
@@ -304,8 +214,8 @@ func (r *resender) finishClosed(ctx context.Context, routes []*routing.Route) (e
 // repeat sends the events of some spans to the present server, and records the outcome.
 func (r *resender) repeat(ctx context.Context, routes []*routing.Route, spans []checkpoint.Span, beyond time.Duration) (sent int, err error) {
 	all, began := checkpoint.Join(spans...), time.Now()
-	p := &resendRun{group: r.Group, broker: r.name, routes: routes, site: r.site.ID, refused: map[storeapi.Key]error{}}
-	err = p.run(ctx, r.archive, storeapi.RecallQuery{Since: all.From, Until: all.Until.Add(beyond), Lowest: all.Lowest})
+	p := &resendRun{history: r.history(routes), site: r.site.ID, refused: map[storeapi.Key]error{}}
+	err = p.run(ctx, storeapi.RecallQuery{Since: all.From, Until: all.Until.Add(beyond), Lowest: all.Lowest})
 	if errors.Is(err, errPausesUnread) {
 		return 0, err
 	}

@@ -1,0 +1,134 @@
+package resend
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"time"
+
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
+	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/relay/internal/engine/routing"
+	"github.com/postrider/postrider/relay/internal/engine/storeconn"
+)
+
+// protocol decides what one broker lacks, and when its gate opens: a [resender] or an [auditor].
+type protocol interface {
+	// publish sends a batch through the gate. rows are those from which the events were made.
+	publish(ctx context.Context, rt *routing.Route, b driver.Broker, rows []*storeapi.Row, events []driver.Event) []error
+	// round runs twice per lease, and when a batch waits at the gate.
+	round(ctx context.Context, d demand, periodic bool) error
+	// last follows the relay's last batch. It returns an error if the broker is known to lack events.
+	last(ctx context.Context) error
+}
+
+// keeper has the gate and the checkpoint of one broker in one outbox, and runs the rounds of its protocol.
+type keeper struct {
+	*Group
+	name    string // of the broker
+	logger  *slog.Logger
+	archive storeapi.Archive
+	gate    *gate
+	// optional says that a database without a checkpoint is a correct set-up.
+	optional bool
+
+	// record is the checkpoint as it was at the time read, which was now by the database's clock.
+	record    checkpoint.Record
+	read, now time.Time
+
+	gaps     int       // its share of the count in the status
+	unkept   int64     // the events that had missed the history at the last update
+	volatile bool      // the database does not hold the checkpoint
+	tried    time.Time // when it was last asked to
+}
+
+// idleRead is the time between two reads of an empty checkpoint. It finds the spans of a relay that
+// died without owning a lane.
+const idleRead = time.Minute
+
+const gapHint = `"postrider status" has the period, and what to do`
+
+// spanLength outlasts the pause between two rounds, so that a busy relay never waits for a span.
+func (k *keeper) spanLength() time.Duration { return max(k.cfg.Lease, 10*time.Second) }
+
+func (k *keeper) run(ctx context.Context, p protocol) {
+	tick := time.NewTicker(k.cfg.Lease / 2)
+	defer tick.Stop()
+	for failures, periodic := 0, true; ; {
+		err := p.round(ctx, k.gate.takeDemand(), periodic)
+		if ctx.Err() != nil {
+			return
+		}
+		k.gate.finish(err)
+		failures++
+		if err == nil || errors.Is(err, errPausesUnread) {
+			failures = 0
+		}
+		if failures == 3 { // other work reports a short outage
+			k.logger.Warn("switchover check fails", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
+		}
+		select {
+		case <-tick.C:
+			periodic = true
+		case <-k.gate.wake:
+			periodic = false
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// update changes the checkpoint. If the database can never hold it, delivery goes on with the copy in memory.
+func (k *keeper) update(ctx context.Context, change func(*checkpoint.Record, time.Time)) error {
+	ctx, cancel := context.WithTimeout(ctx, storeconn.FollowTimeout)
+	defer cancel()
+	var record checkpoint.Record
+	var now time.Time
+	began, unkept := time.Now(), k.Metrics.HistoryLost()
+	apply := func(text string, at time.Time) string {
+		record, now = checkpoint.Decode(text), at
+		if unkept != k.unkept {
+			record.NoteUnkept()
+		}
+		change(&record, now)
+		return record.Encode()
+	}
+	err := errors.ErrUnsupported
+	if !k.volatile || !k.optional || time.Since(k.tried) >= idleRead {
+		k.tried, err = began, k.archive.Update(ctx, k.name, apply)
+	}
+	volatile := errors.Is(err, errors.ErrUnsupported)
+	switch {
+	case volatile:
+		if !k.volatile && k.optional { // a table of the user's own needs none of Postrider's
+			k.logger.Info("no checkpoint: only while this relay runs does it notice that the broker forgets events", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
+		} else if !k.volatile {
+			k.logger.Warn("no checkpoint: a switchover of the destination can lose events if this relay stops", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
+		}
+		apply(k.record.Encode(), cmp.Or(now, time.Now()))
+	case err != nil:
+		return errclass.Unavailable(fmt.Errorf("checkpoint in the outbox's database: %w", err))
+	}
+	k.record, k.read, k.now, k.unkept, k.volatile = record, began, now, unkept, volatile
+	k.countGaps(len(record.Gaps()))
+	return nil
+}
+
+func (k *keeper) countGaps(n int) {
+	k.Metrics.InboxGaps.Add(int64(n - k.gaps))
+	k.gaps = n
+}
+
+// lowest returns the lowest position of some rows.
+func (k *keeper) lowest(rows []*storeapi.Row) int64 {
+	lowest := int64(math.MaxInt64)
+	for _, row := range rows {
+		lowest = min(lowest, k.archive.Position(row.Ref))
+	}
+	return lowest
+}
