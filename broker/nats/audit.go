@@ -159,7 +159,7 @@ func (b *Broker) Audit(ctx context.Context, receipts []brokerapi.Receipt) []brok
 		})
 		for _, i := range byStream[name] {
 			restarted := hasRestarted(receipts[i], server)
-			verdicts[i].Server = server
+			verdicts[i].Server, verdicts[i].Reach = server, brokerapi.LongestReach
 			switch {
 			case errors.Is(lookup, jetstream.ErrStreamNotFound) && restarted:
 				verdicts[i].Fate = brokerapi.Forgotten
@@ -167,7 +167,7 @@ func (b *Broker) Audit(ctx context.Context, receipts []brokerapi.Receipt) []brok
 				verdicts[i].Fate = brokerapi.Vanished
 			case denied(lookup) && restarted:
 				verdicts[i].Fate = brokerapi.Unverifiable
-			case lookup != nil && server == "" && !apiIsClosed(lookup):
+			case !verdicts[i].Known() && (restarted || lookup != nil && server == "") && !apiIsClosed(lookup):
 				verdicts[i].Fate = brokerapi.Offline
 			}
 		}
@@ -186,13 +186,14 @@ func fateOf(ctx context.Context, stream jetstream.Stream, r brokerapi.Receipt, s
 	if clustered && info.Cluster != nil && info.Cluster.Leader == "" {
 		return brokerapi.Offline
 	}
-	recreated := info.Created.After(r.Acked)
-	if !info.TimeStamp.IsZero() { // ages can be compared where clocks differ
-		recreated = info.TimeStamp.Sub(info.Created) < asked.Sub(r.Acked)
+	acked := r.Acked // by the server's clock, and rather too late
+	if !info.TimeStamp.IsZero() {
+		acked = info.TimeStamp.Add(-asked.Sub(r.Acked))
 	}
-	kept, gone := brokerapi.Present, brokerapi.Vanished
+	recreated := info.Created.After(acked)
+	kept, trimmed, gone := brokerapi.Present, brokerapi.Present, brokerapi.Vanished
 	if hasRestarted(r, server) {
-		kept, gone = brokerapi.Survived, brokerapi.Forgotten
+		kept, trimmed, gone = brokerapi.Survived, brokerapi.Unproven, brokerapi.Forgotten
 	} else if clustered && !recreated {
 		gone = brokerapi.Forgotten
 	}
@@ -208,7 +209,12 @@ func fateOf(ctx context.Context, stream jetstream.Stream, r brokerapi.Receipt, s
 		return kept
 	case err == nil, errors.Is(err, jetstream.ErrMsgNotFound) && recreated:
 		return gone
-	case errors.Is(err, jetstream.ErrMsgNotFound), denied(context.Cause(ctx)):
+	case errors.Is(err, jetstream.ErrMsgNotFound):
+		if last := info.State.LastTime; last.After(info.Created) && !last.After(acked) { // the former run has given the sequence
+			return kept
+		}
+		return trimmed
+	case denied(context.Cause(ctx)):
 		return kept
 	}
 	return brokerapi.Unanswered

@@ -197,16 +197,18 @@ func (a *audit) judge(ctx context.Context, addr string, r brokerapi.Receipt) bro
 		if fate == brokerapi.Vanished && (r.Transient || a.broker.cfg.AcceptDrops) { // consumers delete the stream of a key
 			fate = brokerapi.Discarded
 		}
-		return brokerapi.Verdict{Fate: fate, Server: n.runID()}
+		return brokerapi.Verdict{Fate: fate, Server: n.runID(), Reach: n.reach()}
 	}
 	return brokerapi.Verdict{}
 }
 
 // fateOf looks for an entry. replaced says that another run of a server has acknowledged it.
 func (n *node) fateOf(ctx context.Context, stream, id string, replaced bool) brokerapi.Fate {
-	kept, gone, unverifiable := brokerapi.Present, brokerapi.Vanished, brokerapi.Present
+	kept, trimmed, gone := brokerapi.Present, brokerapi.Present, brokerapi.Vanished
+	unverifiable, unanswered := brokerapi.Present, brokerapi.Unanswered
 	if replaced {
-		kept, gone, unverifiable = brokerapi.Survived, brokerapi.Forgotten, brokerapi.Unverifiable
+		kept, trimmed, gone = brokerapi.Survived, brokerapi.Unproven, brokerapi.Forgotten
+		unverifiable, unanswered = brokerapi.Unverifiable, brokerapi.Offline // as while it loads its data
 	}
 	fields, err := n.streams[stream].Slice()
 	switch {
@@ -217,7 +219,7 @@ func (n *node) fateOf(ctx context.Context, stream, id string, replaced bool) bro
 	case forbidden(err):
 		return unverifiable
 	case err != nil:
-		return brokerapi.Unanswered
+		return unanswered
 	}
 	s, seq := parseStream(fields), seqOf(id)
 	reachesBack := s.first != 0 && s.first <= seq
@@ -233,7 +235,7 @@ func (n *node) fateOf(ctx context.Context, stream, id string, replaced bool) bro
 		if forbidden(err) {
 			return unverifiable
 		} else if err != nil {
-			return brokerapi.Unanswered
+			return unanswered
 		}
 		next = 0
 		if len(entries) > 0 {
@@ -248,10 +250,16 @@ func (n *node) fateOf(ctx context.Context, stream, id string, replaced bool) bro
 		return kept
 	case !removed, replaced && n.startedEmpty():
 		return gone
-	case replaced && n.info["aof_enabled"] == "0" && !n.promoted(): // trimming may hide that a snapshot was older
-		return brokerapi.Vanished
 	}
-	return kept
+	return trimmed
+}
+
+// reach is that of a [brokerapi.Verdict]. A snapshot or a replica can be of any age.
+func (n *node) reach() time.Duration {
+	if n.info["aof_enabled"] != "1" || n.promoted() {
+		return 0
+	}
+	return 35 * time.Second // with "appendfsync no", Linux writes the file within that time
 }
 
 func forbidden(err error) bool {

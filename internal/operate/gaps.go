@@ -38,11 +38,7 @@ func (g Gap) String() string {
 	if !g.Replay {
 		return fmt.Sprintf("broker %q may lack the events that %s accepted from %s to %s", g.Broker, g.Server, from, until)
 	}
-	events := "the events"
-	if topic, _ := naming.CutBranch(g.Topic); topic != "" {
-		events += fmt.Sprintf(" of topic %q", topic)
-	}
-	return fmt.Sprintf("broker %q may lack %s that it acknowledged from %s to %s", g.Broker, events, from, until)
+	return fmt.Sprintf("broker %q may lack %s that it acknowledged from %s to %s", g.Broker, eventsOf(g.Topic), from, until)
 }
 
 // bounds returns whole seconds that enclose the gap.
@@ -76,11 +72,35 @@ func (g Gap) Hint() string {
 	return "Compare the inboxes of both servers for that period, and restore what is missing. Then run " + acknowledge + "."
 }
 
+// Resend is a repetition of what a broker may have forgotten.
+type Resend struct {
+	Broker string `json:"broker"`
+	checkpoint.Resend
+}
+
+func (r Resend) String() string {
+	return fmt.Sprintf("%s that broker %q acknowledged since %s", eventsOf(r.Topic), r.Broker, r.From.UTC().Format(time.RFC3339))
+}
+
+// eventsOf describes the events of a period's topic.
+func eventsOf(topic string) string {
+	if topic, _ = naming.CutBranch(topic); topic != "" {
+		return fmt.Sprintf("the events of topic %q", topic)
+	}
+	return "the events"
+}
+
 // Gaps returns the gaps of an outbox, sorted by broker. For a pattern of schemas, b is the hub.
-func Gaps(ctx context.Context, b Backend) (gaps []Gap, _ error) {
+func Gaps(ctx context.Context, b Backend) ([]Gap, error) {
+	gaps, _, err := GapsAndResends(ctx, b)
+	return gaps, err
+}
+
+// GapsAndResends also returns the repetitions that have not ended.
+func GapsAndResends(ctx context.Context, b Backend) (gaps []Gap, resends []Resend, _ error) {
 	stored, ok := b.Monitor().(Checkpoints)
 	if !ok {
-		return nil, nil
+		return nil, nil, nil
 	}
 	texts, err := stored.Checkpoints(ctx)
 	for _, broker := range slices.Sorted(maps.Keys(texts)) {
@@ -88,8 +108,11 @@ func Gaps(ctx context.Context, b Backend) (gaps []Gap, _ error) {
 		for _, g := range record.Gaps() {
 			gaps = append(gaps, Gap{broker, g})
 		}
+		if r, found := record.Resend(); found {
+			resends = append(resends, Resend{broker, r})
+		}
 	}
-	return gaps, err
+	return gaps, resends, err
 }
 
 // Acknowledge removes the gaps of a broker, and returns them. The audit gets them first, so that

@@ -247,6 +247,56 @@ func TestAuditor_CoversARelayThatCrashesWithTheServer(t *testing.T) {
 	}
 }
 
+// The successor finds the server unchanged. The crash comes later, and takes only the dead relay's last events.
+func TestAuditor_CoversARelayThatCrashesBeforeTheServer(t *testing.T) {
+	t.Parallel()
+	for _, later := range []int{0, 1} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newLogWorld(t, memory.Config{})
+			crash := w.run()
+			w.write("orders", 3, time.Second)
+			crash()
+			w.run()
+			time.Sleep(time.Minute)
+			w.write("orders", later, time.Minute)
+			w.server.restart(10 + 30*later) // a later entry that survives is a proof
+			w.write("orders", 1, time.Minute)
+			if repeated := w.want("orders", 0); later > 0 && repeated > 0 {
+				t.Errorf("%d events twice", repeated)
+			}
+		})
+	}
+}
+
+func TestAuditor_ShowsAResendWhileItRuns(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		read := make(chan struct{})
+		w := newLogWorld(t, memory.Config{Hook: func(_ context.Context, method string, _ bool) error {
+			if method == "Recall" {
+				<-read
+			}
+			return nil
+		}})
+		resends := func() []operate.Resend {
+			time.Sleep(time.Minute)
+			_, all, err := operate.GapsAndResends(t.Context(), w.db.OperatorBackend())
+			testutil.Must(t, err)
+			return all
+		}
+		w.run()
+		w.write("orders", 1, time.Second)
+		w.server.restart(0)
+		if got := resends(); len(got) != 1 || got[0].Topic != "orders" {
+			t.Errorf("while the history is read: %+v", got)
+		}
+		close(read)
+		if got := resends(); len(got) > 0 || w.want("orders", 0) > 0 {
+			t.Errorf("afterwards: %+v", got)
+		}
+	})
+}
+
 func TestAuditor_ATopicThatCannotBeRepeatedHoldsNoOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -115,6 +115,20 @@ var forgetCases = map[string]func(f *forgetting){
 			f.t.Errorf("the server has first got %q", got)
 		}
 	},
+	"trimming and another producer hide no loss": func(f *forgetting) {
+		f.mustDeliver(1)
+		f.Save()
+		f.mustDeliver(2)
+		f.Crash()
+		for range 3 {
+			f.AddForeign("x")
+		}
+		f.Purge()
+		f.mustDeliver(1)
+		if got := strings.Join(f.Payloads(), " "); !strings.HasSuffix(got, "2 3 4") {
+			f.t.Errorf("the server has %q", got)
+		}
+	},
 	"a restart that loses nothing repeats nothing": func(f *forgetting) {
 		f.mustDeliver(2)
 		f.Save()

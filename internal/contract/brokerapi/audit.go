@@ -37,14 +37,20 @@ type Receipt struct {
 // Verdict is what an audit has found out about a receipt.
 type Verdict struct {
 	Fate Fate
-	// Server replaces that of a receipt whose fate is Survived or Unverifiable.
+	// Server replaces that of a receipt whose period is not sent again.
 	Server string
+	// Reach is how long before its end the former run of the server can have acknowledged an entry
+	// that it has lost. It is at most [LongestReach], or 0 if nothing bounds it.
+	Reach time.Duration
 }
+
+// LongestReach exceeds the two minutes for which JetStream delays a sync by default.
+const LongestReach = 150 * time.Second
 
 // Fate is what has become of an entry.
 type Fate int
 
-// An entry that was trimmed or purged counts as present.
+// Until a restart or a failover, an entry that was trimmed or purged counts as present.
 const (
 	// Unanswered says that the server cannot be asked now.
 	Unanswered Fate = iota
@@ -52,8 +58,10 @@ const (
 	Offline
 	// Present says that nothing suggests a loss.
 	Present
-	// Survived says that the entry is present after a restart or a failover.
+	// Survived says that the entry, or a later one of the same run, is there after a restart or a failover.
 	Survived
+	// Unproven says that the entry is gone after a restart or a failover, but may only have been trimmed.
+	Unproven
 	// Unverifiable says that the broker may not look after a restart or a failover.
 	Unverifiable
 	// Forgotten says that a restart or a failover has taken the entry.
@@ -66,3 +74,8 @@ const (
 
 // Known reports whether the audit has found out anything.
 func (v Verdict) Known() bool { return v.Fate != Unanswered && v.Fate != Offline }
+
+// Restarted reports whether the audit has proven a restart or a failover.
+func (v Verdict) Restarted() bool {
+	return v.Fate == Survived || v.Fate == Unproven || v.Fate == Unverifiable || v.Fate == Forgotten
+}

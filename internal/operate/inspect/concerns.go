@@ -99,6 +99,12 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 		}
 		all = append(all, Concern{Kind: "loss", Text: text, Cause: g.Cause, Hint: g.Hint()})
 	}
+	for _, r := range s.Resends {
+		all = append(all, Concern{
+			Kind: "late", Text: fmt.Sprintf("A relay is sending again %s (%s so far)", r, humanize.Comma(r.Sent)),
+			Cause: "the broker may have forgotten them in a restart or a failover", Hint: "Later events wait until that is done.",
+		})
+	}
 	for _, op := range s.StalledOperations {
 		all = append(all, Concern{
 			Kind: "stuck", Text: fmt.Sprintf("Operation %d (%s by %s)%s has stalled", op.ID, op.Action, op.By, inSchema(op.Schema)), Cause: op.Account(),

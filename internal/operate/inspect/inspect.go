@@ -80,6 +80,8 @@ type Status struct {
 	StalledOperations []StalledOperation `json:"stalled_operations,omitempty"`
 	// Gaps are the periods whose events a SQL inbox or a broker may lack although it has accepted them.
 	Gaps []operate.Gap `json:"gaps,omitempty"`
+	// Resends are the repetitions of what a broker may have forgotten.
+	Resends []operate.Resend `json:"resends,omitempty"`
 	// Rewinding lists the partitions of a consumer's source whose rewind is unfinished. RewindUnchecked
 	// is why that could not be read.
 	Rewinding       []string `json:"rewinding,omitempty"`
@@ -184,7 +186,7 @@ func (o Outbox) Complete(ctx context.Context, s *Status) error {
 	if err != nil {
 		return err
 	}
-	if s.Gaps, err = operate.Gaps(ctx, o.hubBackend()); errors.Is(err, errors.ErrUnsupported) {
+	if s.Gaps, s.Resends, err = operate.GapsAndResends(ctx, o.hubBackend()); errors.Is(err, errors.ErrUnsupported) {
 		return nil // old tables, or an old role, with which relays keep no checkpoint either
 	}
 	return err

@@ -117,6 +117,8 @@ type Record struct {
 	Periods  []Period `json:"periods,omitempty"`
 	Senders  []Sender `json:"senders,omitempty"`
 	Database string   `json:"database,omitempty"`
+	// Unrecorded are the last seconds of relays that have died as senders. They have no receipts.
+	Unrecorded []Period `json:"unrecorded,omitempty"`
 }
 
 // Decode reads what [Record.Encode] has written, or the empty text. A damaged record is a gap.
@@ -129,7 +131,7 @@ func Decode(text string) (r Record) {
 
 // Encode returns the record as ASCII text, which every database encoding can hold.
 func (r *Record) Encode() string {
-	if len(r.Spans)+len(r.Lost)+len(r.Periods)+len(r.Senders) == 0 {
+	if len(r.Spans)+len(r.Lost)+len(r.Periods)+len(r.Senders)+len(r.Unrecorded) == 0 {
 		return ""
 	}
 	text, _ := json.Marshal(r) // it has only texts, numbers and the database's times

@@ -14,7 +14,7 @@ import (
 
 // Redis and JetStream apply a repeated event again, and can forget far more than a minute. So their
 // record has periods in place of spans. A period is added after its events were acknowledged, with
-// the receipt of the last one, and is sent again only if the server has forgotten that.
+// the receipt of the last one, and is sent again only if the server may have forgotten that.
 
 // Horizon is the age up to which forgotten events are sent again unasked.
 const Horizon = time.Hour
@@ -32,6 +32,11 @@ type Period struct {
 	Hosts string `json:"hosts,omitempty"`
 	// Inherited says that it was recorded in another database, of which this one may be a copy.
 	Inherited bool `json:"inherited,omitempty"`
+	// Outlived says that the server has run for more than [brokerapi.LongestReach] after it.
+	Outlived bool `json:"outlived,omitempty"`
+	// Unproven says that it counts as forgotten only because nothing bounds what the server can lose.
+	// That is not held against what lies beyond the [Horizon].
+	Unproven bool `json:"unproven,omitempty"`
 	// Forgotten says that its events must be sent again, and Refused that this has failed.
 	Forgotten bool `json:"forgotten,omitempty"`
 	Refused   bool `json:"refused,omitempty"`
@@ -41,6 +46,9 @@ type Period struct {
 func (p Period) Same(o Period) bool {
 	return p.Log == o.Log && p.Seq == o.Seq && p.Entry == o.Entry && p.Topic == o.Topic && p.Until.Equal(o.Until)
 }
+
+// Covers reports whether the period may have events of a topic.
+func (p Period) Covers(topic string) bool { return p.Topic == "" || p.Topic == topic }
 
 // At reports whether the period is of a broker that has one of some hosts.
 func (p Period) At(hosts string) bool {
@@ -78,6 +86,8 @@ type Sender struct {
 	// has sent are in the history. Repeating says that it is the relay that sends them again.
 	Holding   bool `json:"holding,omitempty"`
 	Repeating bool `json:"repeating,omitempty"`
+	// Repeated counts the events that it has sent again so far.
+	Repeated int64 `json:"repeated,omitempty"`
 }
 
 // SetSender replaces a relay's entry. One whose Until is zero is removed.
@@ -93,15 +103,23 @@ func (r *Record) MayRepeat(id string, now time.Time) bool {
 	return !slices.ContainsFunc(r.Senders, func(s Sender) bool { return s.ID != id && s.Until.After(now) && (s.Repeating || !s.Holding) })
 }
 
-// RemoveSenders removes the relays that are dead. If the server has changed after one of them had
-// last recorded its receipts, nobody can verify its last events, so they count as forgotten.
+// RemoveSenders removes the relays that are dead. Nobody can verify their last events, so those count
+// as forgotten if the server has changed since, and are otherwise left to its next change.
 func (r *Record) RemoveSenders(hosts string, dead func(Sender) bool) {
 	for _, s := range r.Senders {
-		if dead(s) && s.Doubtful {
-			r.Periods = append(r.Periods, Period{From: s.Since, Until: s.Until, Lowest: s.Lowest, Hosts: hosts, Forgotten: true})
+		last := Period{From: s.Since, Until: s.Until, Lowest: s.Lowest, Hosts: hosts, Forgotten: s.Doubtful}
+		switch {
+		case !dead(s):
+		case s.Doubtful:
+			r.Periods = append(r.Periods, last)
+		default:
+			r.Unrecorded = append(r.Unrecorded, last)
 		}
 	}
 	r.Senders = slices.DeleteFunc(r.Senders, dead)
+	for len(r.Unrecorded) > mostUnrecorded {
+		r.Unrecorded = slices.Replace(r.Unrecorded, 0, 2, r.Unrecorded[1].Merge(r.Unrecorded[0]))
+	}
 }
 
 // Forgotten returns the periods that must be sent again to a broker with some hosts.
@@ -109,38 +127,32 @@ func (r *Record) Forgotten(hosts string) []Period {
 	return slices.DeleteFunc(slices.Clone(r.Periods), func(p Period) bool { return !p.Forgotten || !p.At(hosts) })
 }
 
-// Judge records the verdict on a period.
-func (r *Record) Judge(period Period, v brokerapi.Verdict) {
-	i := slices.IndexFunc(r.Periods, period.Same)
-	if i < 0 || r.Periods[i].Forgotten {
-		return
-	}
-	p := &r.Periods[i]
-	if v.Fate == brokerapi.Survived || v.Fate == brokerapi.Unverifiable || v.Fate == brokerapi.Forgotten && !p.Inherited {
-		for i := range r.Senders {
-			r.Senders[i].Doubtful = true
+// Resend is a repetition that runs, or waits for a relay. The later events of its topics wait for it.
+type Resend struct {
+	// Topic is as in [Period], and From is when the broker acknowledged the first event.
+	Topic string    `json:"topic,omitempty"`
+	From  time.Time `json:"from"`
+	// Sent counts the events that were sent again, as of some seconds ago.
+	Sent int64 `json:"sent"`
+}
+
+// Resend returns the repetition of the forgotten periods. Those that are refused are gaps instead.
+func (r *Record) Resend() (resend Resend, found bool) {
+	var all Period
+	for _, p := range r.Periods {
+		switch {
+		case !p.Forgotten || p.Refused:
+		case found:
+			all = all.Merge(p)
+		default:
+			all, found = p, true
 		}
 	}
-	switch v.Fate {
-	case brokerapi.Unanswered, brokerapi.Offline:
-		return
-	case brokerapi.Present:
-		p.Inherited = false
-		return
-	case brokerapi.Survived, brokerapi.Unverifiable:
-		p.Server, p.Inherited = v.Server, false
-		return
-	case brokerapi.Forgotten:
-		if !p.Inherited {
-			p.Forgotten = true
-			return
-		}
-		r.AddGap(p.Gap("the broker lacks them, and this database may be a copy of the one that has sent them"))
-	case brokerapi.Vanished:
-		r.AddGap(p.Gap("their stream was deleted or has gone back, and nothing proves that a restart or a failover is the cause"))
-	case brokerapi.Discarded:
+	resend = Resend{Topic: all.Topic, From: all.From}
+	for _, s := range r.Senders {
+		resend.Sent += s.Repeated
 	}
-	r.Periods = slices.Delete(r.Periods, i, i+1)
+	return resend, found
 }
 
 // Expire makes gaps of what was forgotten before the [Horizon], and drops the old periods of other hosts.
@@ -150,15 +162,19 @@ func (r *Record) Expire(hosts string, now time.Time) {
 		if p := &r.Periods[i]; p.Forgotten && p.At(hosts) && p.From.Before(limit) {
 			old := *p
 			old.Until, p.From = instant.Earlier(p.Until, limit), limit
-			r.AddGap(old.Gap("the broker has forgotten them, and they are more than an hour old"))
+			if !p.Unproven {
+				r.AddGap(old.Gap("the broker may have forgotten them, and they are more than an hour old"))
+			}
 		}
 	}
 	r.Periods = slices.DeleteFunc(r.Periods, func(p Period) bool { return (p.Forgotten || !p.At(hosts)) && p.Until.Before(limit) })
+	r.Unrecorded = slices.DeleteFunc(r.Unrecorded, func(p Period) bool { return (p.Outlived || !p.At(hosts)) && p.Until.Before(limit) })
 }
 
 // These bounds keep a record within a TEXT column of MySQL, and its updates small.
 const (
 	periodsOfTopic = 24
+	mostUnrecorded = 8
 	periodBytes    = 40 << 10
 )
 

@@ -29,12 +29,16 @@ import (
 type auditor struct {
 	*keeper
 	watch watch
+	// unsaved are receipts that only the copy of the record in memory has. Batches go by the verdicts in that copy.
+	unsaved receipts
 
 	sender  checkpoint.Sender // this relay, as it is on record
 	hosts   string
 	epoch   string    // in which the gate is open
 	behind  bool      // an audit is due
 	restsTo time.Time // when a repetition that has failed may be tried again
+	// sawCrash is when this relay last got the lanes of one that has crashed, by the database's clock.
+	sawCrash time.Time
 	// holding says that this relay sends no event of a forgotten topic, and has recorded those that it has sent.
 	holding bool
 	// inherits says that the record has not been read yet, and may be that of another database.
@@ -82,11 +86,14 @@ func (a *auditor) round(ctx context.Context, d demand, periodic bool) error {
 	early := time.AfterFunc(patience, func() { a.openGate(audited) })
 	a.save(ctx, serves && (a.behind || broker.Epoch() != a.epoch), periodic)
 	early.Stop()
+	if d.crashed {
+		a.sawCrash = a.clock()
+	}
 	if !serves {
 		return nil
 	}
 	if a.behind || periodic {
-		a.audit(ctx, broker, d)
+		a.audit(ctx, broker)
 	}
 	a.behind = false
 	if a.watch.follow(&a.record, a.hosts, !a.sender.Until.IsZero()) {
@@ -107,7 +114,7 @@ func (a *auditor) openGate(epoch string) {
 
 // save records this relay's receipts. It leaves the database alone if nothing can have changed.
 func (a *auditor) save(ctx context.Context, reread, periodic bool) {
-	periods := a.watch.receipts.take()
+	periods := a.takePeriods()
 	announced, open := !a.sender.Until.IsZero(), a.gaps > 0 || len(a.record.Forgotten(a.hosts)) > 0
 	if len(periods) == 0 && !reread && !open && !(announced && periodic) {
 		return
@@ -128,8 +135,14 @@ func (a *auditor) save(ctx context.Context, reread, periodic bool) {
 	})
 	a.sender = sender
 	if err != nil {
-		a.watch.receipts.add(periods...)
+		a.unsaved.add(periods...)
 	}
+}
+
+// takePeriods returns those that are not on record yet.
+func (a *auditor) takePeriods() []checkpoint.Period {
+	a.unsaved.add(a.watch.receipts.take()...)
+	return a.unsaved.take()
 }
 
 // onRecord returns periods with times by the database's clock.
@@ -150,7 +163,8 @@ func (a *auditor) change(ctx context.Context, change func(*checkpoint.Record, ti
 	apply := func(record *checkpoint.Record, now time.Time) {
 		for i := range record.Periods {
 			if p := &record.Periods[i]; a.inherits && record.Database != database {
-				p.Inherited, p.Forgotten, p.Refused, record.Senders = true, false, false, nil
+				p.Inherited, p.Forgotten, p.Refused = true, false, false
+				record.Senders, record.Unrecorded = nil, nil
 			}
 		}
 		record.Database, before = database, slices.Clone(record.Lost)
@@ -158,11 +172,7 @@ func (a *auditor) change(ctx context.Context, change func(*checkpoint.Record, ti
 	}
 	err := a.update(ctx, apply)
 	if err != nil {
-		now := time.Now()
-		if !a.read.IsZero() {
-			now = a.now.Add(time.Since(a.read))
-		}
-		apply(&a.record, now)
+		apply(&a.record, a.clock())
 		return err
 	}
 	a.inherits = false
@@ -175,46 +185,59 @@ func (a *auditor) change(ctx context.Context, change func(*checkpoint.Record, ti
 }
 
 // audit asks for the newest periods, and for all if those show any change.
-func (a *auditor) audit(ctx context.Context, broker brokerapi.Auditable, d demand) {
+func (a *auditor) audit(ctx context.Context, broker brokerapi.Auditable) {
 	periods := newest(a.record.Periods, a.hosts, sampled)
 	if len(periods) == 0 && !a.behind {
 		return
 	}
-	changed := func(v brokerapi.Verdict) bool { return v.Known() && v.Fate != brokerapi.Present }
-	verdicts := a.ask(ctx, broker, periods)
-	news := slices.ContainsFunc(verdicts, changed) || slices.ContainsFunc(periods, func(p checkpoint.Period) bool { return p.Inherited })
+	before := a.epoch
+	audited := a.ask(ctx, broker, periods)
+	news := slices.ContainsFunc(audited, func(p checkpoint.Audited) bool { return p.Inherited || p.Known() && p.Fate != brokerapi.Present })
 	if news {
-		periods = newest(a.record.Periods, a.hosts, math.MaxInt)
-		verdicts = a.ask(ctx, broker, periods)
-		spareEarlier(periods, verdicts)
+		audited = a.ask(ctx, broker, newest(a.record.Periods, a.hosts, math.MaxInt))
 	}
-	if slices.ContainsFunc(verdicts, func(v brokerapi.Verdict) bool { return v.Fate == brokerapi.Unverifiable }) {
+	answered := true
+	for _, p := range audited {
+		answered = answered && p.Known()
+		if !p.Known() && a.epoch != before {
+			a.watch.doubt(p.Topic)
+		}
+	}
+	if slices.ContainsFunc(audited, func(p checkpoint.Audited) bool { return p.Fate == brokerapi.Unverifiable }) {
 		a.logger.Warn("cannot check whether the broker has kept its events through a restart or a failover",
 			errclass.HintAttr("give the relay's user the permissions that the broker's page in the manual lists"))
 	}
-	now := a.now.Add(time.Since(a.read))
+	now := a.clock()
 	dead := func(s checkpoint.Sender) bool {
-		return s.ID != a.sender.ID && (s.Until.Before(now) || d.crashed && s.Doubtful && !s.Repeating)
+		mayHaveCrashed := s.Since.Before(a.sawCrash) && !s.Repeating
+		return s.ID != a.sender.ID && (s.Until.Before(now) || s.Doubtful && mayHaveCrashed)
 	}
-	if !news && !slices.ContainsFunc(a.record.Senders, dead) {
+	if !news && !slices.ContainsFunc(a.record.Senders, dead) && !a.record.AwaitsOutlived(audited, now) {
 		return
 	}
 	_ = a.change(ctx, func(record *checkpoint.Record, now time.Time) { // the next audit finds the same
-		for i, p := range periods {
-			record.Judge(p, verdicts[i])
-		}
+		record.Judge(a.hosts, audited, now)
 		record.SetSender(a.sender)
-		if !slices.ContainsFunc(verdicts, func(v brokerapi.Verdict) bool { return !v.Known() }) {
+		if answered {
 			record.RemoveSenders(a.hosts, dead)
 		}
 		record.Expire(a.hosts, now)
 	})
 }
 
+// clock estimates the database's time.
+func (a *auditor) clock() time.Time {
+	if a.read.IsZero() {
+		return time.Now()
+	}
+	return a.now.Add(time.Since(a.read))
+}
+
 // ask audits periods in one epoch, which becomes that of the gate.
-func (a *auditor) ask(ctx context.Context, broker brokerapi.Auditable, periods []checkpoint.Period) (verdicts []brokerapi.Verdict) {
+func (a *auditor) ask(ctx context.Context, broker brokerapi.Auditable, periods []checkpoint.Period) []checkpoint.Audited {
 	ctx, cancel := context.WithTimeout(ctx, auditTime)
 	defer cancel()
+	var verdicts []brokerapi.Verdict
 	for range 2 { // the first audit may connect
 		if epoch := broker.Epoch(); epoch != a.epoch {
 			a.gate.shut()
@@ -225,26 +248,11 @@ func (a *auditor) ask(ctx context.Context, broker brokerapi.Auditable, periods [
 			break
 		}
 	}
-	return verdicts
-}
-
-// spareEarlier corrects the verdicts on entries that precede one which has survived. No crash has
-// taken those, so somebody has trimmed or deleted their streams. The periods are sorted from new to old.
-func spareEarlier(periods []checkpoint.Period, verdicts []brokerapi.Verdict) {
-	survivors := map[logOfTopic]uint64{}
+	audited := make([]checkpoint.Audited, len(periods))
 	for i, p := range periods {
-		switch log := (logOfTopic{server: p.Server, log: p.Log}); {
-		case verdicts[i].Fate == brokerapi.Survived:
-			survivors[log] = max(survivors[log], p.Seq)
-		case p.Seq >= survivors[log]:
-		case verdicts[i].Fate == brokerapi.Vanished:
-			verdicts[i].Fate = brokerapi.Survived
-		case verdicts[i].Fate == brokerapi.Forgotten && p.Transient:
-			verdicts[i].Fate = brokerapi.Discarded
-		case verdicts[i].Fate == brokerapi.Forgotten:
-			verdicts[i].Fate = brokerapi.Vanished
-		}
+		audited[i] = checkpoint.Audited{Period: p, Verdict: verdicts[i]}
 	}
+	return audited
 }
 
 // last records the receipts of the relay's last batches. A Drain also sends again what the broker has
@@ -258,7 +266,7 @@ func (a *auditor) last(ctx context.Context) error {
 			break
 		}
 	}
-	if periods := a.watch.receipts.take(); len(periods) > 0 || !a.sender.Until.IsZero() {
+	if periods := a.takePeriods(); len(periods) > 0 || !a.sender.Until.IsZero() {
 		_ = a.change(ctx, func(record *checkpoint.Record, now time.Time) { // the entry of a sender expires
 			record.AddPeriods(a.onRecord(periods, now), now)
 			record.SetSender(checkpoint.Sender{ID: a.sender.ID})

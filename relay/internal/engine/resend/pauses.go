@@ -17,17 +17,17 @@ type Pauses struct {
 	mu      sync.Mutex
 	read    bool
 	active  destinations.PauseSet
-	sending []*path
+	sending []*flight
 }
 
-// path is where a repetition sends an event.
-type path struct {
-	topic       *routing.Topic
-	destination destinations.PauseNames
+// flight is where one call of a repetition sends its events.
+type flight struct {
+	topic        *routing.Topic
+	destinations []destinations.PauseNames
 }
 
-func (p *path) pausedBy(s destinations.PauseSet) bool {
-	return s.Topic(p.topic) || s.Destination(p.destination)
+func (f *flight) pausedBy(s destinations.PauseSet) bool {
+	return s.Topic(f.topic) || slices.ContainsFunc(f.destinations, s.Destination)
 }
 
 var (
@@ -56,28 +56,28 @@ func (s *Pauses) known() bool {
 }
 
 // begin counts events as in flight until end is called, or says why they may not be sent.
-func (s *Pauses) begin(paths ...*path) error {
+func (s *Pauses) begin(f *flight) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case !s.read:
 		return errPausesUnread
-	case slices.ContainsFunc(paths, func(p *path) bool { return p.pausedBy(s.active) }):
+	case f.pausedBy(s.active):
 		return errRepeatPaused
 	}
-	s.sending = append(s.sending, paths...)
+	s.sending = append(s.sending, f)
 	return nil
 }
 
-func (s *Pauses) end(paths ...*path) {
+func (s *Pauses) end(f *flight) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.sending = slices.DeleteFunc(s.sending, func(other *path) bool { return slices.Contains(paths, other) })
+	s.sending = slices.DeleteFunc(s.sending, func(other *flight) bool { return other == f })
 }
 
 // SendsPaused reports whether an event is in flight that one of some pauses holds.
 func (s *Pauses) SendsPaused(active destinations.PauseSet) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(s.sending, func(p *path) bool { return p.pausedBy(active) })
+	return slices.ContainsFunc(s.sending, func(f *flight) bool { return f.pausedBy(active) })
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
 	"github.com/postrider/postrider/internal/contract/xtime"
+	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
@@ -95,7 +96,7 @@ type watch struct {
 	announced bool                 // the record has this relay as a sender
 	newest    []checkpoint.Period  // of each log on record
 	held      map[string]error     // by the topic as it was written, or "" for all
-	failed    map[string]time.Time // when a topic's last batch has failed, if it has
+	failed    map[string]time.Time // when a topic's last batch or the audit of its periods has failed, if it has
 }
 
 const (
@@ -117,11 +118,11 @@ func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broke
 	topic := periodTopic(t)
 	doubted, failed, err := a.watch.admit(t.Written, topic)
 	if broker, ok := rt.Adapter.(brokerapi.Auditable); ok && len(doubted) > 0 {
-		switch fates := recheck(ctx, broker, doubted); {
-		case fates[brokerapi.Forgotten]:
+		switch verdicts := recheck(ctx, broker, doubted); {
+		case slices.ContainsFunc(verdicts, brokerapi.Verdict.Restarted):
 			a.gate.miss(permit)
 			err = errclass.ErrNotSent
-		case fates[brokerapi.Offline] && time.Since(failed) < offlineWait:
+		case isOffline(topic, doubted, verdicts) && time.Since(failed) < offlineWait:
 			err = errOffline
 		}
 	}
@@ -138,16 +139,23 @@ func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broke
 	return errs
 }
 
-// recheck finds a loss that has not changed the epoch, as when another node of a cluster restarts.
-func recheck(ctx context.Context, broker brokerapi.Auditable, periods []checkpoint.Period) map[brokerapi.Fate]bool {
+// isOffline reports whether a log that has a topic's events does not answer.
+func isOffline(topic string, periods []checkpoint.Period, verdicts []brokerapi.Verdict) bool {
+	for i, p := range periods {
+		if verdicts[i].Fate == brokerapi.Offline && p.Covers(topic) {
+			return true
+		}
+	}
+	return false
+}
+
+// recheck finds a loss that the audit of the epoch has not, as when the server was still loading its
+// data, or when another node of a cluster restarts.
+func recheck(ctx context.Context, broker brokerapi.Auditable, periods []checkpoint.Period) []brokerapi.Verdict {
 	deadline, _ := ctx.Deadline() // a batch always has one
 	ctx, cancel := context.WithTimeout(ctx, min(recheckTime, time.Until(deadline)/4))
 	defer cancel()
-	fates := map[brokerapi.Fate]bool{}
-	for _, v := range broker.Audit(ctx, receiptsOf(periods)) {
-		fates[v.Fate] = true
-	}
-	return fates
+	return broker.Audit(ctx, receiptsOf(periods))
 }
 
 func receiptsOf(periods []checkpoint.Period) []brokerapi.Receipt {
@@ -158,7 +166,7 @@ func receiptsOf(periods []checkpoint.Period) []brokerapi.Receipt {
 	return all
 }
 
-// admit says why a topic must wait. If its last batch has failed, it returns the periods to audit first.
+// admit says why a topic must wait. After a failure, it returns the periods to audit first.
 func (w *watch) admit(written, topic string) (doubted []checkpoint.Period, failed time.Time, _ error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -167,17 +175,27 @@ func (w *watch) admit(written, topic string) (doubted []checkpoint.Period, faile
 			return nil, failed, err
 		}
 	}
-	failed = w.failed[topic]
+	failed = instant.Later(w.failed[topic], w.failed[""])
 	if failed.IsZero() {
 		return nil, failed, nil
 	}
 	doubted = w.receipts.of(topic)
 	for _, p := range w.newest {
-		if p.Topic == topic {
+		if p.Covers(topic) {
 			doubted = append(doubted, p)
 		}
 	}
+	if len(doubted) == 0 && len(w.newest) > 0 { // a dead relay may have sent its events, and any period shows a restart
+		doubted = w.newest[:1]
+	}
 	return doubted, failed, nil
+}
+
+// doubt makes the next batch, and the next one of a topic, audit first.
+func (w *watch) doubt(topic string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.failed[topic], w.failed[""] = time.Now(), time.Now()
 }
 
 // note takes the results of a batch, and reports whether the record has this relay as a sender.
@@ -191,6 +209,7 @@ func (w *watch) note(topic string, errs []error) (announced bool) {
 		w.failed[topic] = time.Now()
 	} else {
 		delete(w.failed, topic)
+		delete(w.failed, "")
 	}
 	return w.announced
 }

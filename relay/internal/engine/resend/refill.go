@@ -8,6 +8,7 @@ import (
 	"hash/maphash"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
@@ -71,14 +72,16 @@ func (a *auditor) claim(ctx context.Context) (claimed bool) {
 		record.Expire(a.hosts, now)
 		claimed = len(record.Forgotten(a.hosts)) > 0 && record.MayRepeat(a.sender.ID, now)
 		if claimed {
-			a.extendClaim(record, now)
+			a.extendClaim(record, now, 0)
 		}
 	})
 	return claimed && err == nil
 }
 
-func (a *auditor) extendClaim(record *checkpoint.Record, now time.Time) {
-	record.SetSender(checkpoint.Sender{ID: a.sender.ID, Since: now, Until: now.Add(a.spanLength()), Lowest: a.sender.Lowest, Holding: true, Repeating: true})
+func (a *auditor) extendClaim(record *checkpoint.Record, now time.Time, sent int64) {
+	record.SetSender(checkpoint.Sender{
+		ID: a.sender.ID, Since: now, Until: now.Add(a.spanLength()), Lowest: a.sender.Lowest, Holding: true, Repeating: true, Repeated: sent,
+	})
 }
 
 // conclude replaces the periods that were sent again by those of the repetition.
@@ -113,12 +116,12 @@ func (a *auditor) conclude(ctx context.Context, b *batches) {
 			return
 		}
 	}
-	if b.sent > 0 {
-		a.logger.Warn("the broker has forgotten events in a restart or a failover, and they were sent again", "events", b.sent, "since", b.query.Since,
+	if sent := b.sent.Load(); sent > 0 {
+		a.logger.Warn("the broker may have forgotten events in a restart or a failover, and they were sent again", "events", sent, "since", b.query.Since,
 			errclass.HintAttr(`"postrider doctor" names the settings with which it keeps them`))
 	}
 	for topic, err := range b.failed {
-		if !errors.Is(err, errRepeatPaused) && !slices.ContainsFunc(b.periods, func(p checkpoint.Period) bool { return p.Refused }) {
+		if !errors.Is(err, errRepeatPaused) && !b.isRetry() {
 			a.logger.Warn("forgotten events cannot be sent again yet", "topic", topic, "error", errclass.SafeError(err), errclass.HintAttr(cmp.Or(errclass.HintOf(err), gapHint)))
 		}
 	}
@@ -134,7 +137,7 @@ type batches struct {
 	waiting     []*batch // in the order of their first events
 	rows, bytes int
 
-	sent    int
+	sent    atomic.Int64
 	failed  map[string]error  // by the topic of a period, or "" for all
 	missing map[string]string // why events of a topic were left out
 }
@@ -161,13 +164,17 @@ func (b *batches) repeat(ctx context.Context, routes []*routing.Route) error {
 		b.query.Since, b.query.Lowest = instant.Earlier(b.query.Since, p.From), min(b.query.Lowest, p.Lowest)
 	}
 	b.query.Until = b.query.Until.Add(time.Second) // an application's table may round
+	if !b.isRetry() {
+		a.logger.Warn("the broker may have forgotten events in a restart or a failover: sending them again, while later ones wait", "since", b.query.Since)
+	}
 	reading, stop := context.WithCancel(ctx)
 	var claiming sync.WaitGroup
 	claiming.Go(func() {
 		for tick := time.Tick(a.spanLength() / 3); ; {
 			select {
 			case <-tick:
-				_ = a.change(ctx, a.extendClaim) // at worst, another relay repeats the events too
+				// At worst, another relay repeats the events too.
+				_ = a.change(ctx, func(record *checkpoint.Record, now time.Time) { a.extendClaim(record, now, b.sent.Load()) })
 			case <-reading.Done():
 				return
 			}
@@ -187,10 +194,15 @@ func (b *batches) repeat(ctx context.Context, routes []*routing.Route) error {
 	return err
 }
 
+// isRetry reports whether an earlier repetition of the periods has failed.
+func (b *batches) isRetry() bool {
+	return slices.ContainsFunc(b.periods, func(p checkpoint.Period) bool { return p.Refused })
+}
+
 // wants reports whether a period has the events of a stored topic.
 func (b *batches) wants(t *routing.Topic) bool {
 	topic := periodTopic(t)
-	return slices.ContainsFunc(b.periods, func(p checkpoint.Period) bool { return p.Topic == "" || p.Topic == topic })
+	return slices.ContainsFunc(b.periods, func(p checkpoint.Period) bool { return p.Covers(topic) })
 }
 
 func (b *batches) failureOf(topic string) error {
@@ -279,24 +291,24 @@ func (b *batches) flush(ctx context.Context) error {
 // send leaves in a batch the events that are still to be sent.
 func (b *batches) send(ctx context.Context, next *batch, lastTry bool) error {
 	a, rt := b.auditor, next.way.Route
-	paths := make([]*path, len(next.rows))
+	flight := &flight{topic: next.way}
 	for i := range next.rows {
-		paths[i] = &path{next.way, destinations.PauseNamesOf(next.way, &next.rows[i])}
+		flight.destinations = append(flight.destinations, destinations.PauseNamesOf(next.way, &next.rows[i]))
 	}
-	if err := a.pauses.begin(paths...); errors.Is(err, errRepeatPaused) {
+	if err := a.pauses.begin(flight); errors.Is(err, errRepeatPaused) {
 		b.failed[next.topic] = err
 		return nil
 	} else if err != nil {
 		return err
 	}
-	defer a.pauses.end(paths...)
+	defer a.pauses.end(flight)
 	call, cancel := context.WithTimeout(b.receipts.collect(atSite(ctx, a.epoch), rt, next.topic, b.query.Lowest), a.cfg.PublishTimeout)
 	defer cancel()
 	left := 0
 	for i, err := range adapter.Publish(call, rt.Adapter, next.events) {
 		switch row := &next.rows[i]; {
 		case err == nil:
-			b.sent++
+			b.sent.Add(1)
 			if len(a.repeated) < mostRemembered {
 				a.repeated[hashOf(row)] = struct{}{}
 			}

@@ -66,7 +66,7 @@ func (p *resendRun) send(ctx context.Context, t *routing.Topic, row storeapi.Row
 	if p.skips(t, row.Key) {
 		return nil
 	}
-	way := &path{t, destinations.PauseNamesOf(t, &row)}
+	way := &flight{t, []destinations.PauseNames{destinations.PauseNamesOf(t, &row)}}
 	err := p.group.pauses.begin(way)
 	if errors.Is(err, errRepeatPaused) {
 		p.postpone(row.Key)
