@@ -99,6 +99,8 @@ if [ -n "$retiring" ]; then
 	sed 's/retired: false/retired: true/' "$tmp/postrider.yaml" >"$tmp/retired.yaml"
 	"$postrider" relay --once --config "$tmp/retired.yaml" || [ $? = 1 ]
 fi
+# From the tenth release on, a relay with another broker waits for a confirmation.
+[ "$schema" -lt 8 ] || export POSTRIDER_RELAY__CONFIRM_MOVE=file
 # From the eighth release on, an operator can retire a branch against a running relay, which then skips it.
 if "$postrider" help | grep -q '^ *retire '; then
 	cat >"$tmp/overruled.yaml" <<YAML

@@ -4,6 +4,7 @@
 set -eu
 export POSTRIDER_DATABASE="$2" POSTRIDER_BROKER="file:$3" POSTRIDER_ADMIN__LISTEN=off
 export POSTRIDER_DATABASES__0__RETENTION=876000h # the recorded history must not expire
+"$1" version | grep -q 'schema [1-7],' || export POSTRIDER_RELAY__CONFIRM_MOVE=file
 if "$1" events --topic branched | grep -q order.placed; then
 	export POSTRIDER_CONFIG="${0%/*}/branches.yaml"
 	"$1" resume --topic branched --branch paused
