@@ -92,6 +92,8 @@ func TestPrint(t *testing.T) {
 			text = strings.Replace(text, `DROP VIEW IF EXISTS "main"."outbox_health";`+"\nCREATE VIEW", "", 1)
 			// Nor can it repeat the addition of a column, so two tables are made anew from a copy.
 			text = regexp.MustCompile(`postrider_rows AS SELECT [^;]*;\nDROP TABLE|DROP TABLE postrider_rows;`).ReplaceAllString(text, "")
+			// PostgreSQL has no other way to replace a constraint trigger.
+			text = regexp.MustCompile(`DROP TRIGGER .*\n *DROP TRIGGER .*\n *CREATE CONSTRAINT TRIGGER`).ReplaceAllString(text, "")
 			if f != FormatGoose && (strings.Contains(text, "+goose") || strings.Contains(text, "DROP ")) {
 				t.Errorf("%s of %s has goose's parts", f, d)
 			}

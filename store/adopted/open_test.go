@@ -173,6 +173,8 @@ func TestUpgrade_HeldRowsOutliveTheMigrationsOfTheirTable(t *testing.T) {
 
 		up3, _ := sections("00005_progress.sql")
 		up8, down8 := sections("00014_version8.sql")
+		up9, down9 := sections("00015_version9.sql")
+		d.exec(t, down9)
 		d.exec(t, down8)
 		d.exec(t, "UPDATE "+d.table("postrider_version")+" SET version = 2")
 		if d.dialect == outbox.MySQL {
@@ -183,6 +185,7 @@ func TestUpgrade_HeldRowsOutliveTheMigrationsOfTheirTable(t *testing.T) {
 		}
 		d.exec(t, up3)
 		d.exec(t, up8)
+		d.exec(t, up9)
 		s = d.open(t, c)
 		f, r := fetch(t, s, storeapi.FetchQuery{}), report(t, s)
 		expect(t, "fetched, behind, blocked keys", []int{len(f.Rows), len(f.Closed), int(r.BlockedKeys)}, "[0 1 1]")

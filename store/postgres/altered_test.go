@@ -89,9 +89,9 @@ func TestDoorbell_FailsNoWriterWhenItsSequenceIsOutOfReach(t *testing.T) {
 	s := newSetup(t, option{})
 	formerOwner := identifier(s.monitorRole)
 	for _, change := range []string{
-		`ALTER FUNCTION {{ring}}() OWNER TO ` + formerOwner,
+		`ALTER FUNCTION {{outbox_commit_order}}() OWNER TO ` + formerOwner,
 		`REVOKE USAGE ON SCHEMA {{schema}} FROM ` + formerOwner,
-		`ALTER FUNCTION {{ring}}() OWNER TO CURRENT_USER; DROP SEQUENCE {{bell}}`,
+		`ALTER FUNCTION {{outbox_commit_order}}() OWNER TO CURRENT_USER; DROP SEQUENCE {{bell}}`,
 	} {
 		s.Exec(t, change)
 		if err := run(t, s.writer, s.names.Expand(outbox.Postgres, `INSERT INTO {{outbox}} (topic) VALUES ('t')`)); err != nil {

@@ -128,7 +128,7 @@ func TestS45_TheDoorbellNeverFailsAWriter(t *testing.T) {
 func TestDoorbell_WithoutTriggerOrRightsThePollWorks(t *testing.T) {
 	t.Parallel()
 	for name, sql := range map[string]string{
-		"no trigger": `DROP TRIGGER {{name:outbox_bell}} ON {{outbox}}`,
+		"no trigger": `DROP TRIGGER {{name:outbox_commit_order}} ON {{outbox}}`,
 		"no right":   `REVOKE UPDATE ON SEQUENCE {{bell}} FROM /relay/`,
 	} {
 		s := newSetup(t, option{change: func(c *Config) { c.Doorbell = DoorbellOn }})
@@ -147,5 +147,21 @@ func TestDoorbell_WithoutTriggerOrRightsThePollWorks(t *testing.T) {
 		if f, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1, Arm: time.Second}); err != nil || f.Armed {
 			t.Errorf("%s: fetch armed %v, %v", name, f.Armed, err)
 		}
+	}
+}
+
+// NOTIFY forbids PREPARE TRANSACTION, so the order trigger must not ring where the migration has left the doorbell out.
+func TestDoorbell_StaysOutOfTwoPhaseCommitsBesideAnIdleRelay(t *testing.T) {
+	t.Parallel()
+	pg := testenv.StartPostgres(t, testenv.PGConfig{Settings: map[string]string{"max_prepared_transactions": "2"}})
+	s := newSetup(t, option{in: newDatabase(t, databaseOption{pg: pg}), doorbell: outbox.DoorbellAuto})
+	if err := s.open(t).Arm(t.Context()); !errors.Is(err, errNoBell) {
+		t.Errorf("arm: %v", err)
+	}
+	s.Exec(t, `SELECT setval(`+literal(s.names.Expand(outbox.Postgres, "{{bell}}"))+`::regclass, (extract(epoch FROM clock_timestamp()) * 1000)::bigint + 1900)`)
+	pg.Exec(t, s.writer, s.names.Expand(outbox.Postgres, `BEGIN; INSERT INTO {{outbox}} (topic, key) VALUES ('t', 'k'), ('t', 'k'); PREPARE TRANSACTION 'both'`))
+	pg.Exec(t, s.writer, `COMMIT PREPARED 'both'`)
+	if n := s.Count(t, `SELECT count(*) FROM {{outbox}}`); n != 2 {
+		t.Errorf("%d events, want 2", n)
 	}
 }

@@ -56,7 +56,7 @@ func TestListen_FollowsTheTrigger(t *testing.T) {
 	store := s.open(t, func(c *Config) { c.StatementTimeout = 3 * time.Second })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	err := store.Listen(ctx, func() { s.Exec(t, `DROP TRIGGER {{name:outbox_bell}} ON {{outbox}}`) })
+	err := store.Listen(ctx, func() { s.Exec(t, `DROP TRIGGER {{name:outbox_commit_order}} ON {{outbox}}`) })
 	if !errors.Is(err, errNoBell) || !errors.Is(store.Arm(ctx), errNoBell) || !errors.Is(store.Listen(ctx, cancel), errNoBell) {
 		t.Fatalf("the doorbell is still used without its trigger: %v", err)
 	}

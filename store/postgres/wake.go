@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/db/postgres/pgserver"
+	"github.com/postrider/postrider/internal/db/sql/schema"
 	"github.com/postrider/postrider/internal/db/sql/silence"
 )
 
@@ -45,8 +46,8 @@ WHERE pg_notification_queue_usage() <= ` + queueLimit
 
 // queryBellTrigger returns the oid of the table $1, or NULL, and whether its trigger $2 fires.
 // Locks: none on tables.
-const queryBellTrigger = `SELECT pg_catalog.to_regclass($1)::pg_catalog.oid::bigint, EXISTS (
-	SELECT FROM pg_catalog.pg_trigger WHERE tgrelid = pg_catalog.to_regclass($1) AND tgname = $2::text AND tgenabled IN ('O', 'A'))`
+var queryBellTrigger = `SELECT pg_catalog.to_regclass($1)::pg_catalog.oid::bigint, EXISTS (
+	SELECT FROM pg_catalog.pg_trigger t WHERE tgrelid = pg_catalog.to_regclass($1) AND ` + schema.Rings("$2") + ` AND tgenabled IN ('O', 'A'))`
 
 // noTrigger is opened.noBell if the doorbell lacks nothing but its trigger.
 const noTrigger = "the outbox has no doorbell trigger"
@@ -175,7 +176,7 @@ func (no *notifier) await(ctx context.Context, pg *pgconn.PgConn) error {
 // refresh returns a statement that notices a replaced table, and a removed or restored trigger.
 func (no *notifier) refresh() statement {
 	return statement{
-		sql: queryBellTrigger, params: []param{textParam(no.db.cfg.expand("{{outbox}}")), textParam(no.db.cfg.bare("{{name:outbox_bell}}"))},
+		sql: queryBellTrigger, params: []param{textParam(no.db.cfg.expand("{{outbox}}")), textParam(no.db.cfg.Names.Prefix)},
 		row: func(v [][]byte) error {
 			open := no.db.opened.Load()
 			if open == nil || v[0] == nil || !open.bell && open.noBell != noTrigger {

@@ -42,6 +42,7 @@ JOIN pg_namespace n ON n.oid = o.namespace AND n.nspname = $1
 JOIN (VALUES ('_health', $3::text, 'SELECT', 'monitoring with SQL fails'),
 	('_health', $2::text || '_dead', 'SELECT', 'monitoring with SQL fails'),
 	('_ring', $2::text || '_bell', 'SELECT', 'an idle relay is not woken'),
+	('_commit_order', $3::text, 'DELETE', 'the order of commits is not kept'),
 	('_noting', $2::text || '_note', 'INSERT', 'inserts into the outboxes of this hub fail')
 ) need (suffix, relation, privilege, effect) ON o.name = $2::text || need.suffix
 JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = need.relation

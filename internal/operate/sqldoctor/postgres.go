@@ -116,11 +116,11 @@ ORDER BY 2 DESC LIMIT 10`
 
 // postgresFiring reports which triggers of Postrider's own outbox are in effect.
 func (e *exam) postgresFiring(ctx context.Context) (checks, rings, orders bool, err error) {
-	const query = postgresFamily + `
-SELECT count(*) FILTER (WHERE tgname = $3) > 0, count(*) FILTER (WHERE tgname = $4) > 0, count(*) FILTER (WHERE tgname = $5) > 0
+	query := postgresFamily + `
+SELECT count(*) FILTER (WHERE tgname = $3::text || '_check') > 0, count(*) FILTER (WHERE ` + schema.Rings("$3") + `) > 0,
+	count(*) FILTER (WHERE tgname = $3::text || '_commit_order') > 0
 FROM family f JOIN pg_trigger t ON t.tgrelid = f.oid WHERE tgenabled IN ('O', 'A')`
-	prefix := e.Names.Prefix
-	err = e.DB.QueryRowContext(ctx, query, e.Names.Schema, e.Names.Table, prefix+"_check", prefix+"_bell", prefix+"_commit_order").Scan(&checks, &rings, &orders)
+	err = e.DB.QueryRowContext(ctx, query, e.Names.Schema, e.Names.Table, e.Names.Prefix).Scan(&checks, &rings, &orders)
 	return checks, rings, orders, err
 }
 
@@ -138,7 +138,23 @@ func (e *exam) postgresTriggers(ctx context.Context) error {
 		e.find(doctor.Note, hint, "the outbox has no triggers (--no-triggers): an invalid row is held instead of refused, no doorbell wakes an idle relay, "+
 			"and a transaction must lock its row before it writes its event")
 	}
-	return err
+	if err != nil || e.Adopted != nil || !orders {
+		return err
+	}
+	return e.postgresOtherTriggers(ctx)
+}
+
+// postgresOtherTriggers names the application's triggers that fire when the order trigger moves an event.
+func (e *exam) postgresOtherTriggers(ctx context.Context) error {
+	const query = postgresFamily + `
+SELECT t.tgname::text, p.oid::regprocedure::text FROM family f JOIN pg_trigger t ON t.tgrelid = f.oid JOIN pg_proc p ON p.oid = t.tgfoid
+WHERE NOT t.tgisinternal AND t.tgenabled IN ('O', 'A') AND t.tgtype & 12 <> 0 AND NOT starts_with(p.proname, $3::text || '_')
+ORDER BY 1` // 12 is INSERT or DELETE
+	var trigger, function string
+	return e.each(ctx, query, []any{e.Names.Schema, e.Names.Table, e.Names.Prefix}, []any{&trigger, &function}, func() {
+		e.find(doctor.Note, "if its function uses tables outside its own schema and the outbox's: ALTER FUNCTION "+function+" SET search_path FROM CURRENT",
+			"trigger %s also fires when a commit gives an overtaken event a new id; if it fails there, that key's order is not corrected", trigger)
+	})
 }
 
 // postgresDoorbell listens as a relay does. That is what a pooler in transaction mode
@@ -155,11 +171,11 @@ func (e *exam) postgresDoorbell(ctx context.Context) error {
 				"an idle relay is not woken, so events wait for its next poll: %v", err)
 		}
 	}
-	const query = postgresFamily + `
+	query := postgresFamily + `
 SELECT current_setting('max_prepared_transactions')::int > 0
-	AND EXISTS (SELECT FROM family f JOIN pg_trigger t ON t.tgrelid = f.oid WHERE t.tgname = $3 AND t.tgenabled <> 'D')`
+	AND EXISTS (SELECT FROM family f JOIN pg_trigger t ON t.tgrelid = f.oid WHERE ` + schema.Rings("$3") + ` AND t.tgenabled <> 'D')`
 	var twoPhase bool
-	err := e.DB.QueryRowContext(ctx, query, e.Names.Schema, e.table(), e.Names.Prefix+"_bell").Scan(&twoPhase)
+	err := e.DB.QueryRowContext(ctx, query, e.Names.Schema, e.table(), e.Names.Prefix).Scan(&twoPhase)
 	if twoPhase && e.Doorbell {
 		e.find(doctor.Note, "if writers use it, set doorbell: off", "the server allows two-phase commit, and a transaction that rang the doorbell cannot be prepared")
 	}
@@ -172,14 +188,14 @@ SELECT current_setting('max_prepared_transactions')::int > 0
 // postgresDoorbellOwner finds a trigger function that cannot read its sequence, as after a
 // change of owner that left the function out.
 func (e *exam) postgresDoorbellOwner(ctx context.Context) error {
-	const query = postgresFamily + `
+	query := postgresFamily + `
 SELECT p.oid::regprocedure::text, p.proowner::regrole::text, s.relowner::regrole::text
-FROM family f JOIN pg_class c USING (oid) JOIN pg_trigger t ON t.tgrelid = f.oid AND t.tgname = $3 JOIN pg_proc p ON p.oid = t.tgfoid
-	JOIN pg_class s ON s.relnamespace = c.relnamespace AND s.relname = $3
+FROM family f JOIN pg_class c USING (oid) JOIN pg_trigger t ON t.tgrelid = f.oid AND ` + schema.Rings("$3") + ` JOIN pg_proc p ON p.oid = t.tgfoid
+	JOIN pg_class s ON s.relnamespace = c.relnamespace AND s.relname = $3::text || '_bell'
 WHERE CASE WHEN s.relkind = 'S' THEN
 	NOT (has_schema_privilege(p.proowner, s.relnamespace, 'USAGE') AND has_sequence_privilege(p.proowner, s.oid, 'SELECT, USAGE')) END`
 	var function, owner, rightful string
-	return e.each(ctx, query, []any{e.Names.Schema, e.table(), e.Names.Prefix + "_bell"}, []any{&function, &owner, &rightful}, func() {
+	return e.each(ctx, query, []any{e.Names.Schema, e.table(), e.Names.Prefix}, []any{&function, &owner, &rightful}, func() {
 		e.find(doctor.Action, "ALTER FUNCTION "+function+" OWNER TO "+rightful,
 			"function %s runs as role %s, which cannot read the doorbell's sequence: an idle relay is not woken", function, owner)
 	})

@@ -103,6 +103,6 @@ func TestPostgres_DoorbellFunctionOfAFormerOwner(t *testing.T) {
 	pg := testenv.Postgres(t)
 	p := onPostgres(t, pg)
 	p.Doorbell = true
-	p.exec("ALTER FUNCTION outbox_ring() OWNER TO " + pg.Role(t, ""))
-	p.cure(p.finds("doorbell", doctor.Action, "outbox_ring()", "not woken"), "ALTER FUNCTION")
+	p.exec("ALTER FUNCTION outbox_commit_order() OWNER TO " + pg.Role(t, ""))
+	p.cure(p.finds("doorbell", doctor.Action, "outbox_commit_order()", "not woken"), "ALTER FUNCTION")
 }

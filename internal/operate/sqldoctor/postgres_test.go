@@ -26,7 +26,7 @@ func TestPostgres_HealthyThenBroken(t *testing.T) {
 		p.backlogAndDisk()
 
 		p.exec("REVOKE TRUNCATE ON outbox_delivered_3 FROM "+p.role, "REVOKE INSERT ON outbox_delivered FROM "+p.role,
-			"DROP INDEX outbox_hot", "DROP TRIGGER outbox_bell ON outbox", "ALTER TABLE outbox SET UNLOGGED")
+			"DROP INDEX outbox_hot", "DROP TRIGGER outbox_commit_order ON outbox", "ALTER TABLE outbox SET UNLOGGED")
 		p.finds("rights", doctor.Action, "may not empty the history")
 		p.finds("rights", doctor.Action, "may not write the history")
 		p.finds("indexes", doctor.Action, "outbox_hot is missing")

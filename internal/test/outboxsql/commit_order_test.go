@@ -1,11 +1,13 @@
 package outboxsql
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/outbox"
@@ -24,6 +26,14 @@ func wantOrder(t *testing.T, db *database, table, want string) {
 		t.Errorf("the order is %q, want %q", got, want)
 	}
 }
+
+// auditTrigger names its table without a schema, and fails for a table of that name that the writer has made.
+const auditTrigger = `CREATE TABLE audit (operation text); GRANT INSERT ON audit TO PUBLIC;
+	CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+		IF TG_OP = 'DELETE' THEN INSERT INTO audit VALUES (TG_OP); END IF;
+		RETURN NULL;
+	END $$;
+	CREATE TRIGGER note AFTER INSERT OR DELETE ON outbox FOR EACH ROW EXECUTE FUNCTION note()`
 
 func TestCommitOrder(t *testing.T) {
 	t.Parallel()
@@ -47,6 +57,10 @@ func TestCommitOrder(t *testing.T) {
 		"repeatable read":       {first: "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ;" + late, want: "late early"},
 		"serializable":          {first: "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE;" + late, want: "late early"},
 		"a foreign key":         {setup: "CREATE TABLE side (id bigint REFERENCES outbox ON DELETE CASCADE)", first: late, want: "late early"},
+		"several keys":          {first: "INSERT INTO public.outbox (topic, key) VALUES ('t', 'a'), ('t', '');" + late, want: "early late"},
+		"a savepoint's key":     {first: "INSERT INTO public.outbox (topic, key) VALUES ('t', 'a'), ('t', 'b'); SAVEPOINT a;" + late, want: "early late"},
+		"no doorbell":           {setup: "DROP SEQUENCE outbox_bell", first: late, want: "early late"},
+		"the user's trigger":    {setup: auditTrigger, first: late, want: "early late"},
 		"a refused second copy": {setup: "ALTER TABLE outbox ADD CHECK (id < 3)", first: late, want: "late early"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -124,5 +138,114 @@ func TestCommitOrder_IsForNoOtherRolesTrigger(t *testing.T) {
 		CREATE TRIGGER own AFTER INSERT ON own FOR EACH ROW EXECUTE FUNCTION outbox_commit_order()`)
 	if err == nil || !strings.Contains(err.Error(), "permission denied for function") {
 		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
+// overtake commits a transaction that has run the statements, after a later event of the key k.
+func overtake(t *testing.T, db *database, conn *pgx.Conn, table, statements, atTheEnd string) {
+	t.Helper()
+	tx := beginPgx(t, conn)
+	must(t, tx.exec(statements))
+	db.exec(t, writeTo(table, "early"))
+	must(t, tx.exec(atTheEnd))
+	must(t, tx.commit())
+}
+
+// hearing returns a connection, and the warnings and notices that it has received.
+func hearing(t *testing.T, url string) (*pgx.Conn, *[]string) {
+	t.Helper()
+	cfg, err := pgx.ParseConfig(url)
+	must(t, err)
+	var heard []string
+	cfg.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
+	cfg.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { heard = append(heard, n.Message) }
+	conn, err := pgx.ConnectConfig(t.Context(), cfg)
+	must(t, err)
+	t.Cleanup(func() { conn.Close(context.Background()) })
+	return conn, &heard
+}
+
+func TestCommitOrder_WarnsOnceForATransaction(t *testing.T) {
+	t.Parallel()
+	db := openStdlib(t, outbox.Names{})
+	db.exec(t, "ALTER TABLE outbox ADD CHECK (id <= 301)")
+	conn, heard := hearing(t, db.url)
+	overtake(t, db, conn, "outbox", "INSERT INTO outbox (topic, key) SELECT 't', 'k' FROM generate_series(1, 300)", "")
+	if len(*heard) != 1 || db.count(t, "SELECT count(*) FROM outbox") != 301 {
+		t.Errorf("warnings: %q", *heard)
+	}
+}
+
+// Each stand-in would run as the function's owner. It raises a notice, because the function swallows errors.
+func TestCommitOrder_UsesNothingOfTheWriterAndKeepsItsSettings(t *testing.T) {
+	t.Parallel()
+	db := openStdlib(t, outbox.Names{})
+	db.exec(t, auditTrigger+`; DROP TRIGGER outbox_check ON outbox; DROP TRIGGER note ON outbox;
+		CREATE TRIGGER note AFTER DELETE ON outbox FOR EACH ROW EXECUTE FUNCTION note();
+		SELECT setval('outbox_bell', 1); CREATE SCHEMA theirs; CREATE TABLE theirs.audit (other int CHECK (false));
+		DO $$ DECLARE f record; BEGIN
+			FOR f IN SELECT oprname, oprleft::regtype AS a, oprright::regtype AS b, oprresult::regtype AS result FROM pg_operator
+				WHERE ARRAY[oprleft, oprright]::regtype[] <@ '{int4,int8,float8,text,name,xid,timestamptz}' AND oprname IN ('=', '<>', '<', '<=', '>', '>=', '-', '*', '||')
+			LOOP
+				EXECUTE format('CREATE OR REPLACE FUNCTION theirs.%I(%s, %s) RETURNS %s LANGUAGE plpgsql AS %L', f.result, f.a, f.b, f.result, 'BEGIN RAISE NOTICE ''operator''; RETURN NULL; END');
+				EXECUTE format('CREATE OPERATOR theirs.%s (LEFTARG = %s, RIGHTARG = %s, FUNCTION = theirs.%I)', f.oprname, f.a, f.b, f.result);
+			END LOOP;
+			FOR f IN SELECT DISTINCT p.proname, oidvectortypes(p.proargtypes) AS arguments, p.prorettype::regtype AS result FROM pg_proc p, pg_proc ours
+				WHERE ours.proname = 'outbox_commit_order' AND p.pronamespace = 'pg_catalog'::regnamespace AND ours.prosrc ~ ('\m' || p.proname || '\(')
+				AND NOT EXISTS (SELECT FROM pg_type WHERE typtype = 'p' AND (oid = p.prorettype OR oid = ANY (p.proargtypes)))
+			LOOP
+				EXECUTE format('CREATE FUNCTION theirs.%I(%s) RETURNS %s LANGUAGE plpgsql AS %L', f.proname, f.arguments, f.result, 'BEGIN RAISE NOTICE ''function''; RETURN NULL; END');
+			END LOOP;
+		END $$`)
+	conn, heard := hearing(t, db.url)
+	const settings = "SET LOCAL search_path = theirs, pg_catalog; SET LOCAL jit = on;"
+	const kept = `SET CONSTRAINTS ALL IMMEDIATE; CREATE TABLE public.kept AS SELECT pg_catalog.concat_ws(' ',
+		pg_catalog.current_setting('search_path'), pg_catalog.current_setting('jit'), pg_catalog.current_setting('enable_seqscan')) AS type, 1 AS id`
+	overtake(t, db, conn, "outbox", settings+writeTo("public.outbox", "late"), kept)
+	wantOrder(t, db, "outbox", "early late")
+	wantOrder(t, db, "kept", "theirs, pg_catalog on on")
+	if len(*heard) > 0 {
+		t.Errorf("the trigger has used the writer's %q", *heard)
+	}
+}
+
+func TestCommitOrder_FailsNoWriterOfACopyOrUnderAFormerOwner(t *testing.T) {
+	t.Parallel()
+	db := openStdlib(t, outbox.Names{})
+	db.exec(t, `CREATE SCHEMA copied; CREATE TABLE copied.outbox (LIKE outbox INCLUDING ALL);
+		CREATE CONSTRAINT TRIGGER outbox_commit_order AFTER INSERT ON copied.outbox
+			DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION outbox_commit_order('ring')`)
+	conn, heard := hearing(t, db.url)
+	overtake(t, db, conn, "copied.outbox", writeTo("outbox", "a")+writeTo("outbox", "b")+writeTo("copied.outbox", "late"), "")
+	wantOrder(t, db, "copied.outbox", "early late")
+
+	db.exec(t, "ALTER FUNCTION outbox_commit_order() OWNER TO "+testenv.Postgres(t).Role(t, ""))
+	overtake(t, db, conn, "outbox", writeTo("outbox", "late"), "")
+	wantOrder(t, db, "outbox", "a b late early")
+	if len(*heard) != 1 {
+		t.Errorf("warnings: %q", *heard)
+	}
+}
+
+// A session keeps the plans that it made while the outbox was nearly empty.
+func TestCommitOrder_NeverScansTheOutbox(t *testing.T) {
+	t.Parallel()
+	db := openStdlib(t, outbox.Names{})
+	db.exec(t, writeTo("outbox", "old"))
+	db.exec(t, "VACUUM ANALYZE outbox")
+	conn := connect(t, db.url, pgx.QueryExecModeSimpleProtocol)
+	const count = "SELECT pg_stat_get_xact_numscans('outbox'::regclass)"
+	for range 8 { // the server settles on a plan after five runs
+		tx := beginPgx(t, conn)
+		var before, after int
+		must(t, conn.QueryRow(t.Context(), count).Scan(&before))
+		must(t, tx.exec(writeTo("outbox", "a")+writeTo("outbox", "b")))
+		db.exec(t, "INSERT INTO outbox (topic, key) VALUES ('t', 'other')")
+		must(t, tx.exec("SET CONSTRAINTS ALL IMMEDIATE"))
+		must(t, conn.QueryRow(t.Context(), count).Scan(&after))
+		must(t, tx.commit())
+		if after != before {
+			t.Fatalf("the trigger has scanned the table %d times", after-before)
+		}
 	}
 }

@@ -129,7 +129,7 @@ func TestMigrations_Doorbell(t *testing.T) {
 			db.names.Prefix = "other"
 			db.names.Inbox = "other_in"
 			db.migrate(t, db.names, outbox.MigrationOptions{Doorbell: choice})
-			if n := db.count(t, `SELECT count(*) FROM pg_trigger WHERE tgrelid = '{{outbox}}'::regclass AND tgname = 'other_bell'`); n != want {
+			if n := db.count(t, `SELECT count(*) FROM pg_trigger WHERE tgrelid = '{{outbox}}'::regclass AND tgname = 'other_commit_order' AND tgnargs > 0`); n != want {
 				t.Errorf("%d doorbells, want %d", n, want)
 			}
 		})

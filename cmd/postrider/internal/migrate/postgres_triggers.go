@@ -47,18 +47,24 @@ END $postrider$`
 
 // restoreTriggers takes the conditions for the order trigger and for the doorbell.
 const restoreTriggers = `DO $postrider$
-DECLARE invalid bigint;
+DECLARE
+    orders  boolean := %t;
+    rings   boolean := %s;
+    invalid bigint;
 BEGIN
     SET LOCAL lock_timeout = '3s';
 ` + firePending + `    CREATE OR REPLACE TRIGGER {{name:outbox_check}} BEFORE INSERT ON {{outbox}}
         FOR EACH ROW EXECUTE FUNCTION {{check}}();
     DROP TRIGGER IF EXISTS {{name:outbox_commit_order}} ON {{outbox}};
-    IF %t THEN
+    DROP TRIGGER IF EXISTS {{name:outbox_bell}} ON {{outbox}};
+    IF orders AND rings THEN
+        CREATE CONSTRAINT TRIGGER {{name:outbox_commit_order}} AFTER INSERT ON {{outbox}}
+            DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION {{outbox_commit_order}}('ring');
+    ELSIF orders THEN
         CREATE CONSTRAINT TRIGGER {{name:outbox_commit_order}} AFTER INSERT ON {{outbox}}
             DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION {{outbox_commit_order}}();
-    END IF;
-    IF %s THEN
-        CREATE OR REPLACE TRIGGER {{name:outbox_bell}} AFTER INSERT ON {{outbox}}
+    ELSIF rings THEN
+        CREATE TRIGGER {{name:outbox_bell}} AFTER INSERT ON {{outbox}}
             FOR EACH STATEMENT EXECUTE FUNCTION {{ring}}();
     END IF;
     -- Relays insert scheduled rows again when they fall due. A refused row would stop the others.
@@ -87,11 +93,11 @@ func triggersSQL(t dbapi.Triggers, names outbox.Names, o outbox.MigrationOptions
 	return names.Expand(outbox.Postgres, fmt.Sprintf(restoreTriggers, schema.OrdersCommits(names), doorbellCondition(o)))
 }
 
-// selectTriggers tells whether the table $2 of schema $1 exists, and whether the triggers $3, $4
-// and $5 fire. It takes the condition for the doorbell, and returns its value.
-const selectTriggers = `
-SELECT count(*) > 0, count(*) FILTER (WHERE t.tgname = $3) > 0, count(*) FILTER (WHERE t.tgname = $4) > 0,
-	count(*) FILTER (WHERE t.tgname = $5) > 0, %s
+// selectTriggers tells whether the table $2 of schema $1 exists, and whether its check, its doorbell and its
+// order trigger fire. $3 is the prefix. It takes the condition for the doorbell, and returns its value.
+var selectTriggers = `
+SELECT count(*) > 0, count(*) FILTER (WHERE t.tgname = $3::text || '_check') > 0, count(*) FILTER (WHERE ` + schema.Rings("$3") + `) > 0,
+	count(*) FILTER (WHERE t.tgname = $3::text || '_commit_order') > 0, %s
 FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
 	LEFT JOIN pg_catalog.pg_trigger t ON t.tgrelid = c.oid AND t.tgenabled IN ('O', 'A')
 WHERE n.nspname = $1 AND c.relname = $2`
@@ -100,7 +106,7 @@ WHERE n.nspname = $1 AND c.relname = $2`
 func (s triggerSwitch) state(ctx context.Context) (dbapi.Migration, error) {
 	var table, check, bell, order, wantsBell bool
 	err := s.db.QueryRowContext(ctx, fmt.Sprintf(selectTriggers, doorbellCondition(s.options)),
-		s.names.Schema, s.names.Table, s.names.Prefix+"_check", s.names.Prefix+"_bell", s.names.Prefix+"_commit_order").Scan(&table, &check, &bell, &order, &wantsBell)
+		s.names.Schema, s.names.Table, s.names.Prefix).Scan(&table, &check, &bell, &order, &wantsBell)
 	if s.want == dbapi.RestoreTriggers {
 		return dbapi.Migration{Name: "triggers", Applied: check && (bell || !wantsBell) && (order || !schema.OrdersCommits(s.names))}, err
 	}

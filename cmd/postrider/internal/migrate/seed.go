@@ -30,6 +30,7 @@ var traces = []trace{
 	{12, "outbox_release", 6},
 	{13, "outbox_condition", 7},
 	{14, "outbox_place", 8},
+	{15, "", 9},
 }
 
 type trace struct {
@@ -67,8 +68,9 @@ func (m *Migrator) traced(ctx context.Context, f schema.Catalog) (applied map[in
 		case t.table != "":
 			// The schema version stands in for a hidden table. Version 1 proves only the first migration.
 			found = f.Has(t.table) || m.hidden(ctx, f, t.table) && stored >= max(t.version, 2)
-		case t.version == 8 && found:
-			found = m.hasProtocols(ctx)
+		case t.version == 9 && found:
+			// Only SQLite has the table. The others get the outbox's column last.
+			found = f.Has("outbox_first_delivery") || strings.Contains(f.Columns("outbox"), "first_id")
 		case t.version == 4 && m.kind.laterTraces != nil:
 			err = m.kind.laterTraces(m, ctx, applied)
 			found = err == nil && applied[t.migration]
@@ -81,14 +83,6 @@ func (m *Migrator) traced(ctx context.Context, f schema.Catalog) (applied map[in
 		applied[t.migration], version = true, t.version
 	}
 	return applied, version, err
-}
-
-// hasProtocols reports whether the leases have the column that migration 14 adds last. A role that may
-// not read them has only the version to go by.
-func (m *Migrator) hasProtocols(ctx context.Context) bool {
-	var leases int
-	err := m.db.QueryRowContext(ctx, m.names.Expand(m.dialect, "SELECT count(protocol) FROM {{relay}}")).Scan(&leases)
-	return err == nil || m.sql.IsDenied(err)
 }
 
 // schemaVersion returns the version that the tables have, or 0 if it cannot be read.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -23,6 +24,9 @@ type Format struct {
 	Outbox bson.ObjectID `bson:"outbox"`
 	// Protocol is the highest whose relays have converted the outbox: see package protocol.
 	Protocol int `bson:"lowest_release,omitempty"`
+	// OrderedSince is when the outbox was upgraded to schema 9, or zero if it has never had an earlier one.
+	// The events that were delivered until then are ordered by seq.
+	OrderedSince time.Time `bson:"ordered_since,omitempty"`
 	// Hidden is the version while Version is 1000, as it can be until that conversion.
 	Hidden int `bson:"fenced_version,omitempty"`
 }
@@ -92,7 +96,7 @@ func (db *DB) Check(ctx context.Context) (Format, []driver.Finding, error) {
 	if err != nil {
 		return Format{}, nil, err
 	}
-	if catalog[db.Outbox.Name()].refusesFailures() {
+	if catalog[db.Outbox.Name()].isOutdated() {
 		return Format{}, nil, refuse(MigrateUp, "collection %q has the validator of an earlier release", db.Outbox.Name())
 	}
 	if !catalog[db.Outbox.Name()].guarded() {
@@ -126,7 +130,10 @@ type collection struct {
 				Title       string `bson:"title"`
 				Description string `bson:"description"`
 				// Only an event's validator has these fields.
-				Properties struct{ Attempts, Failures bson.Raw } `bson:"properties"`
+				Properties struct {
+					Attempts bson.Raw
+					FirstID  bson.Raw `bson:"first_id"`
+				} `bson:"properties"`
 			} `bson:"$jsonSchema"`
 		} `bson:"validator"`
 		Level  string `bson:"validationLevel"`
@@ -159,13 +166,13 @@ func (c collection) ours() bool { return c.Options.Validator.Schema.Title == tit
 // guarded reports whether our validator is in force.
 func (c collection) guarded() bool {
 	enforced := c.Options.Level == "moderate" && c.Options.Action != "warn"
-	return c.ours() && !c.refusesFailures() && c.Options.Validator.Schema.Description != closing && enforced
+	return c.ours() && !c.isOutdated() && c.Options.Validator.Schema.Description != closing && enforced
 }
 
-// refusesFailures reports whether the collection has our validator of events, but without the field failures.
-func (c collection) refusesFailures() bool {
+// isOutdated reports whether the collection has our validator of events, but without its newest field.
+func (c collection) isOutdated() bool {
 	fields := c.Options.Validator.Schema.Properties
-	return c.ours() && fields.Attempts != nil && fields.Failures == nil
+	return c.ours() && fields.Attempts != nil && fields.FirstID == nil
 }
 
 func (c catalog) unguarded(layouts []layout) []layout {

@@ -47,6 +47,8 @@ func Generation(n int) any {
 // relay or an operator sets them:
 //
 //	generation             how often the event was replayed
+//	first_delivered_at,    the first delivery of an event that was replayed
+//	first_id
 //	held, retry_at         as in SQL; a held document always has the field key
 //	attempts, last_error,  as in SQL
 //	failures
@@ -68,6 +70,9 @@ type Event struct {
 	// Ended is delivered_at or died_at.
 	Ended        time.Time
 	Class, Cause string
+	// FirstDelivered and FirstID are first_delivered_at and first_id.
+	FirstDelivered time.Time
+	FirstID        int64
 	// Broken lists the fields with which the document cannot be found, ordered or settled.
 	Broken []string
 	// Parked says that the document has the field scheduled.
@@ -263,6 +268,10 @@ func (e *Event) readState(name []byte, v bsoncore.Value) {
 		e.flaw(`it still has the field "malformed", with the values that were not valid`)
 	case "delivered_at", "died_at":
 		e.Ended, _ = date(v)
+	case "first_delivered_at":
+		e.FirstDelivered, _ = date(v)
+	case "first_id":
+		e.FirstID, _ = v.Int64OK()
 	case "cause_class":
 		e.Class, _ = v.StringValueOK()
 	case "cause":

@@ -213,6 +213,7 @@ func eventValidator() bson.M {
 		"last_error": bson.M{"bsonType": "string", "maxLength": MaxCause},
 		"failures":   bson.M{"bsonType": "string", "maxLength": MaxCause},
 		"queued_at":  of("date"), "scheduled": bson.M{"enum": bson.A{true}},
+		"first_delivered_at": of("date"), "first_id": of("long"),
 	})
 	size := func(field string) bson.M { return bson.M{"$binarySize": bson.M{"$ifNull": bson.A{"$" + field, ""}}} }
 	atMost := func(n any, limit int) bson.M { return bson.M{"$lte": bson.A{n, limit}} }

@@ -70,6 +70,11 @@ func (db *DB) up(ctx context.Context, migrations ...migration) (ran []string, er
 			return nil, err
 		}
 	}
+	if catalog[db.Outbox.Name()].isOutdated() && format.OrderedSince.IsZero() {
+		if _, err := db.Version.UpdateByID(ctx, formatID, bson.M{"$currentDate": bson.M{"ordered_since": true}}); err != nil {
+			return nil, err
+		}
+	}
 	for _, m := range migrations {
 		changed := false
 		for _, l := range m.layouts {

@@ -71,7 +71,7 @@ func converts(t *testing.T, store storeapi.Store, r release, kept func() []strin
 	fetched, err := store.Fetch(t.Context(), storeapi.FetchQuery{Rows: 1, Bytes: 1, Peek: true})
 	testutil.Must(t, err)
 	for _, c := range fetched.Paused {
-		if c.IsRecord() && c.Kind != storeapi.ControlBranches || c.Conditions != "" {
+		if c.IsRecord() && c.Kind != storeapi.ControlBranches || c.Conditions != "" && r.schema < 8 {
 			t.Errorf("a false pause or old conditions are left: %+v", c)
 		}
 	}

@@ -93,7 +93,7 @@ func opensWhole(t *testing.T, program string, r release) {
 			t.Errorf("upgraded tables:\n%s\nnew tables:\n%s", got, want)
 		}
 		if r.hasBranches() {
-			d.showsRecordedBranches(t)
+			d.showsRecordedBranches(t, r)
 		}
 		d.convertsWhole(t, store, r)
 		d.recognizesDuplicates(t)
@@ -158,6 +158,9 @@ func (d database) keeps(t *testing.T, tables []string, name string, args ...stri
 	}
 }
 
+// addedColumns are those that a migration adds to the tables of events, and leaves NULL.
+var addedColumns = []string{"failures", "first_delivered_at", "first_id", "ordered_by_time"}
+
 // content returns all rows of a table as sorted text, in which NULL differs from an empty value.
 func (d database) content(t *testing.T, table string) (all []string) {
 	t.Helper()
@@ -172,9 +175,11 @@ func (d database) content(t *testing.T, table string) (all []string) {
 	}
 	for rows.Next() {
 		testutil.Must(t, rows.Scan(targets...))
-		row := values
-		if last := len(values) - 1; columns[last] == "failures" && !values[last].Valid { // a migration adds it
-			row = values[:last]
+		var row []sql.NullString
+		for i, value := range values {
+			if value.Valid || !slices.Contains(addedColumns, columns[i]) {
+				row = append(row, value)
+			}
 		}
 		all = append(all, fmt.Sprint(row))
 	}
@@ -218,9 +223,11 @@ func byTopic(t *testing.T, file string) map[string][]string {
 const recordedBranches = "[[ 3 0 0] [blocked 3 3 0] [dead 0 0 3] [paused 3 0 0] [retried 3 3 0]]"
 
 // showsRecordedBranches checks the fence and the health view of a recorded database after its upgrade.
-func (d database) showsRecordedBranches(t *testing.T) {
+func (d database) showsRecordedBranches(t *testing.T, r release) {
 	t.Helper()
-	d.requireVersions(t, outbox.SchemaVersion, fence)
+	if r.schema < 8 { // later relays have removed the fence
+		d.requireVersions(t, outbox.SchemaVersion, fence)
+	}
 	got := d.rows(t, "SELECT branch, pending_events, held_events, dead_events FROM outbox_health WHERE topic = 'branched' ORDER BY 1")
 	if got != recordedBranches {
 		t.Errorf("the health view has %s, want %s", got, recordedBranches)

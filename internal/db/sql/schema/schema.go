@@ -28,6 +28,13 @@ const InboxVersion = 2
 // commits. A consumer's does not, because its order is the broker's.
 func OrdersCommits(names outbox.Names) bool { return !strings.HasPrefix(names.Prefix, "consume_") }
 
+// Rings returns the condition that the row t of pg_trigger is a doorbell. prefix is an expression for
+// the outbox's prefix. The order trigger rings if it has an argument, and an outbox without it can
+// have a trigger that only rings.
+func Rings(prefix string) string {
+	return fmt.Sprintf("(t.tgname = %[1]s::text || '_bell' OR t.tgname = %[1]s::text || '_commit_order' AND t.tgnargs > 0)", prefix)
+}
+
 // Session is a database connection or a transaction.
 type Session interface {
 	// Exec runs a script of one or more statements.

@@ -10,11 +10,11 @@ import (
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
-const allTriggers = "outbox_bell outbox_check outbox_commit_order"
+const allTriggers = "outbox_check outbox_commit_order(ring)"
 
 func wantTriggers(t *testing.T, d clitest.Database, want string) {
 	t.Helper()
-	if got := strings.Join(d.Texts(t, "SELECT tgname FROM pg_trigger WHERE NOT tgisinternal ORDER BY 1"), " "); got != want {
+	if got := strings.Join(d.Texts(t, "SELECT tgname || CASE WHEN tgnargs > 0 THEN '(ring)' ELSE '' END FROM pg_trigger WHERE NOT tgisinternal ORDER BY 1"), " "); got != want {
 		t.Fatalf("the triggers are %q, want %q", got, want)
 	}
 }
@@ -165,5 +165,26 @@ func TestNoTriggers_ARunningRelayHoldsInvalidRows(t *testing.T) {
 			clitest.Must(t, env, "dead", "discard", "--topic", "*", "--yes")
 			await("0 held, 0 dead, 6 delivered")
 		})
+	}
+}
+
+func TestMigrate_AConsumersOutboxKeepsItsDoorbell(t *testing.T) {
+	t.Parallel()
+	d := clitest.NewPG(t)
+	for _, flags := range [][]string{nil, {"--no-triggers"}, {"--triggers"}} {
+		clitest.Must(t, d.Env(), append([]string{"migrate", "up", "--consumer", "billing"}, flags...)...)
+		if !slices.Contains(flags, "--no-triggers") {
+			wantTriggers(t, d, "consume_billing_bell consume_billing_check")
+		}
+	}
+}
+
+func TestDoctor_NamesTheApplicationsTriggerOnTheOutbox(t *testing.T) {
+	t.Parallel()
+	d := clitest.NewPG(t).Migrated(t)
+	d.Exec(t, `CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+		CREATE TRIGGER audit AFTER INSERT ON outbox EXECUTE FUNCTION note()`)
+	if out := clitest.Program(t, d.Env(), "doctor").Out; strings.Count(out, "also fires") != 1 || !strings.Contains(out, "trigger audit") {
+		t.Error(out)
 	}
 }

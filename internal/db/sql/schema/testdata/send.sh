@@ -20,4 +20,5 @@ fi
 "$1" retry --topic blocked --key größe/blocked --yes
 "$1" dead retry --all --yes
 "$1" replay --all --yes
-"$1" relay --once
+# While the recorded Retry-After lasts, the first run holds that key again.
+"$1" relay --once || { "$1" retry --topic asked --yes; "$1" relay --once; }

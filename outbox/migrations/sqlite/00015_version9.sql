@@ -1,0 +1,31 @@
+-- Schema version 9: an event keeps its first delivery through a replay. A repeated ADD COLUMN would
+-- fail, so a table holds what the other databases have in columns.
+
+-- +goose Up
+-- A replay adds a row for the event's next generation, with the time and the row of its first delivery.
+CREATE TABLE {{outbox_first_delivery}} (
+    of_event           TEXT    NOT NULL,
+    of_generation      INTEGER NOT NULL,
+    of_topic           TEXT    NOT NULL,
+    first_delivered_at INTEGER,
+    first_id           INTEGER NOT NULL,
+    PRIMARY KEY (of_event, of_generation, of_topic)
+) WITHOUT ROWID;
+
+-- The history is in the order of first deliveries, except for the rows that it has already. The row
+-- without an event has the time of their last one.
+INSERT OR IGNORE INTO {{outbox_first_delivery}} (of_event, of_generation, of_topic, first_delivered_at, first_id)
+SELECT '', 0, '', max(delivered_at), 0 FROM {{delivered}};
+
+CREATE TRIGGER {{outbox_first_expiry}} AFTER DELETE ON {{name:delivered}} WHEN old.generation > 0
+BEGIN DELETE FROM {{name:outbox_first_delivery}} WHERE of_event = old.event_id AND of_generation = old.generation AND of_topic = old.topic; END;
+CREATE TRIGGER {{outbox_first_discard}} AFTER DELETE ON {{name:dead}} WHEN old.generation > 0
+BEGIN DELETE FROM {{name:outbox_first_delivery}} WHERE of_event = old.event_id AND of_generation = old.generation AND of_topic = old.topic; END;
+
+UPDATE {{version}} SET version = 9 WHERE version < 9;
+
+-- +goose Down
+DROP TRIGGER IF EXISTS {{outbox_first_discard}};
+DROP TRIGGER IF EXISTS {{outbox_first_expiry}};
+DROP TABLE IF EXISTS {{outbox_first_delivery}};
+UPDATE {{version}} SET version = 8 WHERE version = 9;

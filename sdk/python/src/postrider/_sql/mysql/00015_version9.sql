@@ -1,0 +1,54 @@
+-- Schema version 9: an event keeps its first delivery through a replay. Run all statements in one session.
+-- +goose NO TRANSACTION
+
+-- +goose Up
+-- Writers queue behind a statement that waits for the table, so it gives up soon.
+-- MySQL before 8.0.24 takes the defaults of these tables for zero dates, which its usual mode refuses.
+SET @postrider_lock_wait = @@session.lock_wait_timeout, @postrider_sql_mode = @@session.sql_mode;
+SET SESSION lock_wait_timeout = 3,
+    sql_mode = IF(VERSION() REGEXP '^8[.]0[.](1[6-9]|2[0-3])', 'STRICT_ALL_TABLES', @@session.sql_mode);
+
+-- A replay gives an event the time and the row of its first delivery. The history is in the order of
+-- those deliveries, except for the rows that it has already: they lack ordered_by_time.
+-- MySQL has no ADD COLUMN IF NOT EXISTS, and an interrupted run must be repeatable.
+SET @postrider_ddl = CONVERT(IF(
+    EXISTS (SELECT 1 FROM information_schema.columns
+        WHERE table_schema = {{text:schema}} AND table_name = {{text:delivered}} AND column_name = 'first_id'),
+    'DO 0',
+    CONCAT('ALTER TABLE `', REPLACE({{text:schema}}, '`', '``'), '`.`', REPLACE({{text:delivered}}, '`', '``'),
+        '` ADD COLUMN first_delivered_at DATETIME(6), ADD COLUMN first_id BIGINT, ADD COLUMN ordered_by_time BOOLEAN')
+) USING utf8mb4);
+PREPARE postrider_ddl FROM @postrider_ddl;
+EXECUTE postrider_ddl;
+DEALLOCATE PREPARE postrider_ddl;
+ALTER TABLE {{delivered}} ALTER COLUMN ordered_by_time SET DEFAULT 1;
+
+SET @postrider_ddl = CONVERT(IF(
+    EXISTS (SELECT 1 FROM information_schema.columns
+        WHERE table_schema = {{text:schema}} AND table_name = {{text:dead}} AND column_name = 'first_id'),
+    'DO 0',
+    CONCAT('ALTER TABLE `', REPLACE({{text:schema}}, '`', '``'), '`.`', REPLACE({{text:dead}}, '`', '``'),
+        '` ADD COLUMN first_delivered_at DATETIME(6), ADD COLUMN first_id BIGINT')
+) USING utf8mb4);
+PREPARE postrider_ddl FROM @postrider_ddl;
+EXECUTE postrider_ddl;
+DEALLOCATE PREPARE postrider_ddl;
+
+SET @postrider_ddl = CONVERT(IF(
+    EXISTS (SELECT 1 FROM information_schema.columns
+        WHERE table_schema = {{text:schema}} AND table_name = {{text:outbox}} AND column_name = 'first_id'),
+    'DO 0',
+    CONCAT('ALTER TABLE `', REPLACE({{text:schema}}, '`', '``'), '`.`', REPLACE({{text:outbox}}, '`', '``'),
+        '` ADD COLUMN first_delivered_at DATETIME(6), ADD COLUMN first_id BIGINT')
+) USING utf8mb4);
+PREPARE postrider_ddl FROM @postrider_ddl;
+EXECUTE postrider_ddl;
+DEALLOCATE PREPARE postrider_ddl;
+
+SET SESSION lock_wait_timeout = @postrider_lock_wait, sql_mode = @postrider_sql_mode;
+
+UPDATE {{version}} SET version = 9 WHERE version < 9;
+
+-- +goose Down
+-- The columns suit every earlier version, so they stay.
+UPDATE {{version}} SET version = 8 WHERE version = 9;
