@@ -51,6 +51,8 @@ type Event struct {
 	// At is when it was delivered, when it died, or else when it was queued.
 	At      time.Time `json:"at,omitzero"`
 	Created time.Time `json:"created_at,omitzero"`
+	// FirstDelivered is set if the event was replayed, and the time of its first delivery is known.
+	FirstDelivered time.Time `json:"first_delivered_at,omitzero"`
 	// Due is when a scheduled event falls due or a held one is tried again.
 	Due        time.Time `json:"due_at,omitzero"`
 	Attempts   int       `json:"attempts"`
@@ -69,6 +71,8 @@ type Event struct {
 	Ref        Ref    `json:"-"`
 	// Place orders the events of a key; those of one place are ordered by id.
 	Place int64 `json:"-"`
+	// First is set for an event of the history, and for a dead letter that was replayed.
+	First FirstDelivery `json:"-"`
 	// SchemaVersion is 0 if the event has none.
 	SchemaVersion int `json:"-"`
 }
@@ -278,6 +282,9 @@ func (r Reader) page(ctx context.Context, s Search) ([]Event, error) {
 	for i := range events {
 		e := &events[i]
 		e.At, e.Created, e.Due = Expressible(e.At), Expressible(e.Created), Expressible(e.Due)
+		if e.Generation > 0 && !e.First.At.Equal(e.At) {
+			e.FirstDelivered = e.First.At
+		}
 		e.Topic, e.Branch = naming.CutBranch(e.Topic)
 		if e.State == Delivered && e.Cause == storeapi.DroppedNote {
 			e.State = Dropped
@@ -299,11 +306,14 @@ func (r Reader) Content(ctx context.Context, e Event) (*Content, error) {
 	return &c, nil
 }
 
+// contentRows is how many contents one query reads. MySQL gives up the index for a much longer list.
+const contentRows = 2000
+
 // Contents is [Reader.Content] for events of one list, in few round trips if the backend can.
 func (r Reader) Contents(ctx context.Context, refs []Ref) (map[Ref]Content, error) {
 	events, contents := r.backend.Events(), map[Ref]Content{}
 	if bulk, ok := events.(BulkReader); ok {
-		for some := range slices.Chunk(refs, batchRows) {
+		for some := range slices.Chunk(refs, contentRows) {
 			found, err := bulk.Contents(ctx, some)
 			if err != nil {
 				return nil, err

@@ -51,7 +51,7 @@ func (w *world) lose() {
 func (w *world) claimAndLose() {
 	w.t.Helper()
 	w.write("t", "b1")
-	w.equal("claimed", ok(w.open().(storeapi.Claimer).Compete(w.t.Context(), storeapi.ClaimQuery{Rows: 10}, allDelivered))(w), "1")
+	w.equal("claimed", ok(w.open().(storeapi.Claimer).Compete(w.t.Context(), storeapi.ClaimQuery{Rows: 10}, allDelivered))(w).Rows, "1")
 	w.equal("left", w.list(operate.Pending, all), "[]")
 }
 

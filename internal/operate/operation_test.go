@@ -43,8 +43,9 @@ func (w *world) outcomes(id int64) (all []string) {
 func TestReplay_AbortedLeavesAnExactAccountAndGoesOnFromThere(t *testing.T) {
 	on(t, allTables, func(w *world) {
 		w.write("orders", "a1 a2 a3 a4 a5 a6")
-		rows := w.fetch()
-		w.settle(storeapi.Settlement{Delivered: []storeapi.Ref{rows[5].Ref}}) // the history's order is not the key's
+		if rows := w.fetch(); w.mapping != nil { // an adopted table keeps its own order
+			w.settle(storeapi.Settlement{Delivered: []storeapi.Ref{rows[5].Ref}})
+		}
 		w.deliver()
 		id := w.start(operate.Replay, all)
 		w.write("orders", "a7") // not of the frozen set
@@ -227,7 +228,7 @@ func TestS17_RetryLeavesTheClaimsOfSQLiteAlone(t *testing.T) {
 			w.equal("to retry", ok(w.Plan(w.t.Context(), operate.Retry, all))(w).Total, "0")
 			return storeapi.Settlement{}
 		}))(w)
-		w.equal("claimed", claimed, "1")
+		w.equal("claimed", claimed.Rows, "1")
 	})
 }
 

@@ -1,7 +1,6 @@
 package operate
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -123,17 +122,18 @@ type Plan struct {
 	// Coverage is that of the period of a [Replay].
 	Coverage
 
-	filter Filter
-	wanted func(Event) bool // narrows the filter, and may be nil
-	at     time.Time
-	set    []member
-	causes causeCounts
+	filter  Filter
+	wanted  func(Event) bool // narrows the filter, and may be nil
+	at      time.Time
+	set     []member
+	repeats map[storeapi.RowID]repeat // of a [RetryDead]
+	causes  causeCounts
 }
 
 type member struct {
 	ref      Ref
 	identity string // as [Item.Decoded] takes it
-	place    int64
+	turn     Turn
 	last     bool // its turn comes after all the others
 }
 
@@ -164,7 +164,8 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 	}
 	p := &Plan{
 		Action: a, Selection: f.String(), Topics: map[string]int64{}, Branches: map[string]int64{}, Unrouted: map[string]int64{},
-		Classes: map[string]int64{}, causes: causeCounts{}, Sample: []Event{}, filter: f, wanted: wanted, at: now,
+		Classes: map[string]int64{}, causes: causeCounts{}, repeats: map[storeapi.RowID]repeat{},
+		Sample: []Event{}, filter: f, wanted: wanted, at: now,
 	}
 	if err := cmp.Or(f.validate(), p.validate(), pl.reader.backend.Events().Allows(a)); err != nil {
 		return nil, err
@@ -201,10 +202,7 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 	for _, c := range p.Causes {
 		p.OtherCauses -= int64(c.Events)
 	}
-	slices.SortFunc(p.set, func(a, b member) int {
-		return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.ref.ID.Hi, b.ref.ID.Hi), cmp.Compare(a.ref.ID.Lo, b.ref.ID.Lo),
-			bytes.Compare(a.ref.EventID[:], b.ref.EventID[:]))
-	})
+	p.sort()
 	return p, nil
 }
 
@@ -360,12 +358,18 @@ func (p *Plan) add(e Event) {
 	if len(p.Sample) < 10 {
 		p.Sample = append(p.Sample, e)
 	}
-	m := member{ref: e.Ref, identity: StoredTopic(e.Identity, e.Branch), place: e.Place}
+	m := member{ref: e.Ref, identity: StoredTopic(e.Identity, e.Branch), turn: Turn{place: e.Place}}
+	if p.Action == Replay {
+		m.turn = e.Turn()
+	}
+	if p.Action == RetryDead && e.First.Row != 0 {
+		p.repeats[e.Ref.ID] = repeat{storeapi.Key{Topic: e.Topic, Key: e.Key}, e.Turn()}
+	}
 	switch {
 	case p.Action != Prune:
 		p.set = append(p.set, m)
 	case p.filter.Key != "" && len(p.set) < mostEvents: // only for the record: see [Operation.ErasesKey]
-		m.place = p.Total // the order in which a prune meets them
+		m.turn.place = p.Total // the order in which a prune meets them
 		p.set = append(p.set, m)
 	}
 }

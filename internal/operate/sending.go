@@ -98,7 +98,8 @@ func (s *sending) addWhole(e Event) {
 	p, key := s.plan, storeapi.Key{Topic: e.Topic, Key: e.Key}
 	p.add(e)
 	// A copy gets its row at the split, so it can have a higher number than a later event that was waiting then.
-	if _, follows := s.unbranched[key]; follows {
+	// The time of the first delivery tells them apart, if it is known.
+	if followed, follows := s.unbranched[key]; followed || follows && e.First.At.IsZero() {
 		s.unbranched[key], p.set[len(p.set)-1].last = true, true
 	}
 	if e.Key != "" && e.State == Delivered && p.wanted == nil && len(s.names.Of(e.Topic).Recorded) > 0 {

@@ -1,13 +1,13 @@
 package memory
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/operate"
 )
 
 // Archive implements [storeapi.Archiver].
@@ -33,7 +33,8 @@ func (a archive) Recall(ctx context.Context, q storeapi.RecallQuery, each func(s
 		if kept := a.s.cfg.Retention; kept > 0 && time.Since(q.Since) > kept {
 			missing = "they are older than the retention"
 		}
-		for _, d := range a.s.tables.delivered {
+		turn := func(d Delivered) operate.Turn { return operate.Event{First: d.first}.Turn() }
+		for _, d := range slices.SortedFunc(slices.Values(a.s.tables.delivered), func(a, b Delivered) int { return turn(a).Compare(turn(b)) }) {
 			switch {
 			case d.At.Before(q.Since) || d.At.After(q.Until) || d.LastError == storeapi.DroppedNote || !q.Topic(d.Topic):
 			case slices.Contains(a.s.tables.erased, d.Ref):
@@ -44,7 +45,6 @@ func (a archive) Recall(ctx context.Context, q storeapi.RecallQuery, each func(s
 		}
 		return rows, nil
 	})
-	slices.SortFunc(rows, func(a, b storeapi.Row) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
 	for i := 0; err == nil && i < len(rows); i++ {
 		err = each(rows[i])
 	}

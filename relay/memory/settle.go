@@ -6,12 +6,14 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay/driver"
 )
 
 // settle is one transaction. A row is touched only if it is as named in full.
 func (t *tables) settle(b storeapi.Settlement, now time.Time) (out storeapi.Settled) {
 	notes := b.Notes()
+	t.settlements++
 	for _, ref := range b.Delivered {
 		r := t.find(ref)
 		if r == nil {
@@ -20,7 +22,9 @@ func (t *tables) settle(b storeapi.Settlement, now time.Time) (out storeapi.Sett
 		}
 		t.remove(r)
 		r.LastError = cmp.Or(notes[ref], r.LastError)
-		t.delivered = append(t.delivered, Delivered{r.Row, now})
+		// A simulated clock can stand still between two settlements, so their number goes before the id.
+		first := cmp.Or(r.first, operate.FirstDelivery{At: stamp(now), Row: t.settlements<<32 + r.ID.Int()})
+		t.delivered = append(t.delivered, Delivered{r.Row, now, first})
 	}
 	for _, m := range b.Marks {
 		r := t.find(m.Ref)
@@ -39,7 +43,7 @@ func (t *tables) settle(b storeapi.Settlement, now time.Time) (out storeapi.Sett
 		}
 		t.remove(r)
 		r.Attempts = death.Attempts
-		t.dead = append(t.dead, Dead{r.Row, death.Class, death.Cause, now})
+		t.dead = append(t.dead, Dead{r.Row, death.Class, death.Cause, now, r.first})
 	}
 	return out
 }
@@ -79,10 +83,10 @@ func (t *tables) promote(limit int, now time.Time) int {
 }
 
 // requeue makes a delivered or dead row pending, in its next generation.
-func (t *tables) requeue(row storeapi.Row, now time.Time) {
+func (t *tables) requeue(row storeapi.Row, first operate.FirstDelivery, now time.Time) {
 	row.ID, row.Queued, row.Attempts, row.LastError, row.Failures = t.draw(), now, 0, "", storeapi.Failures{}
 	row.Generation++
-	t.add(&record{Row: row})
+	t.add(&record{Row: row, first: first})
 }
 
 // Replay puts delivered events and dead letters back into the outbox, in the
@@ -95,8 +99,8 @@ func (d *Database) Replay(refs ...storeapi.Ref) int {
 	defer d.logAbove(t.sequence)
 	slices.SortFunc(refs, func(a, b storeapi.Ref) int { return cmp.Compare(a.ID.Int(), b.ID.Int()) })
 	n := 0
-	again := func(row storeapi.Row) {
-		t.requeue(row, now)
+	again := func(row storeapi.Row, first operate.FirstDelivery) {
+		t.requeue(row, first, now)
 		n++
 	}
 	for _, ref := range refs {
@@ -104,10 +108,10 @@ func (d *Database) Replay(refs ...storeapi.Ref) int {
 			continue
 		}
 		if i := slices.IndexFunc(t.delivered, func(r Delivered) bool { return r.Ref == ref }); i >= 0 {
-			again(t.delivered[i].Row)
+			again(t.delivered[i].Row, t.delivered[i].first)
 			t.delivered = slices.Delete(t.delivered, i, i+1)
 		} else if i := slices.IndexFunc(t.dead, func(r Dead) bool { return r.Ref == ref }); i >= 0 {
-			again(t.dead[i].Row)
+			again(t.dead[i].Row, t.dead[i].first)
 			t.dead = slices.Delete(t.dead, i, i+1)
 		}
 	}

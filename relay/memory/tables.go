@@ -10,22 +10,24 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/outbox"
 )
 
 // tables is the content of a database: everything that a backup would hold.
 type tables struct {
-	sequence  int64     // the last id drawn
-	rows      []*record // committed and pending, by id
-	delivered []Delivered
-	dead      []Dead
-	controls  []storeapi.Control
-	members   map[string]*member
-	lanes     [256]lane
-	epochs    int64          // the last epoch given out
-	erased    []storeapi.Ref // the delivered and dead rows that have lost their content
-	journal   journal
-	places    string
+	sequence    int64     // the last id drawn
+	rows        []*record // committed and pending, by id
+	delivered   []Delivered
+	dead        []Dead
+	controls    []storeapi.Control
+	members     map[string]*member
+	lanes       [256]lane
+	epochs      int64          // the last epoch given out
+	erased      []storeapi.Ref // the delivered and dead rows that have lost their content
+	settlements int64
+	journal     journal
+	places      string
 
 	checkpoints map[string]string // by broker; replaced, never changed
 }
@@ -35,14 +37,17 @@ type record struct {
 	storeapi.Row
 	held    storeapi.Held
 	retryAt time.Time
-	claimed bool  // by a Compete that is under way
-	lane    uint8 // set when the row enters the table
+	claimed bool                  // by a Compete that is under way
+	lane    uint8                 // set when the row enters the table
+	first   operate.FirstDelivery // if it was replayed
 }
 
 // Delivered is a row of the history.
 type Delivered struct {
 	storeapi.Row
 	At time.Time
+
+	first operate.FirstDelivery
 }
 
 // Dead is a dead letter.
@@ -50,6 +55,8 @@ type Dead struct {
 	storeapi.Row
 	Class, Cause string
 	At           time.Time
+
+	first operate.FirstDelivery
 }
 
 // Held is a held row.

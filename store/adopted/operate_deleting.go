@@ -64,21 +64,13 @@ func (d *deleting) HistoryRetention() time.Duration {
 
 func (d *deleting) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (done []operate.Ref, err error) {
 	copies := slices.DeleteFunc(slices.Clone(refs), func(r operate.Ref) bool { return !isCopy(r) })
-	size := max(len(copies), 1)
-	for i := 1; i < len(copies) && op.Action.Sends(); i++ {
-		if copies[i].ID.Int() <= copies[i-1].ID.Int() {
-			size = 1 // one statement would queue them by their numbers, which are not their order
-		}
+	changed, err := d.ours.Copies().Apply(ctx, tx, op, xslices.Map(copies, unmarked))
+	if err != nil {
+		return nil, err
 	}
-	for some := range slices.Chunk(copies, size) {
-		changed, err := d.ours.Copies().Apply(ctx, tx, op, xslices.Map(some, unmarked))
-		if err != nil {
-			return nil, err
-		}
-		for _, ref := range some {
-			if slices.Contains(changed, unmarked(ref)) {
-				done = append(done, ref)
-			}
+	for _, ref := range copies {
+		if slices.Contains(changed, unmarked(ref)) {
+			done = append(done, ref)
 		}
 	}
 	rows, err := d.operated.Apply(ctx, tx, op, slices.DeleteFunc(slices.Clone(refs), isCopy))

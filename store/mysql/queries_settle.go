@@ -3,7 +3,7 @@ package mysql
 // movedColumns are the outbox's columns that the history and the dead letters have
 // too, but for what may be left out or changes on the way.
 const movedColumns = "o.id, o.event_id, o.generation, o.topic, o.`key`, o.type, o.schema_version, o.subject_version, o.content_type, " +
-	"o.created_at, o.queued_at, o.available_at, o.held, o.retry_at"
+	"o.created_at, o.queued_at, o.available_at, o.held, o.retry_at, o.first_delivered_at, o.first_id"
 
 // historyPayload is the part of the event that history: head leaves out. The word in
 // place of the headers keeps a replay from taking the event for a tombstone.
@@ -31,11 +31,14 @@ const topicDigest = `LEFT(UNHEX(SHA2(o.topic, 256)), 8)`
 //
 // Index: the primary key. Locks: the named rows.
 //
-// the last error, refs.
+// the time, the last error, refs.
 const queryKeep = `
 INSERT INTO {{delivered}} (delivered_at, /into/, payload, headers, attempts, last_error)
-SELECT UTC_TIMESTAMP(6), /moved/, /payload/, o.attempts, ?
+SELECT ?, /moved/, /payload/, o.attempts, ?
 FROM ` + named + lockNamed
+
+// queryDeliveryTime gives all rows of a settlement one time, so that the history has them in the order of their ids.
+const queryDeliveryTime = "\nSET @postrider_delivered_at = UTC_TIMESTAMP(6)"
 
 // queryDrop removes rows and says how many.
 //

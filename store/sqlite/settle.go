@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
@@ -107,13 +109,8 @@ func (se *settler) settleIn(ctx context.Context, tx transaction, st storeapi.Set
 		return out, err
 	}
 	dropped, ignored, delivered := found.takeAll(st.Dropped), found.takeAll(st.Ignored), found.takeAll(st.Delivered)
-	if err := se.deliver(ctx, tx, delivered, history, ""); err != nil {
-		return out, err
-	}
-	if err := se.deliver(ctx, tx, dropped, history, storeapi.DroppedNote); err != nil {
-		return out, err
-	}
-	if err := se.deliver(ctx, tx, ignored, history, storeapi.IgnoredNote); err != nil {
+	byNote := map[string][]int64{"": delivered, storeapi.DroppedNote: dropped, storeapi.IgnoredNote: ignored}
+	if err := se.deliver(ctx, tx, byNote, history); err != nil {
 		return out, err
 	}
 	buried, err := se.deadLetter(ctx, tx, st, found)
@@ -174,25 +171,26 @@ func (se *settler) find(ctx context.Context, tx transaction, st storeapi.Settlem
 	return se.large.findIDs(ctx, tx, ids)
 }
 
-// deliver moves rows to the history, with a note in place of their last error unless it is empty.
-func (se *settler) deliver(ctx context.Context, tx transaction, ids []int64, history bool, note string) error {
+// deliver moves rows to the history, with their note in place of their last error unless it is empty.
+func (se *settler) deliver(ctx context.Context, tx transaction, byNote map[string][]int64, history bool) error {
+	ids := slices.Concat(slices.Collect(maps.Values(byNote))...)
 	if len(ids) == 0 {
 		return nil
 	}
-	list := intList(ids)
 	if history {
-		if err := se.keepHistory(ctx, tx, list, note); err != nil {
+		if err := se.keepHistory(ctx, tx, byNote); err != nil {
 			if isBusy(err) || ctx.Err() != nil {
 				return err
 			}
 			return errHistory{err}
 		}
 	}
-	_, err := tx.ExecContext(ctx, se.db.sql(deleteRows), list)
+	_, err := tx.ExecContext(ctx, se.db.sql(deleteRows), intList(ids))
 	return err
 }
 
-func (se *settler) keepHistory(ctx context.Context, tx transaction, ids, note string) error {
+// keepHistory gives all rows one time, so that the history has them in the order of their ids.
+func (se *settler) keepHistory(ctx context.Context, tx transaction, byNote map[string][]int64) error {
 	copyRows := insertHistory
 	if se.db.cfg.History == HistoryHead {
 		copyRows = insertHistoryHead
@@ -201,8 +199,15 @@ func (se *settler) keepHistory(ctx context.Context, tx transaction, ids, note st
 	if err := tx.QueryRowContext(ctx, se.db.sql(sqldialect.SQLiteHistoryTime)).Scan(&at); err != nil {
 		return err
 	}
-	_, err := tx.ExecContext(ctx, se.db.sql(copyRows), ids, at, nullable(note))
-	return err
+	for note, ids := range byNote {
+		if len(ids) == 0 {
+			continue
+		}
+		if _, err := tx.ExecContext(ctx, se.db.sql(copyRows), intList(ids), at, nullable(note)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (se *settler) mark(ctx context.Context, tx transaction, marks []storeapi.Mark, found rowsFound) (done int, err error) {

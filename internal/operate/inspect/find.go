@@ -69,7 +69,7 @@ func EventOf(e operate.Event, now time.Time) Event {
 		ID: e.Row, EventID: e.Identity, Generation: e.Generation, Topic: e.Topic, Branch: e.Branch, Key: e.Key, Type: e.Type,
 		State: string(e.State), Held: string(e.Held), QueuedSeconds: since(e.At), DueInSeconds: -since(e.Due),
 		Attempts: e.Attempts, Cause: e.Cause, Failures: e.Failures, CauseClass: e.CauseClass, Place: e.Place, UUID: e.Ref.EventID.String(),
-		Destination: e.Destination,
+		Destination: e.Destination, FirstDeliveredSeconds: since(e.FirstDelivered),
 	}
 	if e.State == operate.Dropped {
 		out.Cause = ""

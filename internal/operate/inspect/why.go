@@ -41,6 +41,9 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 		if o.Backend.Traits().Adopted && e.EndedSeconds == e.QueuedSeconds { // a flag does not say when
 			return []Reason{{Code: "delivered", Text: "marked as sent"}}, nil
 		}
+		if e.FirstDeliveredSeconds > 0 {
+			return []Reason{{Code: "delivered", Text: "first delivered " + ago(e.FirstDeliveredSeconds) + ", and last " + ago(e.EndedSeconds)}}, nil
+		}
 		return []Reason{{Code: "delivered", Text: "delivered " + ago(e.EndedSeconds)}}, nil
 	case "dropped":
 		return []Reason{{

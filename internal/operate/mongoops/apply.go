@@ -23,10 +23,13 @@ func (t transaction) Apply(ctx context.Context, op operate.Operation, refs []ope
 	}
 	copies := op.Action.Sends() || op.Action == operate.Skip || op.Action == operate.Cancel
 	for _, state := range []operate.State{operate.Pending, operate.Dead, operate.Delivered} {
-		h := homeOf(t.db, state)
 		here := slices.DeleteFunc(slices.Clone(refs), func(r operate.Ref) bool { return homeOf(t.db, r.State).state != state })
 		if len(here) == 0 {
 			continue
+		}
+		h, err := orderedHomeOf(ctx, t.db, state)
+		if err != nil {
+			return nil, err
 		}
 		events, err := h.read(ctx, now, copies, h.among(here...))
 		if err != nil {
@@ -38,7 +41,7 @@ func (t transaction) Apply(ctx context.Context, op operate.Operation, refs []ope
 		if len(events) == 0 {
 			continue
 		}
-		slices.SortFunc(events, func(a, b stored) int { return cmp.Compare(a.Place, b.Place) })
+		operate.InOrderOf(here, events, func(e stored) operate.Ref { return op.Action.RefOf(e.Event) })
 		for i, e := range events {
 			events[i].row.Topic = cmp.Or(op.TopicOf(e.Ref), e.row.Topic)
 		}
@@ -118,6 +121,12 @@ func (t transaction) requeue(ctx context.Context, events []stored, now time.Time
 			Headers: r.Headers, SchemaVersion: r.SchemaVersion, SubjectVersion: r.SubjectVersion,
 		}
 		added := bson.D{{Key: "generation", Value: int32(r.Generation + 1)}}
+		if e.First.Row != 0 {
+			added = append(added, bson.E{Key: "first_id", Value: e.First.Row})
+		}
+		if !e.First.At.IsZero() {
+			added = append(added, bson.E{Key: "first_delivered_at", Value: e.First.At})
+		}
 		if r.Available.After(now) {
 			again.AvailableAt = r.Available
 		} else {

@@ -34,6 +34,8 @@ type home struct {
 	at string
 	// headers says that read returns them even without the rest of the content.
 	headers bool
+	// orderedSince is [mongobase.Format.OrderedSince], if it has been read.
+	orderedSince time.Time
 }
 
 func homeOf(db *mongobase.DB, s operate.State) home {
@@ -44,6 +46,17 @@ func homeOf(db *mongobase.DB, s operate.State) home {
 		return home{Collection: db.Dead, state: s, at: "died_at"}
 	}
 	return home{Collection: db.Outbox, state: operate.Pending}
+}
+
+// orderedHomeOf is homeOf for a caller that needs [operate.Event.First].
+func orderedHomeOf(ctx context.Context, db *mongobase.DB, s operate.State) (home, error) {
+	h := homeOf(db, s)
+	if s != operate.Delivered {
+		return h, nil
+	}
+	format, err := db.Format(ctx)
+	h.orderedSince = format.OrderedSince
+	return h, err
 }
 
 // stored is an event as operators see it, with its document.
@@ -63,7 +76,8 @@ func (h home) read(ctx context.Context, now time.Time, whole bool, stages ...bso
 	stages = append(stages, bson.M{"$set": bson.M{payloadBytes: bson.M{"$cond": bson.A{measurable, bson.M{"$binarySize": "$payload"}, 0}}}})
 	if !whole {
 		fields := bounded("seq", "event_id", "generation", "topic", "key", "type", "created_at", "queued_at", "available_at", "scheduled",
-			"held", "retry_at", "attempts", "last_error", "failures", "delivered_at", "died_at", "cause_class", "cause", "schema_version", payloadBytes)
+			"held", "retry_at", "attempts", "last_error", "failures", "delivered_at", "died_at", "cause_class", "cause", "schema_version", payloadBytes,
+			"first_delivered_at", "first_id")
 		fields["headers"] = bson.M{"$cond": bson.A{bson.M{"$eq": bson.A{"$headers", mongobase.OmittedHeaders}}, "$headers", "$$REMOVE"}}
 		if h.headers {
 			fields["headers"] = "$headers"
@@ -104,10 +118,15 @@ func (h home) describe(doc bson.Raw, now time.Time) stored {
 	e := operate.Event{
 		Row: strconv.FormatInt(d.ID.Int(), 10), Identity: d.EventID.String(), Generation: d.Generation, Topic: d.Topic, Key: d.Key.Key, Type: d.Type,
 		State: h.state, At: d.Ended, Created: operate.Expressible(d.Created), Attempts: d.Attempts, Cause: d.LastError, Failures: d.Failures, Omitted: d.Omitted, Place: d.ID.Int(),
-		SchemaVersion: d.SchemaVersion,
+		SchemaVersion: d.SchemaVersion, First: operate.FirstDelivery{At: d.FirstDelivered, Row: d.FirstID},
 	}
 	e.Bytes, _ = doc.Lookup(payloadBytes).AsInt64OK()
 	switch {
+	case h.state == operate.Delivered && d.FirstID == 0:
+		e.First.Row = e.Place
+		if d.Ended.After(h.orderedSince) {
+			e.First.At = d.Ended
+		}
 	case h.state == operate.Delivered:
 	case h.state == operate.Dead:
 		e.Cause, e.CauseClass = d.Cause, d.Class
@@ -128,8 +147,12 @@ func (h home) describe(doc bson.Raw, now time.Time) stored {
 // or on the state is narrower.
 func (r eventReader) Page(ctx context.Context, s operate.Search) ([]operate.Event, error) {
 	return with(ctx, r.source, "read a page", func(db *mongobase.DB) ([]operate.Event, error) {
-		h, direction := homeOf(db, s.State), 1
+		h, err := orderedHomeOf(ctx, db, s.State)
+		if err != nil {
+			return nil, err
+		}
 		h.headers = s.Headers
+		direction := 1
 		if s.Newest {
 			direction = -1
 		}
@@ -305,14 +328,18 @@ func (r eventReader) Content(ctx context.Context, ref operate.Ref) (operate.Cont
 func (r eventReader) Contents(ctx context.Context, refs []operate.Ref) (map[operate.Ref]operate.Content, error) {
 	return with(ctx, r.source, "read the content", func(db *mongobase.DB) (map[operate.Ref]operate.Content, error) {
 		h, contents := homeOf(db, refs[0].State), map[operate.Ref]operate.Content{}
+		byRow := map[storeapi.RowID][]operate.Ref{}
+		for _, ref := range refs {
+			byRow[ref.ID] = append(byRow[ref.ID], ref)
+		}
 		found, err := h.read(ctx, time.Time{}, true, h.among(refs...))
 		for _, e := range found {
 			c := operate.Content{ContentType: e.row.ContentType, Payload: e.row.Payload, SchemaVersion: e.row.SchemaVersion, SubjectVersion: e.row.SubjectVersion}
 			if e.row.Headers != nil {
 				c.Headers, _ = json.Marshal(e.row.Headers) // texts cannot fail
 			}
-			for _, ref := range refs {
-				if ref.ID == e.Ref.ID && ref.EventID == e.Ref.EventID && ref.Generation == e.Generation && !e.Omitted {
+			for _, ref := range byRow[e.Ref.ID] {
+				if ref.EventID == e.Ref.EventID && ref.Generation == e.Generation && !e.Omitted {
 					contents[ref] = c
 				}
 			}

@@ -36,6 +36,7 @@ func (o ownTables) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, 
 			continue
 		}
 		if op.Action.Sends() {
+			operate.InOrderOf(refs, locked, func(r operate.Ref) operate.Ref { return r })
 			locked, err = o.sendValid(ctx, tx, op, locked)
 		} else {
 			err = o.change(ctx, tx, op, locked)
@@ -60,7 +61,6 @@ func (o ownTables) sendValid(ctx context.Context, tx *sql.Tx, op operate.Operati
 	if _, err := tx.ExecContext(ctx, "ROLLBACK TO SAVEPOINT sending"); err != nil || len(refs) == 1 {
 		return nil, err
 	}
-	slices.SortStableFunc(refs, byID)
 	for half := range slices.Chunk(refs, (len(refs)+1)/2) {
 		some, err := o.sendValid(ctx, tx, op, half)
 		if err != nil {
@@ -130,7 +130,10 @@ func (o ownTables) change(ctx context.Context, tx *sql.Tx, op operate.Operation,
 		return err
 	case operate.Skip, operate.Cancel:
 		class, cause := op.Action.DeadLetter()
-		const columns = carried + ", id, generation, queued_at, available_at, held, retry_at, attempts, last_error"
+		columns := carried + ", id, generation, queued_at, available_at, held, retry_at, attempts, last_error"
+		if o.firstInRow() {
+			columns += ", " + firstColumns
+		}
 		// A restore of the outbox can bring back a row that is a dead letter already.
 		if _, err := o.exec(ctx, tx, o.rows("{{dead}}", refs).remove()); err != nil {
 			return err

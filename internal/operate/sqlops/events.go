@@ -354,10 +354,15 @@ func (o ownTables) columns(s operate.State) string {
 		standing = "CASE WHEN held IS NOT NULL THEN 'held' WHEN available_at > " + o.sql().Now + " THEN 'scheduled' ELSE 'pending' END, " + heldState + ", " +
 			o.micros("CASE WHEN held IS NULL THEN available_at ELSE retry_at END") + ", coalesce(" + heldCause + ", ''), '', " + o.sql().Failures
 	}
+	first := "NULL, 0"
+	if (s == operate.Delivered || s == operate.Dead) && !o.copies {
+		at, row := o.firstDelivery(s)
+		first = o.micros(at) + ", coalesce(" + row + ", 0)"
+	}
 	return strings.Join([]string{
 		"id, event_id, generation, topic, key, coalesce(type, ''), attempts, coalesce(" + size + ", 0)",
 		o.isOmitted(), o.micros(at), o.micros("created_at"), slot, standing, o.header(operate.RowHeader), o.header(operate.IdentityHeader),
-		"coalesce(schema_version, 0)",
+		"coalesce(schema_version, 0)", first,
 	}, ", ")
 }
 
@@ -379,6 +384,8 @@ func (o ownTables) readWith(ctx context.Context, q sqldialect.Conn, headers bool
 			&e.Cause, &e.CauseClass,
 			failuresText{&e.Cause, &e.Failures},
 			&e.Ref.Spelled, &e.Row, &e.SchemaVersion,
+			instant{&e.First.At},
+			&e.First.Row,
 		}
 		if headers {
 			fields = append(fields, headersText{&e.RawHeaders, &headerBytes})
@@ -404,6 +411,10 @@ func (o ownTables) readWith(ctx context.Context, q sqldialect.Conn, headers bool
 // Contents implements [operate.BulkReader], along the primary key.
 func (o ownTables) Contents(ctx context.Context, refs []operate.Ref) (map[operate.Ref]operate.Content, error) {
 	contents := map[operate.Ref]operate.Content{}
+	byRow := map[int64][]operate.Ref{}
+	for _, ref := range refs {
+		byRow[ref.ID.Int()] = append(byRow[ref.ID.Int()], ref)
+	}
 	table, at := home(refs[0].State)
 	text := "SELECT id, event_id, generation, " + o.micros(at) +
 		", content_type, headers, payload, payload IS NOT NULL, coalesce(schema_version, 0), coalesce(subject_version, 0) FROM " +
@@ -429,8 +440,8 @@ func (o ownTables) Contents(ctx context.Context, refs []operate.Ref) (map[operat
 			c.Payload = []byte{} // drivers do not all tell it from NULL
 		}
 		id, err := outbox.ParseID(event)
-		for _, ref := range refs {
-			sameEvent := ref.ID.Int() == row && ref.EventID == id && ref.Generation == generation
+		for _, ref := range byRow[row] {
+			sameEvent := ref.EventID == id && ref.Generation == generation
 			sameDelivery := ref.State != operate.Delivered || ref.At == arrived.UnixMicro()
 			if sameEvent && sameDelivery {
 				contents[ref] = c

@@ -26,15 +26,17 @@ SELECT id, ` + f.sql().Cast("event_id", "text") + `, generation, topic, key, coa
             WHEN ` + f.until("available_at") + ` > 0 THEN 'scheduled' ELSE 'pending' END,
        ` + heldState + `, -` + f.until("queued_at") + `,
        coalesce(CASE WHEN held IS NOT NULL THEN ` + f.until("retry_at") + ` ELSE ` + f.until("available_at") + ` END, 0.0),
-       attempts, coalesce(` + heldCause + `, ''), '', 0.0, ` + f.sql().Failures + `
+       attempts, coalesce(` + heldCause + `, ''), '', 0.0, ` + f.sql().Failures + `, 0.0
 FROM {{outbox}}`
 }
 
 // fromDelivered reads the history. [Database.LookUp] says which part of it.
 func (f finder) fromDelivered() string {
+	first, _ := f.firstDelivery(operate.Delivered)
 	return `
 SELECT id, ` + f.sql().Cast("event_id", "text") + `, generation, topic, key, coalesce(type, ''), 'delivered', '',
-       -` + f.until("queued_at") + `, 0.0, attempts, coalesce(last_error, ''), '', -` + f.until("delivered_at") + `, ''
+       -` + f.until("queued_at") + `, 0.0, attempts, coalesce(last_error, ''), '', -` + f.until("delivered_at") + `, '',
+       CASE WHEN ` + first + ` < delivered_at THEN -` + f.until(first) + ` ELSE 0.0 END
 FROM {{delivered}}`
 }
 
@@ -42,7 +44,7 @@ FROM {{delivered}}`
 func (f finder) fromDead() string {
 	return `
 SELECT id, ` + f.sql().Cast("event_id", "text") + `, generation, topic, key, coalesce(type, ''), 'dead', '',
-       -` + f.until("queued_at") + `, 0.0, attempts, cause, cause_class, -` + f.until("died_at") + `, ''
+       -` + f.until("queued_at") + `, 0.0, attempts, cause, cause_class, -` + f.until("died_at") + `, '', 0.0
 FROM {{dead}}`
 }
 
@@ -125,7 +127,8 @@ func (f finder) events(ctx context.Context, q sqldialect.Conn, query string, arg
 	err := f.query(ctx, q, query, args, func(scan sqldialect.Scan) error {
 		var e operate.EventStatus
 		err := scan(&e.Place, &e.EventID, &e.Generation, &e.Topic, &e.Key, &e.Type, &e.State, &e.Held,
-			&e.QueuedSeconds, &e.DueInSeconds, &e.Attempts, &e.Cause, &e.CauseClass, &e.EndedSeconds, failuresText{&e.Cause, &e.Failures})
+			&e.QueuedSeconds, &e.DueInSeconds, &e.Attempts, &e.Cause, &e.CauseClass, &e.EndedSeconds, failuresText{&e.Cause, &e.Failures},
+			&e.FirstDeliveredSeconds)
 		e.ID, e.UUID = strconv.FormatInt(e.Place, 10), e.EventID
 		e.Topic, e.Branch = naming.CutBranch(e.Topic)
 		if e.State == string(operate.Delivered) {

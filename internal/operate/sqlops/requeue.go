@@ -14,13 +14,20 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-// requeue copies locked rows of a table into the outbox, in the order of their ids. An event
+// requeue copies locked rows of a table into the outbox, in the order of refs. An event
 // that was cancelled before it fell due keeps its schedule.
 func (o ownTables) requeue(ctx context.Context, tx *sql.Tx, op operate.Operation, table string, refs []operate.Ref) (copied int64, err error) {
-	const insert = "INSERT INTO {{outbox}} (" + carried + ", available_at, generation) "
+	columns := carried + ", available_at, generation"
 	values := append(strings.Split(carried, ", "), "CASE WHEN available_at > "+o.sql().Now+" THEN available_at END", "generation + 1")
 	values[slices.Index(values, "topic")] = o.sentTopic(op, refs...)
-	from := " FROM " + table + " WHERE " + o.among(refs...) + " ORDER BY id"
+	if o.firstInRow() {
+		at, row := o.firstDelivery(refs[0].State)
+		columns, values = columns+", "+firstColumns, append(values, at, row)
+	} else if err := o.keepFirstApart(ctx, tx, op, table, refs); err != nil {
+		return 0, err
+	}
+	insert := "INSERT INTO {{outbox}} (" + columns + ") "
+	from := " FROM " + table + " WHERE " + o.among(refs...) + " ORDER BY " + positionAmong(refs)
 	if !o.sql().InsertSelectBlocks {
 		return o.exec(ctx, tx, insert+"SELECT "+strings.Join(values, ", ")+from)
 	}
@@ -45,6 +52,20 @@ func (o ownTables) requeue(ctx context.Context, tx *sql.Tx, op operate.Operation
 	}
 	return copied, nil
 }
+
+// positionAmong is an expression that sorts rows into the order of refs.
+func positionAmong(refs []operate.Ref) string {
+	if slices.IsSortedFunc(refs, byID) && len(slices.CompactFunc(slices.Clone(refs), sameID)) == len(refs) {
+		return "id"
+	}
+	var cases strings.Builder
+	for i, r := range refs { // ids repeat after a restore, and among the copies of an adopted table
+		fmt.Fprintf(&cases, " WHEN id = %d AND event_id = '%s' THEN %d", r.ID.Int(), r.EventID, i)
+	}
+	return "CASE" + cases.String() + " END, id"
+}
+
+func sameID(a, b operate.Ref) bool { return a.ID == b.ID }
 
 // literalBytes is the most of a value that passes through the client, so that a batch takes few
 // statements. The server copies a longer one by a subquery, which costs more.

@@ -118,16 +118,16 @@ type entry struct {
 	ref                operate.Ref
 	key                storeapi.Key
 	identity, typeName string
-	place              int64
+	turn               operate.Turn
 	created            time.Time
 }
 
 const (
-	pageRows = 2000
+	pageRows = 5000
 	// listRows bounds the entries in memory. Half of it is far more than a settlement has.
 	listRows = 100_000
 	// loadRows and loadBytes bound the contents that are in memory at once.
-	loadRows, loadBytes = 50, 4 << 20
+	loadRows, loadBytes = 4000, 8 << 20
 	// queryTimeout ends a query on a connection that has gone silent. A page of an application's
 	// table may need a scan.
 	queryTimeout = 5 * time.Minute
@@ -144,7 +144,7 @@ func (r *recall) run(ctx context.Context, f operate.Filter, each func(storeapi.R
 		}
 		for _, e := range events {
 			if key := (storeapi.Key{Topic: r.prefix + e.StoredTopic(), Key: e.Key}); e.State != operate.Dropped && r.query.Topic(key.Topic) {
-				entries = append(entries, entry{e.Ref, key, e.Identity, e.Type, e.Place, e.Created})
+				entries = append(entries, entry{e.Ref, key, e.Identity, e.Type, e.Turn(), e.Created})
 			}
 		}
 		if len(entries) >= listRows {
@@ -161,10 +161,9 @@ func (r *recall) run(ctx context.Context, f operate.Filter, each func(storeapi.R
 	return r.checkRemovals(ctx)
 }
 
-// compare gives the order in which a replay would queue events. That of the history is not the order of
-// a key, because the rows of one settlement get their times in any order.
+// compare gives the order in which a replay would queue events, which is that of their first deliveries.
 func compare(a, b entry) int {
-	return cmp.Or(cmp.Compare(a.place, b.place), cmp.Compare(a.ref.ID.Hi, b.ref.ID.Hi), cmp.Compare(a.ref.ID.Lo, b.ref.ID.Lo))
+	return cmp.Or(a.turn.Compare(b.turn), cmp.Compare(a.ref.ID.Hi, b.ref.ID.Hi), cmp.Compare(a.ref.ID.Lo, b.ref.ID.Lo))
 }
 
 // olderHalf splits off the first half of a list, with the later entries that precede one of them in their key.

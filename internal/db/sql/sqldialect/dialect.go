@@ -82,6 +82,11 @@ type Dialect struct {
 	HeadersOmitted string
 	// Failures is the storeapi.Failures of a row of {{outbox}}, as stored, or NULL.
 	Failures string
+	// FirstDelivery reads the column first_delivered_at or first_id of an event. It is set where those
+	// columns are in {{outbox_first_delivery}}, and not in the event's row.
+	FirstDelivery Template
+	// OrderedByTime is the condition that a row of {{delivered}} was stored at schema 9 or later.
+	OrderedByTime string
 	// InQuery follows a column, and looks up in its index the values that a query returns. Only
 	// dialects with HeldTopics need it.
 	InQuery Template

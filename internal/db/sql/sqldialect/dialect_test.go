@@ -56,7 +56,7 @@ func TestTime_IsInUTC(t *testing.T) {
 func TestDialects_AreComplete(t *testing.T) {
 	optional := []string{
 		"timeLayout", "Returning", "ForUpdate", "ForChange", "ForShare", "SkipLocked", "JoinIDs", "LockJoined", "TryLock", "LimitSilence", "SessionReset",
-		"WriteSetup", "IndexScanSetup", "HeldTopics", "InQuery", "SuspendAutocommit", "RestoreAutocommit", "DropSnapshot", "IsDuplicate", "classify",
+		"WriteSetup", "IndexScanSetup", "HeldTopics", "InQuery", "FirstDelivery", "SuspendAutocommit", "RestoreAutocommit", "DropSnapshot", "IsDuplicate", "classify",
 	}
 	for name, d := range dialects {
 		for field, value := range reflect.ValueOf(*d).Fields() {

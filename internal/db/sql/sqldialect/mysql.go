@@ -34,6 +34,7 @@ var MySQL = &Dialect{
 	Header:         `coalesce(/*M! JSON_VALUE(headers, '$."{}"'), */ JSON_UNQUOTE(JSON_EXTRACT(headers, '$."{}"')), '')`,
 	HeadersOmitted: "JSON_TYPE(headers) = 'STRING'",
 	Failures:       "failures",
+	OrderedByTime:  "ordered_by_time",
 	FromListed:     "({}) listed STRAIGHT_JOIN {{outbox}} FORCE INDEX (PRIMARY) ON id = wanted WHERE ",
 	States:         StateIndexes{Ready: "state = 0", Held: "state = 2", Timed: "state = 1 AND due_at"},
 	SessionUser:    "USER()",

@@ -33,6 +33,7 @@ var Postgres = &Dialect{
 	Header:         "coalesce(headers ->> '{}', '')",
 	HeadersOmitted: "jsonb_typeof(headers) = 'string'",
 	Failures:       "failures",
+	OrderedByTime:  "ordered_by_time",
 	InQuery:        " = ANY (ARRAY({}))",
 	FromListed:     "{{outbox}} WHERE id = ANY (ARRAY({})) AND ",
 	States:         partialIndexes,

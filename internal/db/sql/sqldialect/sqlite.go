@@ -31,6 +31,8 @@ var SQLite = &Dialect{
 	Header:         "coalesce(headers ->> '{}', '')",
 	HeadersOmitted: `headers = '"omitted"'`,
 	Failures:       "(SELECT failures FROM {{outbox_failure}} WHERE failed_id = id)",
+	FirstDelivery:  "(SELECT {} FROM {{outbox_first_delivery}} WHERE of_event = event_id AND of_generation = generation AND of_topic = topic)",
+	OrderedByTime:  "delivered_at > coalesce((SELECT first_delivered_at FROM {{outbox_first_delivery}} WHERE of_event = ''), 0)",
 	InQuery:        " IN ({})",
 	FromListed:     "{{outbox}} WHERE id IN ({}) AND ",
 	States:         partialIndexes,
