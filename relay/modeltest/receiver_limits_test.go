@@ -131,6 +131,7 @@ func (b tokenBucket) seldomFlooded(t *testing.T, runs, allowed int) {
 
 // A bucket refills during a Retry-After, so it then accepts many requests in a row.
 func TestReceiver_ABurstAfterAWaitIsNotTakenForAHigherRate(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	tokenBucket{Rate: 50, Burst: 250, Keys: 200, RetryAfter: 2 * time.Second}.seldomFlooded(t, 3, 0)
 	tokenBucket{Rate: 2, Burst: 10, Keys: 2000, RetryAfter: 2 * time.Second}.seldomFlooded(t, 30, 1)

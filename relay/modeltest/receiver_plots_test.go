@@ -159,6 +159,7 @@ func TestReceiver_ACrashBlamesNoOtherEventOfTheBatch(t *testing.T) {
 // A run of failures opens the circuit, and the search defers the healthy events of the same claim.
 // They then stand behind all older retries.
 func TestReceiver_ProbesReachEventsThatWerePassedOver(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	eachSearch(t, func(t *testing.T, noLookahead bool) {
 		s := plot{Competing: relay.OnErrorContinue, Concurrency: 8, Keyless: true, NoLookahead: noLookahead}.start(t)

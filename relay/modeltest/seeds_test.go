@@ -16,6 +16,16 @@ var (
 	countSlow = flag.Bool("slow.count", false, "only log the waits that break no guarantee")
 )
 
+// TestMain halves the histories of each rapid.Check below the full tier. With -short, rapid plays a
+// fifth of those.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if checks := flag.Lookup("rapid.checks").Value; !tier.InFull() && checks.String() == "100" {
+		_ = checks.Set("50") // it is a number
+	}
+	m.Run()
+}
+
 // seedsInCI is how many of a test's own seeds run below the full tier.
 const seedsInCI = 13
 

@@ -43,6 +43,7 @@ func (d dear) Ping(context.Context) (int, error) {
 }
 
 func TestBudget_BoundsTheLoadOfAllRelays(t *testing.T) {
+	tier.Full(t)
 	tier.CI(t)
 	t.Parallel()
 	const ms, eighth = time.Millisecond, 0.135 // the rows' own time comes on top

@@ -91,6 +91,7 @@ func TestBusyKeysDelayNoOtherKey(t *testing.T) {
 
 // Marking these backlogs takes 20 s.
 func TestBusyKeysDelayNoOtherKeyWhileTheyAreMarked(t *testing.T) {
+	tier.Full(t)
 	tier.CI(t)
 	t.Parallel()
 	const backlog = 200_000

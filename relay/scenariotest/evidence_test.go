@@ -107,6 +107,7 @@ func TestAmbiguous_APoisonEventIsFoundDespiteNoiseAndItsBacklog(t *testing.T) {
 
 func TestAmbiguous_AFailingReceiverUsesNoAttempt(t *testing.T) {
 	tier.CI(t)
+	tier.CI(t)
 	t.Parallel()
 	receivers := map[string]func(request int64) bool{}
 	for _, percent := range []int{1, 20, 50, 80, 99, 100} {

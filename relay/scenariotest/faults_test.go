@@ -29,6 +29,7 @@ var sqlStates = []string{
 
 func TestS44_NoErrorOfTheDatabaseStopsARelay(t *testing.T) {
 	tier.CI(t)
+	tier.CI(t)
 	t.Parallel()
 	for _, method := range storeMethods {
 		t.Run(method, func(t *testing.T) {

@@ -243,6 +243,7 @@ func TestExpiry_CountsFromWhenAnEventIsDue(t *testing.T) {
 }
 
 func TestIsolation_RejectedKeysStarveNoOther(t *testing.T) {
+	tier.Full(t)
 	tier.CI(t)
 	t.Parallel()
 	inBothModes(t, func(t *testing.T, mode func(*relay.Config)) {

@@ -147,6 +147,7 @@ func TestCompeting_APausedDestinationStarvesNoOtherOfItsTopic(t *testing.T) {
 // until somebody resumes it.
 func TestPaused_ByABrokerUntilItIsResumed(t *testing.T) {
 	tier.CI(t)
+	tier.CI(t)
 	t.Parallel()
 	for name, change := range map[string]func(*relay.Config){"lanes": func(*relay.Config) {}, "competing": competing()} {
 		t.Run(name, func(t *testing.T) {

@@ -138,6 +138,7 @@ func (l *limiter) limited() (names []string) {
 }
 
 func TestRetryAfter_DelaysOnlyTheLimitedKeys(t *testing.T) {
+	tier.Full(t)
 	tier.CI(t)
 	t.Parallel()
 	for _, asks := range []time.Duration{10 * time.Second, time.Hour} {

@@ -230,6 +230,7 @@ func (m misleading) Renew(ctx context.Context, f driver.Fence, report string) ([
 
 func TestTakeover_WrongEvidenceCausesNoEvictionLoop(t *testing.T) {
 	tier.CI(t)
+	tier.CI(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		store misleading

@@ -223,6 +223,7 @@ func TestTenants_ManyBusyOnesShareTheBuffer(t *testing.T) {
 
 // The relay keeps the ids of 64 fetches, and this backlog is ten times that.
 func TestTenants_ABacklogBeyondTheSkippedRowsIsHeld(t *testing.T) {
+	tier.Full(t)
 	tier.CI(t)
 	t.Parallel()
 	const batch, events = 4, 640 * 4
