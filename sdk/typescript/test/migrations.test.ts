@@ -181,7 +181,7 @@ test("tableNames lists everything that postrider migrate up creates, also for a 
   const pool = droppablePool(url);
   const { rows } = await pool.query("SELECT DISTINCT table_name FROM information_schema.tables WHERE table_schema IN ('public', 'postrider')");
   await pool.end();
-  const listed = tableNames({}, { consumers: ["Billing"] }).filter((name) => !/^consume_.*_note$|_failure$/.test(name)); // A consumer has no hub, and only SQLite that table.
+  const listed = tableNames({}, { consumers: ["Billing"] }).filter((name) => !/^consume_.*_note$|_failure$|_first_delivery$/.test(name)); // A consumer has no hub, and only SQLite those tables.
   expect(rows.map((row) => row.table_name).sort()).toEqual(listed.sort());
 });
 
