@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/excerpt"
 	"github.com/postrider/postrider/internal/contract/sqlcode"
+	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/receive/calls"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/received"
@@ -37,7 +38,7 @@ func (a *Attempts) Try(ctx context.Context, e received.Event) error {
 	_, err := a.Apply(ctx, e, PlainClaim, &past)
 	for a.isConflict(err) && time.Now().Before(repeatUntil) {
 		a.Counts.Hindered.Add(1)
-		if !sleep(ctx, past.ConflictWait()) {
+		if !xtime.Sleep(ctx, past.ConflictWait()) {
 			break
 		}
 		_, err = a.Apply(ctx, e, PlainClaim, &past)
@@ -172,12 +173,3 @@ const CheckID = "postrider:check"
 
 // ErrChecked ends the transaction of a check, so that nothing of it stays.
 var ErrChecked = errors.New("checked")
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
