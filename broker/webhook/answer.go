@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/excerpt"
+	"github.com/postrider/postrider/internal/contract/mask"
 	"github.com/postrider/postrider/internal/protocol/retryafter"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/relay"
@@ -45,7 +46,7 @@ func (c *call) post(ctx context.Context, t *target, e *relay.Event) (progress, e
 	}
 	err = c.failure(ctx, t, err)
 	if c.timeout > 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		err = fmt.Errorf("%w after %v (relay.publish_timeout, or the timeout of a consumer or a handler)", err, c.timeout)
+		err = mask.Own(fmt.Errorf("%w after %v (relay.publish_timeout, or the timeout of a consumer or a handler)", err, c.timeout))
 	}
 	if c.Broker.cfg.SuspectUnanswered && !t.abandoned(ctx) {
 		err = relay.Ambiguous(fmt.Errorf("%w: %w", errUnanswered, err))
@@ -144,7 +145,7 @@ func (c *call) failure(ctx context.Context, t *target, err error) error {
 	if t.foreign {
 		text = strings.ReplaceAll(text, t.url.Hostname(), "the host")
 	}
-	return relay.Unavailable(errors.New(text))
+	return relay.Unavailable(mask.Own(errors.New(text)))
 }
 
 // withoutServerText cuts the server's own words off an error, because they may quote the request.
@@ -164,7 +165,7 @@ func classify(answer *http.Response, now time.Time, rejects []int) error {
 	if status >= 200 && status <= 299 {
 		return nil
 	}
-	wait, err := retryAfter(answer.Header, now), fmt.Errorf("answered %d %s", status, http.StatusText(status))
+	wait, err := retryAfter(answer.Header, now), mask.Own(fmt.Errorf("answered %d %s", status, http.StatusText(status)))
 	if isRedirect(status) {
 		err = relay.Hint(err, "redirects are never followed: write the receiver's present URL")
 	}

@@ -130,7 +130,7 @@ func TestConceal_QuotesNothingOfTheEvent(t *testing.T) {
 func TestConceal_KeepsTheHint(t *testing.T) {
 	t.Parallel()
 	err := relay.Permanent(relay.Hint(errors.New("no such account"), "open a new one for anna"))
-	if got, want := mask.Conceal(err, &relay.Event{Key: "anna"}), "no such account (hint: open a new one for "+naming.HashKey("anna")+")"; got != want {
+	if got, want := mask.Conceal(err, &relay.Event{Key: "anna"}), "no such account (hint: open a new one for "+mask.KeyAlias("anna")+")"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/mask"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -48,5 +48,5 @@ func TestSerializer_AnErrorShowsTheFieldButNotTheKey(t *testing.T) {
 	w := newWorld(t, memory.ServerConfig{})
 	w.put("orders", "customer-17", `{"shipping_address":1}`)
 	route := relay.Route{Serializer: exclaimer(func(string) error { return relay.Rejected(errors.New("shipping_address of customer-17")) })}
-	w.says(w.preview(relay.PreviewOptions{}, previewRoutes(route))[0].Reason, "shipping_address of "+naming.HashKey("customer-17"))
+	w.says(w.preview(relay.PreviewOptions{}, previewRoutes(route))[0].Reason, "shipping_address of "+mask.KeyAlias("customer-17"))
 }

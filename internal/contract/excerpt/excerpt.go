@@ -7,7 +7,6 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/mask"
-	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/relay/driver"
 )
 
@@ -22,7 +21,7 @@ func Of(body []byte, e *driver.Event, private map[string]string) string {
 		return ""
 	}
 	p := mask.Private{
-		Payload: e.Payload, Headers: []map[string]string{e.Headers, private}, Key: e.Key, KeyAlias: naming.HashKey(e.Key), Foreign: true,
+		Payload: e.Payload, Headers: []map[string]string{e.Headers, private}, Key: e.Key, KeyAlias: mask.KeyAlias(e.Key), Foreign: true,
 	}
 	text, _ = p.Redact(errclass.CleanText(text, 4*errclass.MaxErrorBytes))
 	return errclass.CleanText(strings.Join(strings.Fields(text), " "), MaxBytes)

@@ -4,7 +4,8 @@
 //
 // A value that is an ordinary word, such as "a", "400" or "true", is in many messages by
 // chance. Masking it there would garble the message and let a reader guess the value. It is
-// masked only where the text cites it (words.go).
+// masked only where the text cites it (words.go). What Postrider or the operating system has
+// written is not masked at all (own.go).
 package mask
 
 import (
@@ -47,6 +48,8 @@ type Private struct {
 	// key, or data that it has encoded, so their words and all that looks like a token are masked too.
 	Foreign bool
 
+	// own are the parts of the text that no receiver has written.
+	own []string
 	// advice says that the text is a broker's hint. Its words are fixed, and may form a command.
 	advice bool
 }
@@ -76,10 +79,10 @@ func (p Private) redact(text string) (redacted string, cuts int) {
 	}
 	r := redaction{text: text, covered: make([]bool, len(text))}
 	var values []needle
-	if len(p.Payload) < commonBytes {
-		values = spell(values, needle{text: string(p.Payload), with: Placeholder}, nil)
-	} else {
+	if len(p.Payload) >= commonBytes {
 		r.findPieces(p.Payload)
+	} else if !p.advice {
+		values = spell(values, needle{text: string(p.Payload), with: Placeholder}, nil)
 	}
 	s := newSearch(&r, p.Foreign)
 	if !p.advice {
@@ -103,6 +106,7 @@ func (p Private) redact(text string) (redacted string, cuts int) {
 		p.findParts(s)
 	}
 	r.spare(p.Topic)
+	r.spareOwn(append(slices.Clip(p.own), p.KeyAlias))
 	return r.String(), len(r.cuts)
 }
 
@@ -185,6 +189,7 @@ func (r *redaction) find(v needle) {
 		from, to := next+at, next+at+len(v.text)
 		partOfWord := !v.unspaced && (r.wordAt(from-1) || r.wordAt(to))
 		byChance := partOfWord && (ordinary || len(v.text) < wordBytes)
+		byChance = byChance || isNumber(v.text) && len(v.text) < wordBytes && inDottedNumber(r.text[:from], r.text[to:])
 		if byChance || ordinary && !cites(r.text[:from], v, r.text[to:]) {
 			next = from + 1
 			continue

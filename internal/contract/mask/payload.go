@@ -189,8 +189,13 @@ func (s *search) isOwnWord(at span, field string) bool {
 	if !isNumber(word) {
 		return isProse(word) && !s.standsAlone(at) && !labelled(before, needle{text: word, label: field})
 	}
+	return inDottedNumber(before, after)
+}
+
+// inDottedNumber reports whether the number between two texts is a part of an address or a version.
+func inDottedNumber(before, after string) bool {
 	joins := func(next, beyond byte) bool { return (next == '.' || next == ':') && unicode.IsDigit(rune(beyond)) }
-	return joins(byteAt(before, at.from-1), byteAt(before, at.from-2)) || joins(byteAt(after, 0), byteAt(after, 1))
+	return joins(byteAt(before, len(before)-1), byteAt(before, len(before)-2)) || joins(byteAt(after, 0), byteAt(after, 1))
 }
 
 // standsAlone reports whether punctuation sets a word off on both sides, as quotes do.

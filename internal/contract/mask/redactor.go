@@ -2,6 +2,7 @@ package mask
 
 import (
 	"errors"
+	"strings"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/naming"
@@ -39,11 +40,17 @@ func (r Redactor) Failure(err error, row *storeapi.Row, routeHeaders map[string]
 		key = ""
 	}
 	p := Private{
-		Key: key, KeyAlias: naming.HashKey(key), Payload: row.Payload, Headers: []map[string]string{row.Headers, routeHeaders},
+		Key: key, KeyAlias: KeyAlias(row.Key.Key), Payload: row.Payload, Headers: []map[string]string{row.Headers, routeHeaders},
 		Topic: row.Headers[HeaderTopic], Escaper: escaper,
 	}
-	hint := errclass.HintOf(err)
-	if text, changed := p.Redact(keptPart(err.Error())); changed {
+	hint, whole := errclass.HintOf(err), keptPart(err.Error())
+	topic, _ := naming.CutBranch(row.Topic)
+	p.own = append(ownTexts(err), ownBeginning(whole, topic, key))
+	text, _ := p.Redact(whole)
+	if r.PlainKeys { // a broker that quotes a receiver does not know that setting
+		text = strings.ReplaceAll(text, p.KeyAlias, row.Key.Key)
+	}
+	if text != whole {
 		err = &redactedError{err, text}
 	}
 	p.advice = true
@@ -66,9 +73,10 @@ func (e *redactedError) Unwrap() error { return e.err }
 // keptPart returns the part of an error's text that can reach a log or a table.
 func keptPart(text string) string { return text[:min(len(text), 4*errclass.MaxErrorBytes)] }
 
-// Conceal implements Conceal.
+// Conceal returns the text and the hint of a handler's error without what they quote of the event.
 func Conceal(err error, e *driver.Event) string {
-	p := Private{Payload: e.Payload, Headers: []map[string]string{e.Headers}, Key: e.Key, KeyAlias: naming.HashKey(e.Key), Topic: e.Headers[HeaderTopic]}
+	p := Private{Payload: e.Payload, Headers: []map[string]string{e.Headers}, Key: e.Key, KeyAlias: KeyAlias(e.Key), Topic: e.Headers[HeaderTopic]}
+	p.own = ownTexts(err)
 	text, _ := p.Redact(errclass.CleanText(err.Error(), 4*errclass.MaxErrorBytes))
 	hint, _ := p.Redact(errclass.CleanText(errclass.HintOf(err), 4*errclass.MaxErrorBytes))
 	return errclass.CauseOf(errclass.Hint(errors.New(text), hint))

@@ -2,10 +2,13 @@ package mask
 
 import (
 	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
-	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 )
@@ -15,7 +18,7 @@ func TestRedactor_RedactsTheHint(t *testing.T) {
 	row := &storeapi.Row{Key: storeapi.Key{Key: "anna"}, Headers: map[string]string{"h": "s3cret"}}
 	cause := errors.New("refused")
 	err := Redactor{}.Failure(errclass.Rejected(errclass.Hint(cause, "allow anna to use s3cret")), row, nil, nil)
-	if want := "refused (hint: allow " + naming.HashKey("anna") + " to use ***)"; errclass.CauseOf(err) != want || !errclass.IsRejected(err) || !errors.Is(err, cause) {
+	if want := "refused (hint: allow " + KeyAlias("anna") + " to use ***)"; errclass.CauseOf(err) != want || !errclass.IsRejected(err) || !errors.Is(err, cause) {
 		t.Errorf("got %s of class %s, want %s", errclass.CauseOf(err), errclass.ClassOf(err), want)
 	}
 }
@@ -25,5 +28,33 @@ func TestConceal_MasksAValueInAHandlersHint(t *testing.T) {
 	err := errclass.Hint(errors.New("declined"), "call Li")
 	if got, want := Conceal(err, &driver.Event{Payload: []byte(`{"who":"Li"}`)}), "declined (hint: call ***)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestRedactor_MasksOnlyWhatAReceiverHasSaid(t *testing.T) {
+	t.Parallel()
+	refused := &net.OpError{Op: "dial", Net: "tcp", Addr: &net.TCPAddr{IP: net.IPv6loopback, Port: 1000}, Err: syscall.ECONNREFUSED}
+	for _, value := range []string{"1", "1000", "nats", "orders", "connect", "dial", "127"} {
+		row := &storeapi.Row{Key: storeapi.Key{Topic: "orders", Key: "x" + value}, Payload: []byte(`{"v":"` + value + `"}`)}
+		if value != "orders" { // a topic may be made of a key
+			row.Key.Key = value
+		}
+		for _, own := range []error{refused, Own(errors.New("dial tcp [::1]:1000: connect")), errors.New("no 127.0.0.1:1000")} {
+			said := fmt.Errorf(`publish to nats, topic "orders": %w`, own)
+			got := Redactor{}.Failure(fmt.Errorf("%w: got [%s]", said, value), row, nil, nil).Error()
+			if quote, kept := strings.CutPrefix(got, said.Error()); !kept || quote != ": got ["+KeyAlias(value)+"]" && quote != ": got [***]" {
+				t.Errorf("%s: %s", value, got)
+			}
+		}
+	}
+}
+
+func TestRedactor_ShowsAPlainKeyThatABrokerHasMasked(t *testing.T) {
+	t.Parallel()
+	err, row := errors.New("got "+KeyAlias("1000")), &storeapi.Row{Key: storeapi.Key{Key: "1000"}, Payload: []byte(`{"a":"key"}`)}
+	for plain, want := range map[bool]string{true: "got 1000", false: "got [key 405101758459]"} {
+		if got := (Redactor{PlainKeys: plain}).Failure(err, row, nil, nil).Error(); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }
