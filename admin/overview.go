@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -186,19 +185,16 @@ func (m *monitor) verdict(ctx context.Context, databases []*database) inspect.Ve
 	if err := m.relay.Alive(ctx); err != nil {
 		all.Add("", inspect.Concern{Kind: "down", Text: "This relay is not responding", Cause: err.Error(), Hint: "Restart the relay. A restart loses no events."})
 	}
-	for _, b := range m.relay.Brokers() {
-		if b.Error != "" {
-			all.Add("", inspect.Concern{
-				Kind: "down", Text: fmt.Sprintf("Broker %q has not answered since this relay started", b.Name), Cause: b.Error, Broker: b.Name,
-				Hint: cmp.Or(b.Hint, "Check its address and credentials. Its events wait in the outbox."),
-			})
-		}
-	}
 	for _, d := range databases {
 		all.AddStatus(&d.Status)
 		all.Add(d.Name, d.notes()...)
-		if !d.RelaysRead {
+		if !d.RelaysRead && d.Error == "" { // otherwise nothing shows that events still wait
 			all.AddReport(d.Name, d.liveReport())
+		}
+	}
+	for _, b := range m.relay.Brokers() {
+		if b.Error != "" {
+			all.AddUnreached(inspect.Unreached(b.Name, b.Error, b.Hint))
 		}
 	}
 	verdict := all.Verdict()
@@ -215,7 +211,8 @@ func (d *database) liveReport() selfreport.Report {
 	r := selfreport.Report{NoRoute: d.live.NoRoute}
 	for _, dest := range d.live.Destinations {
 		r.Outages = append(r.Outages, selfreport.Outage{
-			Broker: dest.Broker, Destination: dest.Name, Configured: dest.Configured, Seconds: int64(time.Since(dest.Since).Seconds()), Cause: dest.Cause,
+			Broker: dest.Broker, Destination: dest.Name, Configured: dest.Configured, Branch: dest.Branch,
+			Seconds: int64(time.Since(dest.Since).Seconds()), AtLeast: dest.AtLeast, Cause: dest.Cause,
 			RetrySeconds: int64(dest.Retry.Seconds()), Asked: dest.Asked, Customer: dest.Customer && !dest.Unserved,
 		})
 	}
@@ -239,7 +236,7 @@ func (d *database) notes() (all []inspect.Concern) {
 			Hint: "Deliver the backlog, shorten retention, or raise disk_budget.",
 		})
 	}
-	if !d.RelaysRead { // otherwise the relays' reports have these waits
+	if !d.RelaysRead && d.Error == "" { // otherwise the relays' reports have these waits
 		for _, w := range d.live.BranchWaits {
 			all = append(all, inspect.BranchConcern(w))
 		}

@@ -113,7 +113,7 @@ func (b *Broker) Destination(e relay.Event) string {
 	case b.placed.Load():
 		return e.Topic
 	default:
-		return "url"
+		return destination.OwnURL
 	}
 	return "#" + destination.Hash(e.Destination)
 }

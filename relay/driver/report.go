@@ -24,6 +24,8 @@ type Report struct {
 	OldestLeftOutSeconds float64 `json:"oldest_left_out_seconds"`
 	// Estimated says that a count stopped at its bound and is a lower bound.
 	Estimated bool `json:"estimated,omitempty"`
+	// TopicsCut says that Topics may even lack a topic that has pending events.
+	TopicsCut bool `json:"-"`
 }
 
 // LeftOut is a number of unsent rows that are left out for one reason.
@@ -66,6 +68,7 @@ func (r *Report) Add(schema string, one Report) {
 	r.LeftOut = append(r.LeftOut, one.LeftOut...)
 	r.OldestLeftOutSeconds = max(r.OldestLeftOutSeconds, one.OldestLeftOutSeconds)
 	r.Estimated = r.Estimated || one.Estimated
+	r.TopicsCut = r.TopicsCut || one.TopicsCut
 	for _, t := range one.Topics {
 		t.Topic = naming.SchemaPrefix(schema) + t.Topic
 		r.Topics = append(r.Topics, t)

@@ -120,7 +120,9 @@ func (ct *counter) countScan(ctx context.Context, way query.Scan, now time.Time,
 			report.OldestPendingSeconds = max(report.OldestPendingSeconds, t.OldestPendingSeconds)
 		}
 	}
-	report.Estimated = report.Estimated || rows == reportRows
+	if rows == reportRows {
+		report.Estimated, report.TopicsCut = true, true
+	}
 	return err
 }
 

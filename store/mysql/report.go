@@ -49,7 +49,8 @@ func (s *Store) Report(ctx context.Context) (driver.Report, error) {
 			t.DeadEvents, t.CancelledEvents = integer(v[1]), integer(v[2])
 			return nil
 		})
-	r.Estimated = max(timed, dead) >= reportRows || len(names) == reportTopics
+	r.TopicsCut = len(names) == reportTopics
+	r.Estimated = max(timed, dead) >= reportRows || r.TopicsCut
 	if err == nil && len(names) > 0 {
 		err = s.reportTopicsOf(ctx, names, floors, &fresh, r)
 	}

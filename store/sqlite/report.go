@@ -97,7 +97,8 @@ func (re *reporter) countReady(ctx context.Context, tx transaction, r *report) e
 	if err != nil {
 		return err
 	}
-	r.Estimated = r.Estimated || len(topics) == maxTopics
+	r.TopicsCut = len(topics) == maxTopics
+	r.Estimated = r.Estimated || r.TopicsCut
 	tx, release := prepareOnce(tx)
 	defer release()
 	left := int64(reportRows)

@@ -8,12 +8,34 @@ import "github.com/postrider/postrider/relay/driver"
 // Hosts makes the broker that embeds it a [Hoster].
 type Hosts struct {
 	of        func(driver.Event) string
+	own       string
 	customers bool
 }
 
 // NewHosts takes a function that returns the host and port of an event's URL, or "". customers says
 // that the URLs belong to customers.
-func NewHosts(of func(driver.Event) string, customers bool) Hosts { return Hosts{of, customers} }
+func NewHosts(of func(driver.Event) string, customers bool) Hosts {
+	return Hosts{of: of, customers: customers}
+}
+
+// WithOwnHost adds the host of the broker's own URL.
+func WithOwnHost(h Hosts, host string) Hosts {
+	h.own = host
+	return h
+}
+
+// OwnURL is the name of the destination for all events that a webhook sends to its own URL.
+const OwnURL = "url"
+
+func (h Hosts) ownHost() string { return h.own }
+
+// OwnHost returns the host that the broker's own URL had at its start, or "".
+func OwnHost(broker any) string {
+	if b, ok := broker.(interface{ ownHost() string }); ok {
+		return b.ownHost()
+	}
+	return ""
+}
 
 func (h Hosts) servesCustomers() bool { return h.customers }
 

@@ -3,6 +3,7 @@ package inspect
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -133,8 +134,8 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 		all = append(all, c)
 	}
 	const longest = 9e9 // seconds; an absurd date must not overflow into calm
-	t := s.OldestOwn()
-	if age := time.Duration(min(t.OldestPendingSeconds, longest) * float64(time.Second)); age >= late && len(s.Topics) > 0 {
+	t := s.oldestUnpaused()
+	if age := time.Duration(min(t.OldestPendingSeconds, longest) * float64(time.Second)); age >= late && t.Topic != "" {
 		all = append(all, Concern{
 			Kind: "late", Text: fmt.Sprintf("The oldest event, of %s, has waited %s", operate.DescribeTopic(t.Topic, t.Branch), duration.Text(age.Truncate(time.Second).Seconds())),
 			State: "pending", Topic: t.Topic, Branch: t.Branch,
@@ -163,6 +164,9 @@ func (s *Status) pauses() (all []Concern) {
 	for _, p := range s.Pauses {
 		text := fmt.Sprintf("The %s was paused by %s", DescribeTarget(p.Target(), p.Host), cmp.Or(p.By, "an operator")) + inSchema(p.Schema)
 		c := Concern{Kind: "paused", Text: text, Cause: p.Reason, Hint: waits, Pause: &p}
+		if waited := s.longestHeldBy(p); waited >= 1 {
+			c.Hint += " The oldest has waited " + duration.Text(math.Floor(waited)) + "."
+		}
 		if p.Host != "" {
 			c.Destination, c.Hint = p.Name, "Its events wait until it is resumed, and do not expire."
 		}

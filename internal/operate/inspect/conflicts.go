@@ -71,6 +71,9 @@ func (s *Status) standbys() (all []Concern) {
 		if r.report.Fleet.Standby.Unfit() {
 			c.Text += ", and is not ready"
 		}
+		if reason := r.report.Fleet.Standby.Reason; reason == selfreport.NoDatabase || reason == selfreport.NoPrivilege {
+			c.Kind = s.kindOfLack(r) // a rollout brings the other reasons
+		}
 		all = append(all, c)
 	}
 	return all
@@ -91,15 +94,20 @@ func (r Relay) currentStandby() selfreport.Standby {
 	return standby
 }
 
-// unready returns a note for each live relay that is not ready, unless standbys says so.
+// unready is about each live relay that is not ready, unless another concern says why.
 func (s *Status) unready() (all []Concern) {
 	for _, r := range s.Relays {
-		if !r.expired && r.NotReady != "" && !r.report.Fleet.Standby.Unfit() {
-			all = append(all, Concern{
-				Kind: "note", Text: "The relay on " + r.name() + " is not ready", Cause: r.NotReady,
-				Hint: "A rolling update waits for it. If that lasts, see docs/guides/relays.md#rollouts.",
-			})
+		if r.expired || r.NotReady == "" || r.report.Fleet.Standby.Unfit() || len(r.report.Unreached) > 0 {
+			continue
 		}
+		c := Concern{
+			Kind: "note", Text: "The relay on " + r.name() + " is not ready", Cause: r.NotReady,
+			Hint: "A rolling update waits for it. If that lasts, see docs/guides/relays.md#rollouts.",
+		}
+		if r.report.Fleet.Failed != "" && len(r.report.Outages) == 0 { // an outage has a concern of its own
+			c.Kind = s.kindOfLack(r)
+		}
+		all = append(all, c)
 	}
 	return all
 }

@@ -17,6 +17,7 @@ import (
 
 // markCustomers marks those topics. The relays and the pauses must have been read.
 func (s *Status) markCustomers(pattern bool) {
+	s.pattern = pattern
 	s.Topics = slices.Clone(s.Topics)
 	for i, t := range s.Topics {
 		schema, topic := "", t.Topic
@@ -24,10 +25,7 @@ func (s *Status) markCustomers(pattern bool) {
 			schema, topic = naming.SplitTopic(t.Topic)
 		}
 		sends := func(r Relay) bool { return r.sendsToCustomers(schema, topic, t.Branch) }
-		holds := func(p Pause) bool {
-			ofTopic := p.Kind != "destination" && cmp.Or(p.Name, topic) == topic
-			return ofTopic && cmp.Or(p.Branch, t.Branch) == t.Branch
-		}
+		holds := func(p Pause) bool { return s.holdsTopic(p, t) }
 		s.Topics[i].Customers = slices.ContainsFunc(s.Relays, sends) && !slices.ContainsFunc(s.Pauses, holds)
 		for _, r := range s.Relays {
 			heldUp := selfreport.HeldUpFor(r.report.Holdups, operate.StoredTopic(t.Topic, t.Branch))

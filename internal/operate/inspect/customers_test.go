@@ -17,7 +17,7 @@ func TestCustomers_AreNoIncident(t *testing.T) {
 		"Events are late": func(s *Status) {
 			s.Topics = append(s.Topics, driver.TopicReport{Topic: "orders", PendingEvents: 1, OldestPendingSeconds: 600})
 		},
-		"Events are late and there are dead letters": func(s *Status) { s.Pauses = []Pause{{Kind: "topic", Name: "webhooks"}} },
+		"There are dead letters and something is paused": func(s *Status) { s.Pauses = []Pause{{Kind: "topic", Name: "webhooks"}} },
 	} {
 		s := NewStatus("db")
 		s.PendingEvents, s.OldestPendingSeconds, s.DeadEvents = 5, 9000, 2

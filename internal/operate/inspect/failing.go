@@ -51,7 +51,7 @@ func (all *failingDestinations) concerns() (concerns []Concern) {
 func (f failingDestination) concern() Concern {
 	subject := fmt.Sprintf("Broker %q", f.Broker)
 	if f.Name != "" {
-		subject = fmt.Sprintf("Destination %s of broker %q", withHost(f.Name, f.host), f.Broker)
+		subject = fmt.Sprintf("Destination %s of broker %q", outage{Destination: f.Name, Configured: f.Configured, host: f.host}.name(), f.Broker)
 	}
 	if f.Branch != "" {
 		subject += fmt.Sprintf(" in branch %q", f.Branch)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/destination"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/spec"
@@ -64,9 +65,11 @@ func seconds(s float64) time.Duration {
 type Status struct {
 	Name string `json:"name"`
 	driver.Report
-	Relays []Relay     `json:"relays"`
-	Lanes  []LaneGroup `json:"lanes"`
-	Paused []string    `json:"paused,omitempty"`
+	Relays []Relay `json:"relays"`
+	// Lost are the relays that have ended without a clean stop in the last hour, the latest first.
+	Lost   []selfreport.LostRelay `json:"lost_relays,omitempty"`
+	Lanes  []LaneGroup            `json:"lanes"`
+	Paused []string               `json:"paused,omitempty"`
 	// Destinations are the first URLs that have trouble, and MoreDestinations counts the others.
 	// DestinationsPartial says that some events or outages were not seen, so that there may be more.
 	Destinations        []Endpoint `json:"destinations,omitempty"`
@@ -103,9 +106,10 @@ type Status struct {
 	// Capture is nil without captured tables.
 	Capture *spec.CaptureStatus `json:"capture,omitempty"`
 
-	only  string               // the branch of [Status.Narrow]
-	whole []driver.TopicReport // Topics before that
-	hosts map[string]string    // by the name of a destination
+	pattern bool                 // its topics begin with their schemas
+	only    string               // the branch of [Status.Narrow]
+	whole   []driver.TopicReport // Topics before that
+	hosts   map[string]string    // by the name of a destination
 }
 
 // AllLosses returns Losses, and the tables whose rows do not reach the outbox.
@@ -118,12 +122,13 @@ func (s *Status) AllLosses() []driver.Finding {
 
 // Pause is a topic, a branch or a destination that is paused. Its fields are those of [operate.Target].
 type Pause struct {
-	Schema string `json:"schema,omitempty"`
-	Kind   string `json:"kind"`
-	Name   string `json:"name"`
-	Branch string `json:"branch,omitempty"`
-	By     string `json:"by"`
-	Reason string `json:"reason"`
+	Schema string    `json:"schema,omitempty"`
+	Kind   string    `json:"kind"`
+	Name   string    `json:"name"`
+	Branch string    `json:"branch,omitempty"`
+	By     string    `json:"by"`
+	Reason string    `json:"reason"`
+	Since  time.Time `json:"since,omitzero"`
 	// Host is that of a paused URL, if it has undelivered events.
 	Host string `json:"host,omitempty"`
 }
@@ -137,7 +142,7 @@ func (p Pause) Target() operate.Target {
 func (s *Status) AddPauses(schema string, paused []storeapi.Control) {
 	for _, c := range paused {
 		t := operate.TargetOf(c)
-		s.Pauses = append(s.Pauses, Pause{Schema: schema, Kind: t.Kind, Name: t.Name, Branch: t.Branch, By: c.By, Reason: c.Reason})
+		s.Pauses = append(s.Pauses, Pause{Schema: schema, Kind: t.Kind, Name: t.Name, Branch: t.Branch, By: c.By, Reason: c.Reason, Since: c.Since})
 	}
 }
 
@@ -178,7 +183,7 @@ func (o Outbox) Complete(ctx context.Context, s *Status) error {
 		return err
 	}
 	s.Relays, s.Lanes, s.RelaysRead = relays, append(s.Lanes, lanes.Groups()...), true
-	s.UnownedLanes = lanes.unowned(relays)
+	s.UnownedLanes, s.Lost = lanes.unowned(relays), lostRelays(relays)
 	err = o.AddControls(ctx, s, "")
 	s.ListPauses()
 	s.markCustomers(o.Hub != "")

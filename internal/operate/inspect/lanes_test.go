@@ -118,7 +118,7 @@ func TestStatus_ShowsAStandbyThatCannotReachItsBroker(t *testing.T) {
 		db, broker := memory.New(memory.Config{}), memory.NewBroker(memory.ServerConfig{})
 		run(t, db, "old", broker.Connect(), spec.Route{})
 		run(t, db, "new", fault.NewBroker(broker.Connect(), fault.New(fault.Script{{Method: "Check", Fault: fault.Fault{Err: fault.ErrHung}}}.Plan())), spec.Route{})
-		if got := concerns(t, db); got != "note: The relay on new cannot reach a broker\nnote: The relay on new is not ready" {
+		if got := concerns(t, db); got != `standby: The relay on new has never reached broker "default"` {
 			t.Error(got)
 		}
 	})

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/postrider/postrider/internal/contract/destination"
+	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 // operated returns the outbox with the caller's routes.
@@ -96,4 +99,38 @@ func pauseReason(c storeapi.Control, t operate.Target, host string) Reason {
 		text += ": " + c.Reason
 	}
 	return Reason{Code: c.Kind + "_paused", Text: text, Hint: fmt.Sprintf(`run "postrider resume %s"`, t.Flags())}
+}
+
+// holdsTopic reports whether a pause keeps all events of a row of Topics waiting.
+func (s *Status) holdsTopic(p Pause, t driver.TopicReport) bool {
+	schema, topic := "", t.Topic
+	if s.pattern {
+		schema, topic = naming.SplitTopic(t.Topic)
+	}
+	ofTopic := p.Kind != "destination" && cmp.Or(p.Name, topic) == topic && cmp.Or(p.Schema, schema) == schema
+	return ofTopic && cmp.Or(p.Branch, t.Branch) == t.Branch
+}
+
+// longestHeldBy returns the age in seconds of the oldest event that waits for the pause of a topic or a branch.
+func (s *Status) longestHeldBy(p Pause) (seconds float64) {
+	for _, t := range s.Topics {
+		if s.holdsTopic(p, t) {
+			seconds = max(seconds, t.OldestPendingSeconds)
+		}
+	}
+	return seconds
+}
+
+// oldestUnpaused is [Status.OldestOwn] without the topics that an operator has told to wait.
+func (s *Status) oldestUnpaused() driver.TopicReport {
+	rest := Status{Relays: s.Relays}
+	for _, t := range s.Topics {
+		if !slices.ContainsFunc(s.Pauses, func(p Pause) bool { return s.holdsTopic(p, t) }) {
+			rest.Topics, rest.OldestPendingSeconds = append(rest.Topics, t), max(rest.OldestPendingSeconds, t.OldestPendingSeconds)
+		}
+	}
+	if len(rest.Topics) == len(s.Topics) {
+		return s.OldestOwn()
+	}
+	return rest.OldestOwn()
 }

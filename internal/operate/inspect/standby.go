@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/contract/stored/selfreport"
-	"github.com/postrider/postrider/internal/text/duration"
 )
 
 // brokenStandby is about the outages that a relay has alone. It hands its lanes to another relay, so
@@ -29,12 +30,95 @@ func brokenStandby(s *Status, r Relay, told []selfreport.Outage) (all []Concern)
 		all = append(all, Concern{
 			Kind: "standby", Place: place([]outage{one}), Cause: o.Cause,
 			Text: fmt.Sprintf("The standby relay on %s has not reached destination %s of broker %q for %s",
-				r.name(), one.name(), o.Broker, duration.Text(float64(o.Seconds))),
+				r.name(), one.name(), o.Broker, lastedText(o)),
 			Hint: capital(cmp.Or(o.Hint, "check its network and credentials")) +
 				". Another relay delivers, but this one could not take over. It tries again with later events.",
 		})
 	}
 	return all[:min(len(all), maxCauses)]
+}
+
+// settleSeconds is how long a new relay may take for its first checks, so that a deploy raises nothing.
+const settleSeconds = 10
+
+// failsCheck reports whether the relay lists a broker as out of its reach.
+func (r Relay) failsCheck(broker string) bool {
+	return slices.Contains(r.report.Unreachable, selfreport.BrokerMark+naming.HashKey(broker))
+}
+
+// kindOfLack is "standby" for a relay that could not take over from another, and otherwise "note".
+func (s *Status) kindOfLack(r Relay) string {
+	works := func(other Relay) bool {
+		return other.Instance != r.Instance && other.delivers() && !slices.ContainsFunc(other.report.Unreachable, selfreport.IsBroker)
+	}
+	if r.StartedSeconds >= settleSeconds && slices.ContainsFunc(s.Relays, works) {
+		return "standby"
+	}
+	return "note"
+}
+
+// unreached is about the brokers that a relay has never reached.
+func (s *Status) unreached(r Relay) (all []Concern) {
+	for _, o := range r.report.Unreached {
+		same := func(other selfreport.Outage) bool { return other.Broker == o.Broker }
+		works := func(other Relay) bool { return other.delivers() && !slices.ContainsFunc(other.report.Unreached, same) }
+		if !slices.ContainsFunc(s.Relays, works) {
+			all = append(all, Unreached(o.Broker, o.Cause, o.Hint))
+			continue
+		}
+		all = append(all, Concern{
+			Kind: "standby", Text: fmt.Sprintf("The relay on %s has never reached broker %q", r.name(), o.Broker), Cause: o.Cause, unreached: o.Broker,
+			Hint: capital(cmp.Or(o.Hint, "check its address and credentials")) + ". Another relay delivers, but this one could not take over.",
+		})
+	}
+	return all
+}
+
+// Unreached is about a broker that no relay is known to have reached.
+func Unreached(broker, cause, hint string) Concern {
+	return Concern{
+		Kind: "down", Text: fmt.Sprintf("Broker %q has not answered since the relay started", broker), Cause: cause, Broker: broker, unreached: broker,
+		Hint: cmp.Or(hint, "Check its address and credentials. Its events wait in the outbox."),
+	}
+}
+
+// lostRelays returns those that the live relays remember.
+func lostRelays(relays []Relay) []selfreport.LostRelay {
+	var all []selfreport.LostRelay
+	for _, r := range relays {
+		for _, lost := range r.report.Lost {
+			if !r.expired && !slices.ContainsFunc(all, func(other selfreport.LostRelay) bool { return other.Instance == lost.Instance }) {
+				all = append(all, lost)
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b selfreport.LostRelay) int { return b.At.Compare(a.At) })
+	return all
+}
+
+// losses is about relays that have ended without a clean stop. That is a note, unless fewer run than the setting active asks for.
+func (s *Status) losses() []Concern {
+	if len(s.Lost) == 0 {
+		return nil
+	}
+	last := s.Lost[0]
+	c := Concern{
+		Kind: "note", Text: fmt.Sprintf("The relay on %s was lost at %s UTC", last.Name, last.At.UTC().Format(time.TimeOnly)),
+		Hint: "It crashed, hung or lost the database. No event waits for it, and its log may have the cause.",
+	}
+	if earlier := len(s.Lost) - 1; earlier > 0 {
+		c.Text += fmt.Sprintf(", and %d more in the last hour", earlier)
+	}
+	live, wanted := 0, 0
+	for _, r := range s.Relays {
+		if !r.expired && r.report.Fleet != nil {
+			live, wanted = live+1, max(wanted, r.report.Fleet.Active)
+		}
+	}
+	if live < wanted {
+		c.Kind, c.Hint = "lost", fmt.Sprintf("Start another relay: the setting active asks for %d. Its log may have the cause.", wanted)
+	}
+	return []Concern{c}
 }
 
 // cutOff is about relays that cannot use a database which others serve. Such a relay vanishes from

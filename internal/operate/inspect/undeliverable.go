@@ -41,7 +41,7 @@ func (s *Status) lackedBranches(r Relay) (stuck, notes []Concern) {
 				waiting = append(waiting, t.Branch)
 			}
 		}
-		if waiting == nil && s.Estimated {
+		if waiting == nil && s.TopicsCut {
 			waiting = missing[topic]
 		}
 		if waiting == nil {
@@ -122,7 +122,7 @@ func (s *Status) lackedRoutes(r Relay) (all []Concern) {
 func unroutedTopic(topic string) Concern {
 	return Concern{
 		Kind: "stuck", Text: fmt.Sprintf("No route matches topic %q", topic), State: "pending", Topic: topic,
-		Hint: advice.NoRoute,
+		Hint: advice.NoRoute, unrouted: true,
 	}
 }
 

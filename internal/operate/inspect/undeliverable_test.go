@@ -86,7 +86,7 @@ func TestStatus_PicksNoneOfSeveralLackedBranches(t *testing.T) {
 	counted := branchedStatus("a b c", Relay{report: selfreport.Report{Fleet: fleet}},
 		driver.TopicReport{Topic: "orders", Branch: "b", PendingEvents: 1}, driver.TopicReport{Topic: "orders", Branch: "c", PendingEvents: 1})
 	estimated := branchedStatus("a b c", Relay{report: selfreport.Report{Fleet: fleet}})
-	estimated.Estimated = true
+	estimated.Estimated, estimated.TopicsCut = true, true
 	for _, got := range [][]Concern{counted.Unassigned(), estimated.Unassigned()} {
 		if len(got) != 1 || got[0].Branch != "" || !got[0].Shared {
 			t.Errorf("status would offer to cancel what this selects: %+v", got)

@@ -16,11 +16,23 @@ type Verdict struct {
 	Headline string `json:"verdict"`
 	// Concerns are in the order of reading: causes before their symptom.
 	Concerns []Concern `json:"concerns"`
+	// Outages are those behind the concerns, for the views that show a state for each broker or route.
+	Outages []Outage `json:"-"`
+}
+
+// Unrouted returns the topics whose events wait because no route matches them, in order.
+func (v Verdict) Unrouted() (topics []string) {
+	for _, c := range v.Concerns {
+		if c.unrouted {
+			topics = append(topics, c.Topic)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(topics)))
 }
 
 // Concern is one part of a [Verdict].
 type Concern struct {
-	// Kind is loss, down, unknown, stuck, late, standby, dead, paused or note.
+	// Kind is loss, down, unknown, stuck, late, standby, lost, dead, paused or note.
 	Kind     string `json:"kind"`
 	Database string `json:"database,omitempty"`
 	Text     string `json:"text"`
@@ -47,15 +59,21 @@ type Concern struct {
 	// names that destination if it has asked for the wait.
 	RetryInSeconds int64  `json:"retry_in_seconds,omitempty"`
 	Resume         string `json:"resume,omitempty"`
+
+	unrouted  bool   // no route matches Topic
+	unreached string // the broker that a relay has never reached
 }
+
+// Unreached returns the broker that a relay has never reached, if the concern is about that.
+func (c Concern) Unreached() string { return c.unreached }
 
 // What cannot be seen is a concern too, so that no outage looks like calm.
 var (
-	kinds     = []string{"loss", "down", "unknown", "stuck", "late", "standby", "dead", "paused", "note"}
+	kinds     = []string{"loss", "down", "unknown", "stuck", "late", "standby", "lost", "dead", "paused", "note"}
 	headlines = map[string]string{
 		"down": "delivery is interrupted", "unknown": "the state is partly unknown", "stuck": "events are stuck",
 		"late": "events are late", "dead": "there are dead letters", "paused": "something is paused", "loss": "events can be lost",
-		"standby": "a standby cannot deliver",
+		"standby": "a standby cannot deliver", "lost": "a relay is missing",
 	}
 )
 
@@ -89,15 +107,12 @@ func (a *Assessment) AddStatus(s *Status) {
 	maps.Copy(a.hosts, s.hosts)
 	a.statuses = append(a.statuses, s)
 	a.Add(s.Name, slices.Concat(s.unserved(), s.Unassigned(), lockedRows(s.Relays), s.idleLacks(), s.standbys(), s.unready(),
-		s.drains(a.LateAfter), s.waiting(a.LateAfter), s.pauses(), s.fullIntake(a.LateAfter), SourcesDown(s.Relays), s.atSource(), s.rewinds(), remarks(s.Relays))...)
+		s.drains(a.LateAfter), s.waiting(a.LateAfter), s.pauses(), s.fullIntake(a.LateAfter), SourcesDown(s.Relays), s.atSource(), s.rewinds(), s.losses(), remarks(s.Relays))...)
 	a.AddReport(s.Name, selfreport.Report{NoRoute: s.unrouted()})
 	for _, r := range s.Relays {
 		report := s.current(r.report)
-		if !r.expired && len(report.Outages) == 0 && slices.ContainsFunc(r.report.Unreachable, selfreport.IsBroker) {
-			a.Add(s.Name, Concern{
-				Kind: "note", Text: "The relay on " + r.name() + " cannot reach a broker",
-				Hint: "It could not send an event there. Its log has the cause.",
-			})
+		if !r.expired {
+			a.addReach(s, r, report)
 		}
 		report.Outages = s.withoutPaused(report.Outages)
 		if !r.delivers() {
@@ -106,16 +121,44 @@ func (a *Assessment) AddStatus(s *Status) {
 		}
 		a.Add(s.Name, brokenStandby(s, r, report.Outages)...)
 		report.NoRoute = slices.DeleteFunc(report.NoRoute, func(topic string) bool { return !r.competes() && s.routing(topic) != nil })
-		a.addReport(s.Name, r.name(), report)
+		a.addReport(s.Name, r, report)
+	}
+}
+
+// addReach adds the brokers that a live relay cannot reach. current is the part of its report for which events wait.
+func (a *Assessment) addReach(s *Status, r Relay, current selfreport.Report) {
+	for _, c := range s.unreached(r) {
+		if c.Kind == "down" {
+			a.AddUnreached(c)
+		} else {
+			a.Add(s.Name, c)
+		}
+	}
+	explained := len(current.Outages)+len(r.report.Unreached) > 0
+	if !explained && slices.ContainsFunc(r.report.Unreachable, selfreport.IsBroker) {
+		a.Add(s.Name, Concern{
+			Kind: s.kindOfLack(r), Text: "The relay on " + r.name() + " cannot reach a broker",
+			Hint: "It could not send an event there. Its log has the cause.",
+		})
+	}
+}
+
+// AddUnreached adds a concern of [Unreached], unless the relays' reports have said more of that broker.
+func (a *Assessment) AddUnreached(c Concern) {
+	same := func(told Concern) bool { return told.unreached != "" && told.unreached == c.unreached }
+	if !slices.ContainsFunc(a.concerns, same) {
+		a.Add("", c)
 	}
 }
 
 // AddReport adds a relay's outages, its failing destinations and its topics without a route.
-func (a *Assessment) AddReport(database string, r selfreport.Report) { a.addReport(database, "", r) }
+func (a *Assessment) AddReport(database string, r selfreport.Report) {
+	a.addReport(database, Relay{}, r)
+}
 
-func (a *Assessment) addReport(database, relay string, r selfreport.Report) {
+func (a *Assessment) addReport(database string, relay Relay, r selfreport.Report) {
 	for _, o := range r.Outages {
-		one := outage{o, database, r.Partial, a.hosts[o.Destination], relay}
+		one := outage{o, database, r.Partial, a.hosts[o.Destination], relay.name(), relay.failsCheck(o.Broker)}
 		if o.Customer {
 			a.ofCustomers = append(a.ofCustomers, one)
 		} else {
@@ -157,5 +200,9 @@ func (a *Assessment) Verdict() Verdict {
 		}
 	}
 	text := cmp.Or(strings.Join(told, " and "), "nothing is late, stuck or dead")
-	return Verdict{Headline: strings.ToUpper(text[:1]) + text[1:], Concerns: all}
+	v := Verdict{Headline: strings.ToUpper(text[:1]) + text[1:], Concerns: all}
+	for _, o := range slices.Concat(a.outages, a.ofCustomers) {
+		v.Outages = append(v.Outages, Outage{o.Outage, o.database, o.host, o.whole || o.Destination == ""})
+	}
+	return v
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/text/duration"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/spec"
@@ -51,6 +52,12 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 			Hint: fmt.Sprintf(`to send it after all, change the route, then "postrider replay --id %s"`, selector(e)),
 		}}, nil
 	case "dead":
+		if e.CauseClass == operate.CancelledClass {
+			return []Reason{{
+				Code: "dead", Text: "cancelled by an operator " + ago(e.EndedSeconds) + ", and kept as a dead letter",
+				Hint: fmt.Sprintf(`to send it after all, "postrider dead retry --id %s"`, selector(e)),
+			}}, nil
+		}
 		return []Reason{{
 			Code: "dead", Text: fmt.Sprintf("a dead letter since %s after %s: %s: %s",
 				duration.Text(e.EndedSeconds), english.Plural(e.Attempts, "attempt", ""), e.CauseClass, e.Cause),

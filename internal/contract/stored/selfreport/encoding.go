@@ -31,7 +31,7 @@ func (r *Report) shorten() (shorter bool) {
 		r.Outages, shorter = slices.Clone(r.Outages), true
 		r.Outages[0].Topics, r.Outages[0].Keys = nil, nil
 	}
-	halved := []bool{halve(&r.Outages), halve(&r.Failing), halve(&r.NoRoute), halve(&r.Drains), halve(&r.Locks), halve(&r.Holdups)}
+	halved := []bool{halve(&r.Outages), halve(&r.Unreached), halve(&r.Failing), halve(&r.NoRoute), halve(&r.Drains), halve(&r.Locks), halve(&r.Holdups)}
 	shorter = shorter || slices.Contains(halved, true)
 	r.Partial = r.Partial || shorter
 	return shorter

@@ -14,6 +14,10 @@ type Report struct {
 	Error   string   `json:"error,omitempty"`
 	Hint    string   `json:"hint,omitempty"`
 	Outages []Outage `json:"outages,omitempty"`
+	// Unreached has the brokers that have failed each check since the relay started.
+	Unreached []Outage `json:"unreached,omitempty"`
+	// Lost has the other relays that have lately ended without a clean stop.
+	Lost []LostRelay `json:"lost,omitempty"`
 	// Failing has those with the most failed events first, and may lack the last ones.
 	Failing []Failing `json:"failing,omitempty"`
 	// NoRoute lists the topics that no route matches.
@@ -55,11 +59,14 @@ type Remark struct {
 type Outage struct {
 	Broker      string `json:"broker"`
 	Destination string `json:"destination,omitempty"`
-	// Configured is the route's destination, if Destination is only a hash of it.
+	// Configured is the route's destination or a webhook's host, if Destination does not tell it.
 	Configured string `json:"configured,omitempty"`
+	Branch     string `json:"branch,omitempty"`
 	Seconds    int64  `json:"seconds"`
-	Cause      string `json:"cause,omitempty"`
-	Hint       string `json:"hint,omitempty"`
+	// AtLeast says that the outage may have begun earlier, as before the relay started.
+	AtLeast bool   `json:"at_least,omitempty"`
+	Cause   string `json:"cause,omitempty"`
+	Hint    string `json:"hint,omitempty"`
 	// RetrySeconds is the time until the next probe, or 0 if none is scheduled. Asked says that the
 	// destination has asked for that wait.
 	RetrySeconds int64 `json:"retry_seconds,omitempty"`
@@ -79,14 +86,15 @@ type Outage struct {
 
 // Failing is a destination that fails for some events. Its fields are those of relay.FailingDestination.
 type Failing struct {
-	Broker   string `json:"broker"`
-	Name     string `json:"name,omitempty"`
-	Branch   string `json:"branch,omitempty"`
-	Events   int    `json:"events"`
-	Failed   int    `json:"failed"`
-	AtFault  int    `json:"at_fault,omitempty"`
-	Crashing int    `json:"crashing,omitempty"`
-	Cause    string `json:"cause,omitempty"`
+	Broker     string `json:"broker"`
+	Name       string `json:"name,omitempty"`
+	Configured string `json:"configured,omitempty"`
+	Branch     string `json:"branch,omitempty"`
+	Events     int    `json:"events"`
+	Failed     int    `json:"failed"`
+	AtFault    int    `json:"at_fault,omitempty"`
+	Crashing   int    `json:"crashing,omitempty"`
+	Cause      string `json:"cause,omitempty"`
 }
 
 // Drain is a former branch whose copies must be delivered before the new events of their topic.

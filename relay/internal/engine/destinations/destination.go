@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/mask"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/judge"
 	"github.com/postrider/postrider/relay/internal/lanes"
@@ -39,7 +40,7 @@ type Destination struct {
 	Window       admit.Window
 	Backpressure admit.Backpressure
 
-	// Configured is the route's destination, if Name is only a hash of it.
+	// Configured is the route's destination or a webhook's host, if Name does not tell it.
 	Configured string
 
 	lastTopic *Topic // the last topic that was routed to it
@@ -54,6 +55,8 @@ type Destination struct {
 
 	accepted time.Time
 	failure  error
+	failed   time.Time // when an event last failed
+	noticed  time.Time // when an outage was met again after nothing had waited for it
 	causeLog causeLog
 	probed   storeapi.RowID
 	warned   time.Time // when the log last said that some events fail
@@ -145,6 +148,29 @@ func (d *Destination) IsDown() bool {
 		return !d.Outage.Recovered() && !d.isQuietCustomer()
 	}
 	return d.IsOpen()
+}
+
+// DownSince returns the beginning of the outage. atLeast says that it may have begun earlier, because
+// this relay has not seen the destination work just before.
+func (d *Destination) DownSince() (since time.Time, atLeast bool) {
+	if d.noticed.After(d.Judge.Since()) {
+		return d.noticed, true
+	}
+	return d.Judge.Since(), d.accepted.IsZero()
+}
+
+// untriedGap is how long a destination may go without a due probe before nothing is known of it.
+const untriedGap = 10 * time.Second
+
+// noteFailure starts the age of an outage anew if its earlier events are gone, as after a cancellation.
+// The circuit has then stayed half-open, whatever the destination did.
+func (d *Destination) noteFailure(eventAge time.Duration, now time.Time) {
+	untried := now.Sub(instant.Later(d.failed, d.Judge.Until())) > untriedGap
+	writtenSince := eventAge < now.Sub(d.failed)
+	if !d.IsClosed() && untried && writtenSince {
+		d.noticed = now
+	}
+	d.failed = now
 }
 
 // Unproven reports whether a destination has not answered yet, or not since it failed.

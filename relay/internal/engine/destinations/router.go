@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/destination"
 	"github.com/postrider/postrider/internal/contract/mask"
 	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/contract/storeapi"
@@ -194,6 +195,8 @@ func (r *Router) Destination(t *Topic, row *storeapi.Row) *Destination {
 		d.names, d.host = PauseNamesOf(t.Topic, row), t.DestinationHost(row)
 		if rt.Address.Static() && strings.HasPrefix(name, "#") && !strings.Contains(rt.Destination, ":") { // a URL may hold a secret
 			d.Configured = rt.Destination
+		} else if name == destination.OwnURL {
+			d.Configured = destination.OwnHost(rt.Adapter)
 		}
 		r.destinations[id] = d
 	}
