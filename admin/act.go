@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -83,9 +84,26 @@ func (a actions) start(ctx context.Context, r request) (any, error) {
 		return nil, err
 	}
 	if p.Total == 0 || p.Digest() != r.body.Digest {
-		return nil, failure{http.StatusConflict, "the matching events have changed since the preview, so nothing was done", "open a new preview"}
+		return nil, r.whyChanged(ctx, p)
 	}
 	return a.work(ctx, r, by, defaultRate, func() (operate.Operation, error) { return r.outbox.Start(ctx, p, by) })
+}
+
+// whyChanged explains a confirmation that no longer fits its preview. It may be the second one, after the
+// answer to the first was lost.
+func (r request) whyChanged(ctx context.Context, p *operate.Plan) error {
+	latest, _ := r.outbox.Operations(ctx, 0, pageRows) // the refusal stands without them
+	for _, op := range latest {
+		if p.Repeats(op) {
+			return failure{
+				http.StatusConflict,
+				fmt.Sprintf("this request has changed nothing, but operation %d by %s has the same selection, and is %s: %d done, %d missed, %d left",
+					op.ID, op.By, op.Stage, op.Done, op.Missed, op.Left),
+				"follow it under Activity, or open a new preview",
+			}
+		}
+	}
+	return failure{http.StatusConflict, "the matching events have changed since the preview, so nothing was done", "open a new preview"}
 }
 
 func (a actions) goOn(ctx context.Context, r request) (any, error) {
@@ -145,10 +163,18 @@ func (a actions) abort(ctx context.Context, r request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if op, err = r.outbox.Abort(ctx, op.ID, by); err == nil {
+	before := op.Stage
+	if op, err = r.outbox.Abort(ctx, op.ID, by); err != nil {
+		return nil, err
+	}
+	changed := op.Stage != before && op.Stage != operate.Finished
+	if changed {
 		a.logAction(r, by, "abort")
 	}
-	return op, err
+	return struct {
+		operate.Operation
+		Changed bool `json:"changed"`
+	}{op, changed}, nil
 }
 
 // control makes the route that pauses, or the one that resumes.

@@ -103,5 +103,5 @@ func TestRouting_HasALineForEachBranch(t *testing.T) {
 		Report:    &relay.Report{Topics: []relay.TopicReport{{Topic: "orders", Branch: "search", PendingEvents: 7}, {Topic: "orders", Branch: "old", PendingEvents: 1}}},
 	})
 	w.get("routing").has("routes.*.branch routes.*.state routes.*.delivered_events routes.*.pending_events brokers.*.name",
-		"stream search <nil> up down drops 2 0 0 0 8 0 bus")
+		"stream search <nil> degraded down drops 2 0 0 0 8 0 bus")
 }

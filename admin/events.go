@@ -151,7 +151,7 @@ func (v eventViews) story(ctx context.Context, r request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		heads = append(heads, object{"event": v.cfg.hideKeys(head.Event)[0], "reasons": reasons, "behind": head.Behind})
+		heads = append(heads, object{"event": v.cfg.hideKeys(head.Event)[0], "reasons": reasons, "behind": head.Behind, "at_least": head.AtLeast})
 	}
 	return object{"events": v.cfg.hideKeys(story.Events...), "counts": story.Counts, "heads": heads}, nil
 }

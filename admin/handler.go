@@ -50,6 +50,7 @@ func Handler(r Relay, cfg Config) *Server {
 		guard: guard{&cfg}, actions: actions{&cfg, make(chan func(context.Context))}, checkups: newShared[[]Checkup](),
 	}
 	s.monitor = &monitor{relay: r, cfg: &cfg, health: s.health, inventory: &s.inventory, latest: newShared[overview]()}
+	s.monitor.rates.started = time.Now()
 	s.inventory.Store(&inventory{})
 	s.Reload(cfg.Outboxes, cfg.BrokerURLs)
 	get := "GET " + cfg.BasePath

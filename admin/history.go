@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -94,6 +95,7 @@ type topicRate struct {
 
 // topicRates keeps two samples of the relay's counters for each database.
 type topicRates struct {
+	started time.Time // when the counters were zero
 	mu      sync.Mutex
 	samples map[string][2]topicCounts // the older sample is first
 }
@@ -109,7 +111,7 @@ func (t *topicRates) add(d relay.DatabaseStatus, now time.Time, limit int) []top
 	for _, c := range d.Delivered {
 		current.counts[operate.StoredTopic(c.Topic, c.Branch)] += c.Count
 	}
-	base := t.rotate(d.Name, current)
+	base := t.rotate(d.Name, instant.Later(t.started, d.Added), current)
 	rates := []topicRate{}
 	for topic, n := range current.counts {
 		rate := topicRate{Delivered: n}
@@ -132,14 +134,14 @@ func (t *topicRates) forget(database string) {
 }
 
 // rotate stores a sample twice in each rateSpan at most, and returns the older sample.
-func (t *topicRates) rotate(database string, current topicCounts) topicCounts {
+func (t *topicRates) rotate(database string, started time.Time, current topicCounts) topicCounts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.samples == nil {
 		t.samples = map[string][2]topicCounts{}
 	}
 	if pair, known := t.samples[database]; !known {
-		t.samples[database] = [2]topicCounts{current, current}
+		t.samples[database] = [2]topicCounts{{at: started}, current}
 	} else if current.at.Sub(pair[1].at) >= rateSpan/2 {
 		t.samples[database] = [2]topicCounts{pair[1], current}
 	}

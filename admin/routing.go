@@ -9,16 +9,19 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/destination"
 	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/contract/stored/selfreport"
+	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/relay"
 )
 
-// The states of a broker or a route, as this relay knows them.
+// The states of a broker or a route. They follow from the verdict of the overview.
 const (
 	stateUp        = "up"        // the broker has answered, and no destination is down
 	stateUnchecked = "unchecked" // the broker has not been checked, and no destination is down
-	stateDegraded  = "degraded"  // some destinations are down
+	stateDegraded  = "degraded"  // some destinations are down, or some relay cannot reach the broker
+	statePaused    = "paused"    // nothing is down, and a pause holds events of the route
 	stateDown      = "down"
 	stateUnknown   = "unknown" // nothing is sent or counted, because a database is unavailable
 	stateDrops     = "drops"   // the route sends nothing
@@ -41,8 +44,9 @@ type downDestination struct {
 	Host     string    `json:"host,omitempty"`
 	Branch   string    `json:"branch,omitempty"`
 	Since    time.Time `json:"since"`
+	AtLeast  bool      `json:"at_least,omitempty"`
 	Cause    string    `json:"cause"`
-	// Configured is the route's destination, if Name is only a hash of it.
+	// Configured is the route's destination or a webhook's host, if Name does not tell it.
 	Configured string `json:"configured,omitempty"`
 }
 
@@ -64,6 +68,8 @@ type routeView struct {
 	// ExpireAfterSeconds is 0 if events never expire.
 	ExpireAfterSeconds float64 `json:"expire_after_seconds,omitempty"`
 	State              string  `json:"state"`
+	// Pauses name what is paused of it.
+	Pauses []string `json:"pauses,omitempty"`
 	// Topics are the first of the topics for which this is the first matching route.
 	Topics     []string `json:"topics"`
 	MoreTopics int      `json:"more_topics,omitempty"`
@@ -101,25 +107,26 @@ func (s *Server) routing(ctx context.Context, _ request) (any, error) {
 			sending = append(sending, x.Route)
 		}
 	}
-	databases := s.monitor.overview(ctx).Databases
-	brokers := s.brokerViews(sending, databases)
+	now := s.monitor.overview(ctx)
+	databases, brokers := now.Databases, s.brokerViews(sending, now)
 	views := make([]routeView, len(exits))
 	for i, x := range exits {
 		v := routeView{Topic: x.Topic, Database: x.Database, Schema: x.Schema, Branch: x.Name, Type: x.Type, Retired: x.Retired, State: stateDrops, Pending: new(int64)}
 		if !x.Drop {
 			v.Broker, v.Destination, v.Format, v.OnFailure, v.MaxAttempts = x.Broker, publicDestination(x.Destination), x.Format, x.OnFailure, x.MaxAttempts
 			v.Retry, v.ExpireAfterSeconds = retryViewOf(x.Retry), x.ExpireAfter.Seconds()
-			v.State = routeState(x, sending, brokers[x.Broker], databases)
+			v.State = brokers[x.Broker].State
 		}
 		views[i] = v
 	}
-	unrouted := s.assignTopics(routes, exits, views, databases)
+	s.assignTopics(routes, exits, views, databases)
 	for _, b := range brokers {
-		b.markDown(views)
+		b.markDown(views, now.Outages)
 	}
+	markPaused(routes, exits, views, databases)
 	unknown := markUnknown(views, brokers, databases)
 	byName := slices.SortedFunc(maps.Values(brokers), func(a, b *brokerView) int { return cmp.Compare(a.Name, b.Name) })
-	return object{"routes": views, "brokers": list(byName), "unrouted_topics": unrouted, "unknown_databases": unknown}, nil
+	return object{"routes": views, "brokers": list(byName), "unrouted_topics": list(now.Unrouted()), "unknown_databases": unknown}, nil
 }
 
 // markUnknown takes the good news out of the routes and brokers of databases that are not known,
@@ -198,7 +205,7 @@ func exitsOf(routes []relay.Route) (all []exit) {
 	return all
 }
 
-func (s *Server) brokerViews(routes []relay.Route, databases []*database) map[string]*brokerView {
+func (s *Server) brokerViews(routes []relay.Route, now overview) map[string]*brokerView {
 	brokers, urls := map[string]*brokerView{}, s.inventory.Load().brokerURLs
 	named := func(name string) *brokerView {
 		if brokers[name] == nil {
@@ -213,23 +220,31 @@ func (s *Server) brokerViews(routes []relay.Route, databases []*database) map[st
 		named(r.Broker)
 	}
 	for _, contact := range s.relay.Brokers() {
-		if b := named(contact.Name); contact.Error != "" {
-			b.State, b.Cause, b.Hint = stateDown, contact.Error, contact.Hint
-		} else if contact.Reached {
-			b.State = stateUp
+		if contact.Reached {
+			named(contact.Name).State = stateUp
 		}
 	}
-	for _, d := range databases {
-		for _, dest := range d.live.Destinations {
-			b := named(dest.Broker)
-			if dest.Name == "" {
-				b.State, b.Cause = stateDown, dest.Cause
-				continue
-			}
-			if b.State != stateDown {
-				b.State = stateDegraded
-			}
-			b.Down = append(b.Down, downDestination{d.Name, publicDestination(dest.Name), d.HostOf(dest.Name), dest.Branch, dest.Since, dest.Cause, dest.Configured})
+	for _, c := range now.Concerns {
+		if c.Unreached() != "" {
+			b := named(c.Unreached())
+			b.worsen(c.Kind == "down")
+			b.Cause, b.Hint = c.Cause, c.Text+". "+c.Hint
+		}
+	}
+	for _, o := range now.Outages {
+		b := named(o.Broker)
+		b.worsen(o.Whole)
+		if o.Destination == "" {
+			b.Cause = o.Cause
+			continue
+		}
+		since := now.At.Add(-time.Duration(o.Seconds) * time.Second)
+		down := downDestination{o.Database, publicDestination(o.Destination), o.Host, o.Branch, since, o.AtLeast, o.Cause, o.Configured}
+		listed := func(d downDestination) bool {
+			return d.Database == down.Database && d.Name == down.Name && d.Branch == down.Branch
+		}
+		if !slices.ContainsFunc(b.Down, listed) { // by another relay
+			b.Down = append(b.Down, down)
 		}
 	}
 	for _, b := range brokers {
@@ -239,81 +254,116 @@ func (s *Server) brokerViews(routes []relay.Route, databases []*database) map[st
 	return brokers
 }
 
-var placeholder = regexp.MustCompile(`\{[^}]*\}`)
-
-// destinationPattern matches the names that the route's template can produce.
-func destinationPattern(r relay.Route) string {
-	return placeholder.ReplaceAllString(strings.ReplaceAll(r.Destination, "{topic}", r.Topic), "*")
+// worsen makes a broker degraded, or down if that is the whole of it.
+func (b *brokerView) worsen(whole bool) {
+	if whole {
+		b.State = stateDown
+	} else if b.State != stateDown {
+		b.State = stateDegraded
+	}
 }
 
-// routeState derives a route's state from the destinations of its broker that are down.
-// A name may be hashed, or be the broker's own name for a group of destinations. A name
-// that matches no template therefore counts against every route of the broker.
-func routeState(x exit, routes []relay.Route, b *brokerView, databases []*database) string {
-	r := x.Route
-	if b.State != stateDegraded {
-		return b.State
-	}
-	state := stateUp
-	for _, d := range databases {
-		for _, dest := range d.live.Destinations {
-			serves := func(r relay.Route) bool { return r.Broker == dest.Broker && (r.Database == "" || r.Database == d.Name) }
-			produces := func(r relay.Route) bool { return serves(r) && naming.MatchTopic(destinationPattern(r), dest.Name) }
-			switch {
-			case !serves(r), dest.Branch != "" && dest.Branch != x.Name:
-			case destinationPattern(r) == dest.Name:
-				return stateDown
-			case produces(r), perEvent.MatchString(r.Destination), !slices.ContainsFunc(routes, produces):
-				state = stateDegraded
-			}
-		}
-	}
-	return state
-}
-
-// markDown recognizes a complete outage of a broker that has one destination for each
-// topic. A route is down if all its known topics are, and the broker if all its used routes are.
-func (b *brokerView) markDown(routes []routeView) {
+// markDown finds the routes of a degraded broker that are down. The broker is down if all its used routes
+// are, and no route is better than its broker.
+func (b *brokerView) markDown(routes []routeView, outages []inspect.Outage) {
 	if b.State != stateDegraded {
 		return
 	}
-	works := func(topic string) bool {
-		return !slices.ContainsFunc(b.Down, func(d downDestination) bool { return d.Name == topic })
-	}
+	outages = slices.DeleteFunc(slices.Clone(outages), func(o inspect.Outage) bool { return o.Broker != b.Name })
 	someDown, someWork := false, false
 	for i := range routes {
-		r := &routes[i]
-		if r.Broker != b.Name {
-			continue
+		if r := &routes[i]; r.Broker == b.Name {
+			if r.isDown(outages) {
+				r.State, someDown = stateDown, true
+			} else if len(r.Topics) > 0 {
+				someWork = true
+			}
 		}
-		if len(r.Topics) > 0 && r.MoreTopics == 0 && !slices.ContainsFunc(r.Topics, works) {
-			r.State = stateDown
-		}
-		someDown = someDown || r.State == stateDown
-		someWork = someWork || r.State != stateDown && len(r.Topics) > 0
 	}
-	if someDown && !someWork {
-		b.State = stateDown
+	if !someDown || someWork {
+		return
+	}
+	b.State = stateDown
+	for i := range routes {
+		if routes[i].Broker == b.Name {
+			routes[i].State = stateDown
+		}
 	}
 }
 
-// perEvent finds the placeholders that vary within a topic. The relay hashes such names.
-var perEvent = regexp.MustCompile(`\{(key|type|header\.)`)
+// isDown reports whether the outages of its broker cover the route's only destination, or all its known topics.
+func (r *routeView) isDown(outages []inspect.Outage) bool {
+	only, down := strings.ReplaceAll(r.Destination, "{topic}", r.Topic), map[string]bool{}
+	for _, o := range outages {
+		if cmp.Or(r.Database, o.Database) != o.Database || cmp.Or(o.Branch, r.Branch) != r.Branch {
+			continue
+		}
+		ownURL := o.Destination == destination.OwnURL && r.Destination == "{topic}"
+		if ownURL || publicDestination(cmp.Or(o.Configured, o.Destination)) == only {
+			return true
+		}
+		down[o.Destination] = true // a destination is usually named after its topic
+		for _, stored := range o.Topics {
+			topic, _ := naming.CutBranch(stored)
+			down[topic] = down[topic] || o.Keys[stored] == nil
+		}
+	}
+	works := func(topic string) bool { return !down[topic] }
+	return len(r.Topics) > 0 && r.MoreTopics == 0 && !slices.ContainsFunc(r.Topics, works)
+}
 
-// assignTopics adds each known topic to its route, and returns the topics that have none.
-func (s *Server) assignTopics(routes []relay.Route, exits []exit, views []routeView, databases []*database) []string {
-	unrouted := []string{}
+// markPaused shows each pause on the routes whose events it holds.
+func markPaused(routes []relay.Route, exits []exit, views []routeView, databases []*database) {
 	for _, d := range databases {
-		unrouted = append(unrouted, d.live.NoRoute...)
+		for _, p := range d.Pauses {
+			label := inspect.DescribeTarget(p.Target(), p.Host)
+			for i, x := range exits {
+				v := &views[i]
+				if !x.isHeldBy(p, routes, d.Name) || slices.Contains(v.Pauses, label) {
+					continue
+				}
+				v.Pauses = append(v.Pauses, label)
+				if v.State == stateUp || v.State == stateUnchecked {
+					v.State = statePaused
+				}
+			}
+		}
+	}
+}
+
+var placeholder = regexp.MustCompile(`\{[^}]*\}`)
+
+func (x exit) isHeldBy(p inspect.Pause, routes []relay.Route, database string) bool {
+	if cmp.Or(x.Database, database) != database {
+		return false
+	}
+	if p.Kind != "destination" {
+		ofTopic := p.Name == "" || routeOf(routes, database, cmp.Or(p.Schema, x.Schema), p.Name) == x.route
+		return ofTopic && cmp.Or(p.Branch, x.Name) == x.Name
+	}
+	broker, name := destination.Split(p.Name)
+	produced := placeholder.ReplaceAllString(strings.ReplaceAll(x.Destination, "{topic}", x.Topic), "*")
+	ownURL := name == destination.OwnURL && x.Destination == "{topic}"
+	return !x.Drop && cmp.Or(broker, x.Broker) == x.Broker && (ownURL || naming.MatchTopic(produced, name))
+}
+
+// routeOf returns the index of the first route that takes a topic, or -1.
+func routeOf(routes []relay.Route, database, schema, topic string) int {
+	return slices.IndexFunc(routes, func(r relay.Route) bool {
+		return cmp.Or(r.Database, database) == database && naming.MatchTopic(r.Topic, topic) &&
+			(r.Schema == "" || schema != "" && naming.MatchTopic(r.Schema, schema))
+	})
+}
+
+// assignTopics adds each known topic to its route.
+func (s *Server) assignTopics(routes []relay.Route, exits []exit, views []routeView, databases []*database) {
+	for _, d := range databases {
 		add := func(name, branch string, delivered, dropped, pending int64) {
 			schema, topic := "", name
 			if o := s.inventory.Load().outbox(d.Name); o != nil && o.Hub != "" {
 				schema, topic = naming.SplitTopic(name)
 			}
-			route := slices.IndexFunc(routes, func(r relay.Route) bool {
-				return (r.Database == "" || r.Database == d.Name) && naming.MatchTopic(r.Topic, topic) &&
-					(r.Schema == "" || schema != "" && naming.MatchTopic(r.Schema, schema))
-			})
+			route := routeOf(routes, d.Name, schema, topic)
 			i := slices.IndexFunc(exits, func(x exit) bool {
 				return x.route == route && (x.Name == branch || slices.Contains(x.Formerly, branch))
 			})
@@ -338,6 +388,4 @@ func (s *Server) assignTopics(routes []relay.Route, exits []exit, views []routeV
 		topics := slices.Compact(slices.Sorted(slices.Values(views[i].Topics)))
 		views[i].Topics, views[i].MoreTopics = list(topics[:min(len(topics), listedPerRow)]), max(len(topics)-listedPerRow, 0)
 	}
-	slices.Sort(unrouted)
-	return slices.Compact(unrouted)
 }

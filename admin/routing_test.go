@@ -31,8 +31,8 @@ func TestRouting_StatesOfBrokersAndRoutes(t *testing.T) {
 	for down, want := range map[relay.DestinationStatus]string{
 		{Broker: "new"}:                    "up unchecked down / up up unchecked down",
 		{Broker: "bus"}:                    "down unchecked down / down down unchecked down",
-		{Broker: "bus", Name: "orders.eu"}: "degraded unchecked down / degraded up unchecked down",
-		{Broker: "bus", Name: "bills"}:     "degraded unchecked down / up down unchecked down",
+		{Broker: "bus", Name: "orders.eu"}: "degraded unchecked down / degraded degraded unchecked down",
+		{Broker: "bus", Name: "bills"}:     "degraded unchecked down / degraded down unchecked down",
 		{Broker: "bus", Name: "STREAM"}:    "degraded unchecked down / degraded degraded unchecked down",
 		{Broker: "hook", Name: hook}:       "up down down / up up down down",
 	} {
@@ -51,7 +51,7 @@ func TestRouting_StatesOfBrokersAndRoutes(t *testing.T) {
 		Name: "shop", Destinations: []relay.DestinationStatus{{Broker: "bus", Name: "orders.eu"}, {Broker: "bus", Name: "orders.us"}},
 		Delivered: []relay.TypeCount{{Topic: "orders.eu", Count: 1}, {Topic: "orders.us", Count: 1}},
 	})
-	w.get("routing").has("brokers.0.state routes.0.state brokers.0.down.*.name", "down down orders.eu orders.us")
+	w.get("routing").has("brokers.0.state routes.0.state brokers.0.down.*.name", "down down orders.eu orders.us").has("routes.1.state", "down")
 }
 
 func TestRouting_OfARealRelayHasItsDefaults(t *testing.T) {

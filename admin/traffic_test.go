@@ -112,8 +112,8 @@ func TestRates_AreOfTheLastMinuteAndUnknownAtFirst(t *testing.T) {
 			w.get("status").has("databases.0.relay_deliveries.*.delivered_events databases.0.relay_deliveries.*.per_second", want)
 		}
 		after(time.Second, 900, 100, "1000 <nil>")
-		after(10*time.Second, 930, 120, "1050 5")
-		after(30*time.Second, 930, 150, "1080 2")
+		after(9*time.Second, 930, 120, "1050 105") // since the start
+		after(31*time.Second, 930, 150, "1080 2")
 		after(30*time.Second, 930, 150, "1080 0")
 	})
 }

@@ -54,13 +54,19 @@ export function pauseButton(route, { kind, name, branch, ...scope }) {
 
 export const pause = (target) => confirm("pause", `Pause ${targetName(target)}`, pauseEffects.pause, target);
 
+function unchanged(route, answer) {
+  if (route === "abort") return `Nothing was changed, because the operation was ${answer.state} already: ${account(answer)}.`;
+  return route === "resume" ? "Nothing was changed, because there was no such pause. Somebody may have resumed it." : "Nothing was changed.";
+}
+
 // confirm is the dialog of a change that needs no preview.
 export function confirm(route, title, effect, params, usualRate) {
   const dialog = openDialog();
   draw(dialog, `${title}?`, h("p", {}, effect), facts(place(params)),
     confirmation(dialog, capital(route), { paced: route === "continue", usualRate }, async (body) => {
-      const { warnings = [], holds } = await post(route, params, body);
-      const notes = warnings.map((text) => `Done, with a warning: ${text}.`);
+      const answer = await post(route, params, body);
+      const { changed, warnings = [], holds } = answer;
+      const notes = changed === false ? [unchanged(route, answer), ...warnings.map((text) => `${capital(text)}.`)] : warnings.map((text) => `Done, with a warning: ${text}.`);
       if (params.kind === "destination" && holds) notes.push(`The pause holds ${holds.at_least ? "at least " : ""}${plural(holds.events, "waiting event")}.`);
       if (notes.length > 0) draw(dialog, title, h("div", { role: "alert" }, notes.map((text) => h("p", {}, text))), closer(dialog));
       else dialog.close();
@@ -154,10 +160,10 @@ export const account = (op) => `${number(op.done)} done, ${number(op.missed)} mi
 // follow shows an operation's progress. It runs in the relay, also when the dialog is closed.
 async function follow(dialog, title, scope, op, by) {
   const about = { ...scope, operation: op.id };
-  const [progress, silence, errors] = ["status", "alert", "alert"].map((role) => h("div", { role }));
+  const [progress, silence, errors, late] = ["status", "alert", "alert", "alert"].map((role) => h("div", { role }));
   const failed = (error) => update(errors, problem(error));
-  const abort = button("Abort", () => post("abort", about, { by }).catch(failed));
-  draw(dialog, title, progress, silence, errors, row(button("Close", () => dialog.close()), abort));
+  const abort = button("Abort", () => post("abort", about, { by }).then((answer) => answer.changed || update(late, h("p", {}, unchanged("abort", answer))), failed));
+  draw(dialog, title, progress, silence, errors, late, row(button("Close", () => dialog.close()), abort));
   while (dialog.open) {
     update(progress,
       h("progress", { max: op.total, value: op.total - op.left, "aria-label": "Progress" }),

@@ -4,7 +4,7 @@ import { account, confirm, isPageAction, pause, pauseButton, standing, targetNam
 import { outboxOf, scopeOf, session } from "./api.js";
 import { h } from "./dom.js";
 import { capital, number } from "./format.js";
-import { badge, button, card, code, field, form, heading, link, problem, quiet, row, scopeFields, searchForm, table, time } from "./parts.js";
+import { badge, button, card, code, field, form, heading, link, problem, quiet, row, scopeFields, searchForm, table, time, unsearched } from "./parts.js";
 
 export async function* activity(params, read, again) {
   const scope = scopeOf(params);
@@ -22,8 +22,8 @@ export async function* activity(params, read, again) {
     title(),
     session.actions && card("Pause a topic, a branch or a destination", pauseForm(scope)),
     card("Pauses", pauses(status.databases.find((d) => d.name === scope.database), scope, tenant)),
-    card("Operations", operations(scope, started.operations), started.more && older("operations", started.operations, "Older operations")),
-    card("Audit log", entries(audit.entries), audit.more && older("audit", audit.entries, "Older entries")),
+    card("Operations", operations(scope, started.operations), unsearched(scope), started.more && older("operations", started.operations, "Older operations")),
+    card("Audit log", entries(audit.entries), unsearched(scope), audit.more && older("audit", audit.entries, "Older entries")),
   ];
 }
 
@@ -44,6 +44,7 @@ function pauses(d, { schema }, tenant) {
   return [table("Pauses", all, [
     ["What", (p) => [targetName(p), p.host && ` (${p.host})`, p.schema && ` in schema ${p.schema}`]],
     ["By", (p) => p.by],
+    ["Since", (p) => time(p.since), "tight"],
     ["Reason", (p) => p.reason, "wide"],
     session.actions && ["Action", (p) => pauseButton("resume", { database: d.name, ...p }), "actions"],
   ]), partial];

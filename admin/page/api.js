@@ -4,9 +4,15 @@
 // What the server allows, from api/session.
 export const session = {};
 
-export const setToken = (token) => sessionStorage.setItem("postrider.token", token);
-export const forgetToken = () => sessionStorage.removeItem("postrider.token");
-export const getToken = () => sessionStorage.getItem("postrider.token");
+// Relays under different paths of one host share the storage, but not their tokens.
+const tokenKey = `postrider.token ${location.pathname}`;
+
+export const setToken = (token) => sessionStorage.setItem(tokenKey, token);
+export const forgetToken = () => sessionStorage.removeItem(tokenKey);
+export const getToken = () => sessionStorage.getItem(tokenKey);
+
+// A header is bytes, and fetch takes one character for each.
+const inUTF8 = (text) => String.fromCharCode(...new TextEncoder().encode(text));
 
 export const get = (route, params, signal) => call(route, params, { signal });
 export const post = (route, params, body = {}) => call(route, params, { method: "POST", body: JSON.stringify(body) });
@@ -23,20 +29,21 @@ const patience = 60_000;
 // call throws an Error with a hint and, if the server answered, its status.
 async function call(route, params, options) {
   const headers = { "Content-Type": "application/json" };
-  if (getToken()) headers.Authorization = `Bearer ${getToken()}`;
+  if (getToken()) headers.Authorization = `Bearer ${inUTF8(getToken())}`;
   const signal = AbortSignal.any([AbortSignal.timeout(patience), options.signal].filter(Boolean));
+  const silenceHint = options.body
+    ? "Open Activity to see whether anything was changed."
+    : 'If your session has expired, reload the page. "postrider status" works without a relay.';
   let response, answer;
   try {
     response = await fetch(`api/${route}${query(params)}`, { ...options, headers, signal });
     answer = await response.json();
   } catch {
-    const hint = options.body
-      ? "Open Activity to see whether anything was changed."
-      : 'If your session has expired, reload the page. "postrider status" works without a relay.';
-    throw Object.assign(new Error("The relay does not answer"), { hint });
+    throw Object.assign(new Error("The relay does not answer"), { hint: silenceHint });
   }
-  if (!response.ok) throw Object.assign(new Error(answer.error), { hint: answer.hint, status: response.status });
-  return answer;
+  if (response.ok) return answer;
+  const own = typeof answer?.error === "string" && answer.error; // a gateway has its own format
+  throw Object.assign(new Error(own || `A gateway has answered ${response.status} in place of the relay`), { hint: own ? answer.hint : silenceHint, status: response.status });
 }
 
 export const outboxOf = (database) => session.outboxes.find((o) => o.name === database);

@@ -54,7 +54,7 @@ async function load({ focus = false, unasked = false } = {}) {
   } catch (error) {
     if (unwanted()) return;
     if (error.status === 401) return signIn(error);
-    if (onScreen !== location.hash) blank(capital(name), button("Try again", () => load({ focus: true })));
+    if (!again) blank(capital(name), button("Try again", () => load({ focus: true })));
     stale(error);
     schedule(name);
   } finally {
@@ -119,8 +119,7 @@ function signIn(error) {
   };
   blank("Sign in",
     quiet("Enter the token from the file that admin.token_file or admin.read_token_file names. The page keeps it until you close this tab."),
-    // What is not ASCII cannot stand in a header.
-    form(submit, field("Token", "token", "", { type: "password", required: true, pattern: "[ -~]+" }), h("button", {}, "Sign in")));
+    form(submit, field("Token", "token", "", { type: "password", required: true }), h("button", {}, "Sign in")));
   if (getToken()) show(alert, problem(error));
   content.querySelector("input").focus();
 }

@@ -1,13 +1,12 @@
 // The findings of doctor. The checks run when the view is opened, and change nothing.
 
 import { h } from "./dom.js";
-import { button, card, finding, heading, quiet, refresh } from "./parts.js";
+import { button, card, finding, heading, problem, quiet, refresh } from "./parts.js";
 
 export async function* doctor(_, read) {
   const title = () => h("div", { class: "row spread" }, heading("Doctor"), button("Check again", refresh));
   yield [title(), quiet("Loading…")];
-  const { checkups } = await read("doctor");
-  yield [title(), checkups.map(checkup)];
+  yield [title(), await read("doctor").then(({ checkups }) => checkups.map(checkup), problem)];
 }
 
 function checkup({ subject, findings, checked }) {

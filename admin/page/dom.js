@@ -10,11 +10,12 @@ export const svg = (tag, attributes, ...children) =>
 const present = (value) => value !== false && value != null;
 
 // What cannot be seen, or would reorder the text around it, is spelled out. The style sheet keeps plain spaces.
-const invisible = /(?! )[\p{Cc}\p{Cf}\p{Z}]/gu;
+// A joiner stays where it shapes a word of another script than the Latin one, or an emoji.
+const invisible = /(?! |(?<=[\p{L}\p{M}\p{Emoji}])(?<![\0-\u024f])[\u200c\u200d][\p{L}\p{Extended_Pictographic}])[\p{Cc}\p{Cf}\p{Z}]/gu;
 
 function asStored(child, parent) {
-  const keeps = (c) => parent.nodeName === "PRE" && "\n\t".includes(c);
-  const spell = (c) => (keeps(c) ? c : c.replace(/[^]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`));
+  const keeps = (c, at) => parent.nodeName === "PRE" && ("\n\t".includes(c) || child.startsWith("\r\n", at));
+  const spell = (c, at) => (keeps(c, at) ? c : c.replace(/[^]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`));
   return typeof child === "string" ? child.replace(invisible, spell) : child;
 }
 

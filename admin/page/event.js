@@ -57,13 +57,18 @@ function branchTable(scope, self, branches) {
   ]);
 }
 
+// After a crash, a relay notes in the place of the cause how it has sent an event. A cancellation is no failure either.
+const causeOf = (e) => (e.state === "delivered" && e.cause?.startsWith("sent alone after a crash")) || e.cause === "cancelled by an operator" ? "" : e.cause;
+
 function timeline(e) {
   const step = (title, at, detail) => h("li", {}, h("strong", {}, title), " ", time(at), detail && h("p", {}, detail));
   const ended = ["delivered", "dropped", "dead"].includes(e.state);
+  const cause = causeOf(e) || null;
+  const failed = e.attempts > 0 || Boolean(cause);
   return h("ol", { class: "timeline" },
     step("Written", e.created_at),
     e.generation > 0 && step("Queued again by an operator", !ended && e.at, `Generation ${e.generation}`),
-    e.state !== "dropped" && (e.attempts > 0 || e.cause) && step(e.attempts > 0 ? plural(e.attempts, "failed attempt") : "No attempt counted", null, e.cause && ["Latest cause: ", code(e.cause)]),
+    e.state !== "dropped" && failed && step(e.attempts > 0 ? plural(e.attempts, "failed attempt") : "No attempt counted", null, cause && ["Latest cause: ", code(cause)]),
     step(...{
       pending: ["Waiting to be sent"],
       scheduled: ["Scheduled for", e.due_at],
@@ -99,6 +104,7 @@ function content({ content_type, headers, payload_base64, cut }) {
 
 // bytes does not parse JSON to indent it, which would round large numbers.
 function bytes(base64, cut, type) {
+  if (base64 === "") return quiet("The payload is empty.");
   const text = /protobuf|avro|octet-stream/i.test(type) ? undefined : textOf(base64, cut);
   if (text === undefined) return [quiet("The payload is binary. It is shown in base64."), h("pre", {}, base64)];
   return formattedJSON(text) ?? h("pre", {}, text);

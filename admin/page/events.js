@@ -8,6 +8,7 @@ import { h } from "./dom.js";
 import { capital, number } from "./format.js";
 import {
   address, badge, destinationName, eventLink, field, heading, keyLink, keyTitle, link, problem, quiet, row, scopeFields, searchForm, table, time, topicName,
+  unsearched,
 } from "./parts.js";
 import { filterOf, frozenPage, selectionOf } from "./selection.js";
 import { story } from "./story.js";
@@ -25,9 +26,10 @@ const orderOf = (params) => (params.order === "oldest" ? "oldest" : "newest");
 
 export function isLiveList() {
   const params = Object.fromEntries(new URLSearchParams(location.hash.replace(/^[^?]*/, "")));
-  return stateOf(params) === "delivered" && orderOf(params) === "newest" && !params.cursor;
+  return stateOf(params) === "delivered" && orderOf(params) === "newest" && !params.cursor && !params.since;
 }
 
+const mostExamined = 1_000_000;
 let counted;
 
 export async function* events(params, read, again) {
@@ -37,7 +39,7 @@ export async function* events(params, read, again) {
   const given = [...Object.keys(examples), ...Object.keys(ofGroup), "literal"].filter((name) => params[name]);
   const filter = { ...scope, ...Object.fromEntries(given.map((name) => [name, params[name]])) };
   const tab = (name) => h("a", {
-    href: address("events", { ...filter, state: name, order: params.order, since: "", until: "" }),
+    href: address("events", { ...filter, state: name, order: params.order }),
     "aria-current": name === state && "page",
   }, capital(name), " ", tabCount(counted, name));
   const fields = () => [
@@ -55,9 +57,10 @@ export async function* events(params, read, again) {
       searchForm("event", scope, "Find", field("Event id or row number", "id", "", { required: true }))),
     h("section", { class: "card" },
       h("nav", { "aria-label": "States" }, filter.key && tab("all"), states.map(tab)),
-      searchForm("events", fixed, "Filter", scopeFields(scope), fields(), orders()),
+      searchForm("events", fixed, "Filter", scopeFields(scope), fields(), state !== "all" && orders()),
       h("div", {}, countsNote(counted, state), state === "scheduled" && quiet("Since and Until select by the time at which an event is due.")),
-      h("div", {}, result)),
+      h("div", {}, result),
+      unsearched(scope)),
   ];
   if (!again) yield draw(quiet("Loading…"));
   if (state === "all") {
@@ -78,10 +81,21 @@ export async function* events(params, read, again) {
   const frozen = frozenPage();
   if (frozen) return yield draw(found(frozen));
   const counting = read("counts", scope).catch(() => undefined);
-  const result = await read("events", { ...filter, state, order, cursor: params.cursor }).then((page) => () => found(page), (error) => () => problem(error));
+  const result = await search(read, { ...filter, state, order, cursor: params.cursor }).then((page) => () => found(page), (error) => () => problem(error));
   yield draw(result());
   counted = await counting.then((all) => all && (given.length > 0 ? { ...all, counts: {} } : all)); // they would ignore the filter
   yield draw(result());
+}
+
+// A request examines a limited number of events. Within a period, the search goes on until it finds some.
+async function search(read, query) {
+  let page = await read("events", query);
+  let examined = page.stopped_after;
+  while (query.since && page.events.length === 0 && page.stopped_after > 0 && examined < mostExamined) {
+    page = await read("events", { ...query, cursor: page.next });
+    examined += page.stopped_after;
+  }
+  return { ...page, stopped_after: page.stopped_after && examined };
 }
 
 function list(scope, state, filter, page) {
@@ -100,7 +114,7 @@ function list(scope, state, filter, page) {
       ["Type", (e) => e.type],
       [keyTitle(), (e) => keyLink(scope, e)],
       page.events.some((e) => e.destination?.host) && ["Destination", (e) => destinationName(e.destination)],
-      page.events.some((e) => e.state !== "delivered") && ["State", (e) => [badge(e.held ?? e.state), " ", e.cause]],
+      page.events.some((e) => e.state !== "delivered") && ["State", (e) => [badge(e.held ?? e.state), " ", e.cause], page.events.some((e) => e.cause) ? "wide" : "tight"],
       [{ dead: "Dead-lettered", delivered: "Delivered", scheduled: "Due" }[state] ?? "Queued", (e) => time(state === "scheduled" ? e.due_at : e.at), "tight"],
       acts && ["Action", (e) => eventButtons(scope, e), "actions"],
     ]),

@@ -6,7 +6,7 @@ import { charts } from "./chart.js";
 import { destinations } from "./destinations.js";
 import { h } from "./dom.js";
 import { clock, duration, plural } from "./format.js";
-import { badge, card, finding, folded, heading, link, quiet, table, toneOf } from "./parts.js";
+import { badge, card, finding, folded, heading, link, quiet, table, time, toneOf } from "./parts.js";
 import { topics } from "./topics.js";
 import { databaseCharts, readTraffic } from "./traffic.js";
 import { details, readDetails } from "./trouble.js";
@@ -64,6 +64,8 @@ function database(d, status, range) {
 
 const wakeups = { bell: "wake-up notifications", log: "reading the database log" };
 
+const trouble = (r) => (r.silent ? `silent for ${duration(r.silent_seconds)}` : r.not_ready && "not ready");
+
 function relays(d) {
   const size = (groups) => groups.reduce((sum, g) => sum + g.to - g.from + 1, 0);
   const free = size(d.lanes.filter((g) => !g.owner));
@@ -79,7 +81,11 @@ function relays(d) {
       d.relays.some((r) => r.read) && ["Reads", (r) => r.read.replace(/^poll/, "the table").replace(/^tail/, "the database log")],
       ["Running for", (r) => duration(r.started_seconds), "number"],
       ["Lanes (partitions)", share, "number"],
-      d.relays.some((r) => r.silent) && ["State", (r) => (r.silent ? `silent for ${duration(r.silent_seconds)}` : "")],
+      d.relays.some(trouble) && ["State", trouble],
+    ]),
+    d.lost_relays && table(`Lost relays of ${d.name}`, d.lost_relays, [
+      ["Lost in the last hour", (r) => [r.name, " ", badge("lost")]],
+      ["Last renewal", (r) => time(r.lost_at), "number"],
     ]),
     free > 0 && !d.relays[0].claim.startsWith("competing") && quiet(`No relay owns ${plural(free, "lane")} at the moment.`),
     d.wakeup && quiet(`This relay learns of new events by ${wakeups[d.wakeup] ?? d.wakeup.replace(/^poll/, "polling")}.`),

@@ -20,7 +20,7 @@ export const refresh = () => dispatchEvent(new Event("refresh"));
 
 const tones = {
   bad: ["loss", "down", "stuck", "late", "blocked", "action", "refused"],
-  warn: ["dead", "paused", "unknown", "retry", "failing", "aborted", "stalled", "standby", "degraded"],
+  warn: ["dead", "paused", "unknown", "retry", "failing", "aborted", "stalled", "standby", "lost", "degraded"],
   good: ["delivered", "finished", "up"],
 };
 export const toneOf = (word) => Object.keys(tones).find((tone) => tones[tone].includes(word)) ?? "plain";
@@ -88,6 +88,11 @@ export function scopeFields({ database, schema }) {
     session.outboxes.some((o) => o.many_schemas) && schemaField({ database, schema }, { placeholder: "coordination schema" }),
   ].filter(Boolean);
 }
+
+// unsearched says what an empty result does not cover. Each tenant has its own events, operations and audit.
+/** @type {(scope: { database?: string, schema?: string }) => unknown} */
+export const unsearched = ({ database, schema }) =>
+  !schema && Boolean(outboxOf(database)?.many_schemas) && quiet("Only the coordination schema was searched. Choose a schema to search a tenant.");
 
 // schemaField offers the schemas of a database, which are read once.
 export function schemaField({ database, schema }, attributes) {

@@ -4,12 +4,12 @@ import { h } from "./dom.js";
 import { count, number, plural } from "./format.js";
 import { badge, card, code, heading, problem, quiet, row, table, time } from "./parts.js";
 
-/** @typedef {{ database: string, name: string, configured?: string, host?: string, branch?: string, since: string, cause: string }} Destination */
+/** @typedef {{ database: string, name: string, configured?: string, host?: string, branch?: string, since: string, at_least?: boolean, cause: string }} Destination */
 /** @typedef {{ name: string, address: string, state: string, cause?: string, hint?: string, down: Destination[] }} Broker */
 /**
  * @typedef {{ topic: string, database?: string, schema?: string, branch?: string, type?: string, retired?: boolean,
  *   broker: string, destination: string, format: string,
- *   on_failure?: string, max_attempts?: number, state: string, topics: string[], more_topics?: number,
+ *   on_failure?: string, max_attempts?: number, state: string, pauses?: string[], topics: string[], more_topics?: number,
  *   delivered_events: number, dropped_events: number, pending_events: number | null, estimated?: boolean }} Route
  */
 /** @typedef {{ brokers: Broker[], routes: Route[], unrouted_topics: string[], unknown_databases: string[] }} Routing */
@@ -33,7 +33,7 @@ export async function* routes(_params, read) {
   const { brokers, routes: all, unrouted_topics: unrouted, unknown_databases: unknown } = await read("routing");
   yield [
     row(heading("Routes and brokers")),
-    quiet("This is the state that this relay sees. It notices a broker's outage when a publish fails."),
+    quiet("These are the routes of this relay, with the outages that any relay reports. A relay notices an outage when a publish fails."),
     h("div", {}, unknown.length > 0 && problem({
       message: `The state of ${unknown.length > 1 ? "databases" : "database"} ${unknown.join(", ")} is unknown`,
       hint: "Events may be waiting there. The Overview has the cause.",
@@ -53,7 +53,9 @@ export async function* routes(_params, read) {
  */
 function brokerTable(brokers) {
   /** @type {(d: Destination) => Node} */
-  const down = (d) => h("div", {}, "Destination ", d.configured && `${d.configured} `, code(d.name), d.host && ` (${d.host})`, d.branch && ` of branch ${d.branch}`, " has been down since ", time(d.since), ".", quiet(code(d.cause)));
+  const down = (d) => h("div", {},
+    "Destination ", d.configured && `${d.configured} `, code(d.name), d.host && ` (${d.host})`, d.branch && ` of branch ${d.branch}`,
+    ` has been down for database ${d.database} since `, time(d.since), d.at_least ? " or earlier." : ".", quiet(code(d.cause)));
   /** @type {[string, (b: Broker) => unknown, string?][]} */
   const columns = [
     ["Broker", (b) => b.name],
@@ -72,9 +74,9 @@ function routeTable(all) {
   /** @type {[string, (r: Route) => unknown, string?][]} */
   const columns = [
     ["Topic pattern", (r) => [code(r.topic), r.database && quiet(`Database ${r.database}`), r.schema && quiet(`Schema ${r.schema}`)]],
-    ["Broker", (r) => r.broker || "–", "tight"],
+    ["Broker", (r) => r.broker || "–"],
     ["Destination", (r) => (r.state === "drops" ? "–" : [code(r.destination), quiet(r.format)])],
-    ["State", (r) => badge(r.state), "tight"],
+    ["State", (r) => [badge(r.state), r.pauses && quiet(`Paused: ${r.pauses.join(", ")}`)], "state"],
     ["Topics", (r) => [r.topics.join(", ") || "–", r.more_topics && ` and ${number(r.more_topics)} more`]],
     ["On failure", (r) => [policies[r.on_failure ?? ""] ?? "Default", r.max_attempts && quiet(`after ${plural(r.max_attempts, "attempt")}`)]],
     ["Delivered", (r) => number(r.delivered_events), "number"],

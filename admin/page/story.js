@@ -7,7 +7,7 @@ import { plural } from "./format.js";
 import { badge, eventLink, quiet, reasonList, row, table, time, topicName } from "./parts.js";
 
 /** @typedef {import("./selection.js").ListedEvent & { topic: string, type?: string, cause?: string, due_at?: string }} Event */
-/** @typedef {{ event: Event, reasons: object[], behind: number }} Head */
+/** @typedef {{ event: Event, reasons: object[], behind: number, at_least: boolean }} Head */
 /** @typedef {{ events: Event[], heads: Head[], counts: Record<string, { events: number, at_least?: boolean }> }} Story */
 
 /**
@@ -19,9 +19,9 @@ export function story(scope, { events, heads, counts }) {
   const all = ["pending", "scheduled", "dead", "delivered"].map((state) => counts[state]);
   const cut = all.some((c) => c.at_least) || all.reduce((sum, c) => sum + c.events, 0) > events.length;
   /** @type {(head: Head) => Node} */
-  const head = ({ event, reasons, behind }) => h("div", {},
+  const head = ({ event, reasons, behind, at_least }) => h("div", {},
     h("h2", { class: "head" }, `First in line in ${topicName(event)}`),
-    row(eventLink(scope, event), badge(event.held ?? event.state), `${plural(behind, "event")}${counts.pending.at_least ? " or more" : ""} behind it`),
+    row(eventLink(scope, event), badge(event.held ?? event.state), `${plural(behind, "event")}${at_least ? " or more" : ""} behind it`),
     reasonList(reasons));
   /** @type {([string, (e: Event) => unknown, string?] | undefined)[]} */
   const columns = [
@@ -29,7 +29,7 @@ export function story(scope, { events, heads, counts }) {
     ["Topic", topicName],
     ["Type", (e) => e.type],
     ["State", (e) => [badge(e.held ?? e.state), " ", e.cause], "wide"],
-    ["Since", (e) => time(e.at), "tight"],
+    ["Since", (e) => [time(e.at), e.state === "scheduled" && quiet("Due ", time(e.due_at))], "tight"],
     /** @type {{ actions?: boolean }} */ (session).actions ? ["Action", (e) => eventButtons(scope, e), "actions"] : undefined,
   ];
   return [

@@ -67,13 +67,15 @@ function columnsOf(d, status, flow) {
   const listLink = (t, state, text) => (hasTables ? link("events", { ...topicScope(d.name, t.topic), branch: t.branch, state }, text) : text);
   /** @type {(state: "pending" | "held" | "scheduled" | "dead") => Column} */
   const counts = (state) => [capital(state), (t) => {
-    const n = t[`${state}_events`];
+    const n = state === "dead" ? failedEvents(t) : t[`${state}_events`];
     const text = count(n, d.estimated && d.topics.some((other) => other[`${state}_events`] > 0));
     return n > 0 ? listLink(t, state, text) : text;
   }, "number"];
   /** @type {(t: Topic) => unknown} */
-  const age = ({ pending_events, oldest_pending_seconds: seconds, customers }) =>
-    (pending_events > 0 ? [!customers && seconds >= status.late_after_seconds && badge("late"), " ", latency(seconds)] : "–");
+  const age = (t) => {
+    const late = !t.customers && !pauseOf(t) && t.oldest_pending_seconds >= status.late_after_seconds;
+    return t.pending_events > 0 ? [late && badge("late"), " ", latency(t.oldest_pending_seconds)] : "–";
+  };
   /** @type {(t: Topic) => Database["pauses"][number] | undefined} */
   const pauseOf = (t) => {
     const { schema, topic } = topicScope(d.name, t.topic);
@@ -92,6 +94,9 @@ function columnsOf(d, status, flow) {
     ["Topic", (t) => [listLink(t, "delivered", topicName(t)), " ", pauseOf(t) && badge("paused")]],
     ...flow, counts("pending"), ["Oldest", age, "number"], counts("held"), counts("scheduled"), counts("dead"),
   ];
+  if (d.topics.some((t) => t.cancelled_events)) {
+    columns.push(["Cancelled", (t) => (t.cancelled_events ? listLink(t, "dead", number(t.cancelled_events)) : "0"), "number"]);
+  }
   if (/** @type {{ actions?: boolean }} */ (session).actions && hasTables) columns.push(["Action", control, "actions"]);
   return columns;
 }

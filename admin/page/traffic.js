@@ -6,7 +6,7 @@ import { backlogSeries } from "./backlog.js";
 import { charts } from "./chart.js";
 import { h } from "./dom.js";
 import { count, duration, number, plural } from "./format.js";
-import { card, heading, link, quiet, row, schemaField, searchForm, table, topicName } from "./parts.js";
+import { card, heading, link, problem, quiet, row, schemaField, searchForm, table, topicName } from "./parts.js";
 import { figure, latency, plot, rate } from "./plot.js";
 
 /** @typedef {{ latency_p50_seconds?: number | null, latency_p99_seconds?: number | null }} Latency */
@@ -17,7 +17,10 @@ import { figure, latency, plot, rate } from "./plot.js";
  * @typedef {Latency & { history: string, seconds: number, row_limit?: number, per_second: number,
  *   points: Point[], topics: TopicFlow[], more_topics?: number }} Traffic
  */
-/** @typedef {Backlog & { topic: string, branch?: string, customers?: boolean, held_events: number, scheduled_events: number, dead_events: number }} TopicReport */
+/**
+ * @typedef {Backlog & { topic: string, branch?: string, customers?: boolean, held_events: number, scheduled_events: number, dead_events: number,
+ *   cancelled_events?: number }} TopicReport
+ */
 /**
  * @typedef {Backlog & { name: string, counted: boolean, estimated?: boolean, history: (Backlog & { at: string })[],
  *   topics: TopicReport[], relay_deliveries: TopicFlow[], pauses: { kind: string, name: string, branch?: string, schema?: string }[] }} Database
@@ -164,7 +167,11 @@ export async function* traffic(params, read, again) {
   const scope = scopeOf({ schema: undefined, ...params });
   const title = () => h("div", { class: "row spread" }, heading("Throughput and latency"), outboxOf(scope.database)?.many_schemas && schemaForm(scope));
   if (!again) yield [title(), quiet("Loading…")];
-  const t = await read("traffic", scope);
+  const t = await read("traffic", scope).catch((error) => (again && !error.status ? Promise.reject(error) : error));
+  if (t instanceof Error) {
+    yield [title(), problem(t)];
+    return;
+  }
   if (t.history !== "kept") {
     yield [title(), row(reasons[t.history])];
     return;

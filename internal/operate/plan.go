@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -47,6 +48,18 @@ func (a Action) DeadLetter() (class, cause string) {
 		return CancelledClass, "cancelled by an operator"
 	}
 	return SkippedClass, ""
+}
+
+// causeField ends a selection by the hash of a cause, with the first bytes of that cause.
+const (
+	causeField        = " cause-text="
+	auditedCauseBytes = 200
+)
+
+// Repeats reports whether an operation has the plan's action and filter.
+func (p *Plan) Repeats(op Operation) bool {
+	filter := p.filter.String()
+	return op.Action == p.Action && (op.Selection == filter || strings.HasPrefix(op.Selection, filter+causeField))
 }
 
 // sources are where each action finds its events.
@@ -198,6 +211,9 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 		return nil, err
 	}
 	p.Causes = p.causes.sorted()
+	if len(p.Causes) > 0 && f.WholeCause == p.Causes[0].Hash { // the audit outlives the events that explain the hash
+		p.Selection += causeField + strconv.Quote(errclass.CleanText(p.Causes[0].Text, auditedCauseBytes))
+	}
 	p.Causes = p.Causes[:min(len(p.Causes), 10)]
 	for _, c := range p.Causes {
 		p.OtherCauses -= int64(c.Events)

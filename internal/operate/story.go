@@ -21,7 +21,8 @@ type Story struct {
 	// are the storyRows that are nearest to the present.
 	Events []Event
 	Counts map[State]Count
-	// Heads are the first waiting event of each topic and branch.
+	// Heads are the first waiting event of each topic and branch. They describe the key, so a filter
+	// can only choose among those topics and branches.
 	Heads []Head
 }
 
@@ -29,6 +30,8 @@ type Story struct {
 type Head struct {
 	Event
 	Behind int64
+	// AtLeast says that counting stopped there.
+	AtLeast bool
 }
 
 const (
@@ -51,6 +54,9 @@ func ReadStory(ctx context.Context, r Reader, f Filter) (Story, error) {
 		if err := s.read(ctx, r, state, f); err != nil {
 			return Story{}, err
 		}
+	}
+	if err := s.readHeads(ctx, r, Filter{Key: f.Key, Topic: f.Topic, Branch: f.Branch, Literal: f.Literal}); err != nil {
+		return Story{}, err
 	}
 	bounded, cancel := context.WithTimeout(ctx, storyHistoryTime)
 	defer cancel()
@@ -94,11 +100,22 @@ func (s *Story) read(ctx context.Context, r Reader, state State, f Filter) error
 		if e.Held == storeapi.HeldBlocked {
 			count(Blocked)
 		}
-		if state == Pending {
-			s.addWaiting(e)
-		}
 		return true
 	})
+}
+
+func (s *Story) readHeads(ctx context.Context, r Reader, f Filter) error {
+	seen := 0
+	err := r.walkKept(ctx, Search{State: Pending, Filter: f, Limit: storyRows + 1, shown: true}, func(e Event) bool {
+		if seen++; seen <= pageRows {
+			s.addWaiting(e)
+		}
+		return seen <= pageRows
+	})
+	for i := range s.Heads {
+		s.Heads[i].AtLeast = seen > pageRows
+	}
+	return err
 }
 
 func (s *Story) addWaiting(e Event) {

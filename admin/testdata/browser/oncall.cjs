@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const { chromium } = require("playwright-core");
 
 const { SCENE, ORIGIN, SECOND, PROMPTER, CHROMIUM, POSTRIDER_SCREENSHOTS } = process.env;
-const patience = 120_000;
+const patience = Number(process.env.PATIENCE ?? 120_000);
 /** @type {import("playwright-core").Page} */
 let page;
 
@@ -47,9 +47,10 @@ async function look(state, views = ["overview", "events", "routes", "activity", 
     await open(view);
     await page.locator("h1").waitFor();
     await page.getByText(/^(Loading|Checking).*…$/).first().waitFor({ state: "detached" });
-    for (const width of [360, 1280]) {
+    for (const width of [360, 960, 1280]) {
       await page.setViewportSize({ width, height: 800 });
       assert(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${state}: ${view} is wider than ${width}`);
+      assert(await page.evaluate(() => [...document.querySelectorAll(".card")].every((card) => card.scrollWidth <= card.clientWidth)), `${state}: ${view} overflows a card at ${width}`);
       if (POSTRIDER_SCREENSHOTS) await page.screenshot({ path: `${POSTRIDER_SCREENSHOTS}/${state}-${view.split("?")[0]}-${width}.png`, fullPage: true });
     }
   }
@@ -111,12 +112,18 @@ async function story() {
 
 async function tenant() {
   await open("activity");
-  await see("Choose a schema");
+  await see("Choose a schema to see all its pauses");
+  await see("Only the coordination schema was searched");
   assert.equal(await page.getByText("Nothing is paused").count(), 0);
   await open("activity?schema=tenant_a");
   await role("button", "Resume", rowOf("Pauses", "ticket 17")).click();
   await confirm("Resume");
   await see("Nothing is paused");
+  await open("events?key=o-17");
+  await see("Only the coordination schema was searched");
+  await open("traffic?database=shop&schema=tenant_b");
+  await see('no schema "tenant_b"');
+  assert.equal(await page.getByText("Loading…").count(), 0);
 }
 
 async function operation() {
@@ -207,7 +214,7 @@ async function outages() {
   assert.deepEqual([...new Set(await cell(role("table", "Routes"), "Pending").allInnerTexts())], ["unknown"]);
   await open("overview");
   await see("The database is unavailable");
-  assert.match(await alarm.innerText(), /Destination "smtp"/);
+  assert.equal(await alarm.count(), 0, "an outage that the relay can no longer watch is shown as current");
   await look("database-down");
   await cue("restore the database");
 
@@ -230,19 +237,104 @@ async function outages() {
   assert(await page.evaluate(() => scrollY > 0) && y >= 0 && y < 400, `the mark of old data is at ${y}`);
 }
 
+/** @type {(text: string | RegExp) => Locator} */
+const alarmOf = (text) => page.locator(".findings li").filter({ hasText: text });
+
+// The receiver was down before the relay started, and "bulk" is paused with more events than a count takes.
+async function alarms() {
+  await open("overview");
+  await see(/Destination "127\.0\.0\.1:\d+" \(url\) of broker "hooks" has been down for at least /);
+  await see("Show pending events", alarmOf("has been down"));
+  await see('No route matches topic "stock"');
+  assert.equal(await alarmOf("The oldest event, of topic \"bulk\"").count(), 0);
+  await look("alarms", ["overview"]);
+  await cue("cancel the events without a route");
+  await open("overview");
+  await see("2", cell(rowOf("Topics of shop", "stock"), "Cancelled"));
+  assert.equal(await alarmOf("No route matches").count(), 0);
+}
+
+async function routeStates() {
+  await open("routes");
+  await see("down", cell(rowOf("Brokers", "hooks"), "State"));
+  await see("down", cell(rowOf("Routes", "idle"), "State"));
+  await see('Paused: topic "bulk"', cell(rowOf("Routes", "bulk"), "State"));
+  await look("alarms", ["routes"]);
+}
+
+async function spareRelay() {
+  for (const origin of [ORIGIN, SECOND]) {
+    await open("overview", origin);
+    await role("heading", /^A standby cannot deliver$/).waitFor();
+    await see(/has never reached broker "default"/);
+  }
+  await open("doctor");
+  await see(/has never reached broker "default"/);
+}
+
+async function lostRelay() {
+  await cue("replace the second relay");
+  await open("overview");
+  await role("heading", "Nothing is late, stuck or dead").waitFor();
+  assert.equal(await page.locator(".findings li").filter({ hasText: "lost" }).count(), 0, "a clean stop is shown as a loss");
+  await cue("kill the second relay");
+  await see(/The relay on \S+ was lost at/);
+  await role("heading", "Nothing is late, stuck or dead").waitFor();
+  assert.equal(await role("table", "Lost relays of shop").locator("tbody tr").count(), 1);
+  await look("lost", ["overview"]);
+}
+
+// The topic "orders" is paused, and its key has the events "placed", "paid" and "sent".
+async function summary() {
+  await open("events?key=o-17&type=sent");
+  await see("2 events behind it");
+  assert.deepEqual(await cell(role("table", "Events"), "Type").allInnerTexts(), ["sent"]);
+}
+
+async function idleActions() {
+  await open("activity");
+  await role("button", "Resume", rowOf("Pauses", "orders")).click();
+  await cue("resume, and wait for the events");
+  await confirm("Resume");
+  await see("Nothing was changed, because there was no such pause", dialog());
+
+  await open("events?state=delivered&since=1h");
+  await role("button", "Replay all that match").click();
+  await page.getByLabel("Events per second").fill("1");
+  await page.route(/api\/start/, async (route) => {
+    await route.fetch();
+    await route.abort();
+  }, { times: 1 });
+  await confirm("Replay 3 delivered events");
+  await see("does not answer", dialog());
+  await cue("wait for the operation");
+  await confirm("Replay 3 delivered events");
+  await see(/operation 1 by ann \(web\) has the same selection, and is finished: 3 done/, dialog());
+
+  // The list shows the operation as it was a moment ago.
+  await page.route(/api\/operations/, async (route) => {
+    const json = await (await route.fetch()).json();
+    json.operations[0].state = "running";
+    await route.fulfill({ json });
+  });
+  await open("activity");
+  await role("button", "Abort", rowOf("Operations", "replay")).click();
+  await confirm("Abort");
+  await see("Nothing was changed, because the operation was finished already: 3 done", dialog());
+}
+
+const scenes = { buttons, story, tenant, operation, standby, outages, alarms, routeStates, spareRelay, lostRelay, summary, idleActions };
+
 (async () => {
   const browser = await chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu", "--no-proxy-server"], timeout: patience });
   page = await browser.newPage({ ignoreHTTPSErrors: true }); // the proxy's certificate is the test's own
   page.setDefaultTimeout(patience);
   const faults = [];
   page.on("pageerror", (error) => faults.push(error.stack));
-  try {
-    await { buttons, story, tenant, operation, standby, outages }[SCENE]();
-    assert.deepEqual(faults, []);
-  } catch (error) {
-    console.log(error, faults, await page.innerText("body"));
-    process.exitCode = 1;
-  } finally {
-    await browser.close();
+  for (const scene of SCENE.split(" ")) {
+    await scenes[scene]().catch(async (error) => faults.push(`${scene}: ${error.stack}\n${await page.innerText("body")}`));
   }
+  await browser.close();
+  faults.forEach((fault) => console.log(fault));
+  process.exitCode = faults.length > 0 ? 1 : 0;
 })();

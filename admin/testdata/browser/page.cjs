@@ -84,7 +84,7 @@ const steps = {
 
   async "signing in under a base path"() {
     await page.goto(`${ORIGIN}/ops/outbox`);
-    await page.getByLabel("Token").fill("wrong");
+    await page.getByLabel("Token").fill("wröng€");
     await page.keyboard.press("Enter");
     await see("Token missing or wrong");
     await audit("sign-in");
@@ -268,6 +268,26 @@ const steps = {
       return backlogSeries(Array(6).fill(sample(50, 0)), [sample(40, 100), sample(0, 500)], 10).pending;
     });
     assert.deepEqual(pending, [0, 100, 200, 300, 400, 500]);
+  },
+
+  async "only what cannot be seen is spelled out"() {
+    const texts = [["pre", "a\r\nb\rc"], ["p", "\u0645\u06cc\u200c\u0631\u0648\u0645"], ["p", "\u{1f469}\u200d\u{1f4bb}"], ["p", "a\u200db 1\u200cc \u202ex"]];
+    const shown = await page.evaluate(async (all) => {
+      const { h } = await import("./page/dom.js");
+      return all.map(([tag, text]) => h(tag, {}, text).textContent);
+    }, texts);
+    assert.deepEqual(shown, ["a\r\nb\\u000dc", texts[1][1], texts[2][1], String.raw`a\u200db 1\u200cc \u202ex`]);
+  },
+
+  async "a token stays with its path, and a gateway's error has a message"() {
+    const tokens = [];
+    await page.route(/plain\/api\/session/, (route) => {
+      tokens.push(route.request().headers().authorization);
+      return route.fulfill({ status: 502, json: { message: "no upstream" } });
+    }, { times: 1 });
+    await page.goto(`${ORIGIN}/plain/`);
+    await see("A gateway has answered 502");
+    assert.deepEqual(tokens, [undefined]);
   },
 
   async "the policy refuses markup, and other sites get nothing"() {

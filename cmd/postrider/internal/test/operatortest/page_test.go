@@ -35,11 +35,17 @@ type pageStage struct {
 }
 
 func newPageStage(t *testing.T, db func(*testing.T) clitest.Database) *pageStage {
+	s := newPoollessStage(t, db)
+	s.pool = s.db.Connect(t)
+	return s
+}
+
+// newPoollessStage is for a scene that uses no SQL.
+func newPoollessStage(t *testing.T, db func(*testing.T) clitest.Database) *pageStage {
 	t.Parallel()
 	s := &pageStage{t: t, cues: make(chan string), cued: make(chan struct{})}
 	s.browser = testenv.Browser(t, clitest.Repository+"admin/testdata/browser/oncall.cjs")
 	s.db = db(t).Migrated(t)
-	s.pool = s.db.Connect(t)
 	return s
 }
 
@@ -103,7 +109,7 @@ func (s *pageStage) awaitRows(n int, rows string) {
 	}, func() string { return fmt.Sprintf("%s rows in %s, want %d\n%s", got, rows, n, &s.log) })
 }
 
-// play runs a scene, and its cues in the test's goroutine.
+// play runs scenes, whose names are separated by spaces, and their cues in the test's goroutine.
 func (s *pageStage) play(scene string, cues map[string]func(), env ...string) {
 	prompter := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		s.cues <- r.FormValue("cue")
