@@ -5,7 +5,7 @@ const assert = require("node:assert/strict");
 const { chromium } = require("playwright-core");
 
 const { SCENE, ORIGIN, SECOND, PROMPTER, CHROMIUM, POSTRIDER_SCREENSHOTS } = process.env;
-const patience = Number(process.env.PATIENCE ?? 120_000);
+const patience = 120_000;
 /** @type {import("playwright-core").Page} */
 let page;
 

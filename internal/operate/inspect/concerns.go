@@ -134,7 +134,7 @@ func (s *Status) waiting(late time.Duration) (all []Concern) {
 		all = append(all, c)
 	}
 	const longest = 9e9 // seconds; an absurd date must not overflow into calm
-	t := s.oldestUnpaused()
+	t := oldestUnpaused(s)
 	if age := time.Duration(min(t.OldestPendingSeconds, longest) * float64(time.Second)); age >= late && t.Topic != "" {
 		all = append(all, Concern{
 			Kind: "late", Text: fmt.Sprintf("The oldest event, of %s, has waited %s", operate.DescribeTopic(t.Topic, t.Branch), duration.Text(age.Truncate(time.Second).Seconds())),
@@ -164,7 +164,7 @@ func (s *Status) pauses() (all []Concern) {
 	for _, p := range s.Pauses {
 		text := fmt.Sprintf("The %s was paused by %s", DescribeTarget(p.Target(), p.Host), cmp.Or(p.By, "an operator")) + inSchema(p.Schema)
 		c := Concern{Kind: "paused", Text: text, Cause: p.Reason, Hint: waits, Pause: &p}
-		if waited := s.longestHeldBy(p); waited >= 1 {
+		if waited := longestHeldBy(s, p); waited >= 1 {
 			c.Hint += " The oldest has waited " + duration.Text(math.Floor(waited)) + "."
 		}
 		if p.Host != "" {

@@ -72,7 +72,7 @@ func (s *Status) standbys() (all []Concern) {
 			c.Text += ", and is not ready"
 		}
 		if reason := r.report.Fleet.Standby.Reason; reason == selfreport.NoDatabase || reason == selfreport.NoPrivilege {
-			c.Kind = s.kindOfLack(r) // a rollout brings the other reasons
+			c.Kind = kindOfLack(s, r) // a rollout brings the other reasons
 		}
 		all = append(all, c)
 	}
@@ -105,7 +105,7 @@ func (s *Status) unready() (all []Concern) {
 			Hint: "A rolling update waits for it. If that lasts, see docs/guides/relays.md#rollouts.",
 		}
 		if r.report.Fleet.Failed != "" && len(r.report.Outages) == 0 { // an outage has a concern of its own
-			c.Kind = s.kindOfLack(r)
+			c.Kind = kindOfLack(s, r)
 		}
 		all = append(all, c)
 	}

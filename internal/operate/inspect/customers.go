@@ -25,7 +25,7 @@ func (s *Status) markCustomers(pattern bool) {
 			schema, topic = naming.SplitTopic(t.Topic)
 		}
 		sends := func(r Relay) bool { return r.sendsToCustomers(schema, topic, t.Branch) }
-		holds := func(p Pause) bool { return s.holdsTopic(p, t) }
+		holds := func(p Pause) bool { return pauseHolds(s, p, t) }
 		s.Topics[i].Customers = slices.ContainsFunc(s.Relays, sends) && !slices.ContainsFunc(s.Pauses, holds)
 		for _, r := range s.Relays {
 			heldUp := selfreport.HeldUpFor(r.report.Holdups, operate.StoredTopic(t.Topic, t.Branch))

@@ -101,8 +101,8 @@ func pauseReason(c storeapi.Control, t operate.Target, host string) Reason {
 	return Reason{Code: c.Kind + "_paused", Text: text, Hint: fmt.Sprintf(`run "postrider resume %s"`, t.Flags())}
 }
 
-// holdsTopic reports whether a pause keeps all events of a row of Topics waiting.
-func (s *Status) holdsTopic(p Pause, t driver.TopicReport) bool {
+// pauseHolds reports whether a pause keeps all events of a row of Topics waiting.
+func pauseHolds(s *Status, p Pause, t driver.TopicReport) bool {
 	schema, topic := "", t.Topic
 	if s.pattern {
 		schema, topic = naming.SplitTopic(t.Topic)
@@ -112,9 +112,9 @@ func (s *Status) holdsTopic(p Pause, t driver.TopicReport) bool {
 }
 
 // longestHeldBy returns the age in seconds of the oldest event that waits for the pause of a topic or a branch.
-func (s *Status) longestHeldBy(p Pause) (seconds float64) {
+func longestHeldBy(s *Status, p Pause) (seconds float64) {
 	for _, t := range s.Topics {
-		if s.holdsTopic(p, t) {
+		if pauseHolds(s, p, t) {
 			seconds = max(seconds, t.OldestPendingSeconds)
 		}
 	}
@@ -122,10 +122,10 @@ func (s *Status) longestHeldBy(p Pause) (seconds float64) {
 }
 
 // oldestUnpaused is [Status.OldestOwn] without the topics that an operator has told to wait.
-func (s *Status) oldestUnpaused() driver.TopicReport {
+func oldestUnpaused(s *Status) driver.TopicReport {
 	rest := Status{Relays: s.Relays}
 	for _, t := range s.Topics {
-		if !slices.ContainsFunc(s.Pauses, func(p Pause) bool { return s.holdsTopic(p, t) }) {
+		if !slices.ContainsFunc(s.Pauses, func(p Pause) bool { return pauseHolds(s, p, t) }) {
 			rest.Topics, rest.OldestPendingSeconds = append(rest.Topics, t), max(rest.OldestPendingSeconds, t.OldestPendingSeconds)
 		}
 	}

@@ -47,7 +47,7 @@ func (r Relay) failsCheck(broker string) bool {
 }
 
 // kindOfLack is "standby" for a relay that could not take over from another, and otherwise "note".
-func (s *Status) kindOfLack(r Relay) string {
+func kindOfLack(s *Status, r Relay) string {
 	works := func(other Relay) bool {
 		return other.Instance != r.Instance && other.delivers() && !slices.ContainsFunc(other.report.Unreachable, selfreport.IsBroker)
 	}
@@ -57,8 +57,8 @@ func (s *Status) kindOfLack(r Relay) string {
 	return "note"
 }
 
-// unreached is about the brokers that a relay has never reached.
-func (s *Status) unreached(r Relay) (all []Concern) {
+// unreachedBrokers is about the brokers that a relay has never reached.
+func unreachedBrokers(s *Status, r Relay) (all []Concern) {
 	for _, o := range r.report.Unreached {
 		same := func(other selfreport.Outage) bool { return other.Broker == o.Broker }
 		works := func(other Relay) bool { return other.delivers() && !slices.ContainsFunc(other.report.Unreached, same) }
@@ -96,8 +96,8 @@ func lostRelays(relays []Relay) []selfreport.LostRelay {
 	return all
 }
 
-// losses is about relays that have ended without a clean stop. That is a note, unless fewer run than the setting active asks for.
-func (s *Status) losses() []Concern {
+// lostConcerns is about relays that have ended without a clean stop. That is a note, unless fewer run than the setting active asks for.
+func lostConcerns(s *Status) []Concern {
 	if len(s.Lost) == 0 {
 		return nil
 	}

@@ -107,7 +107,7 @@ func (a *Assessment) AddStatus(s *Status) {
 	maps.Copy(a.hosts, s.hosts)
 	a.statuses = append(a.statuses, s)
 	a.Add(s.Name, slices.Concat(s.unserved(), s.Unassigned(), lockedRows(s.Relays), s.idleLacks(), s.standbys(), s.unready(),
-		s.drains(a.LateAfter), s.waiting(a.LateAfter), s.pauses(), s.fullIntake(a.LateAfter), SourcesDown(s.Relays), s.atSource(), s.rewinds(), s.losses(), remarks(s.Relays))...)
+		s.drains(a.LateAfter), s.waiting(a.LateAfter), s.pauses(), s.fullIntake(a.LateAfter), SourcesDown(s.Relays), s.atSource(), s.rewinds(), lostConcerns(s), remarks(s.Relays))...)
 	a.AddReport(s.Name, selfreport.Report{NoRoute: s.unrouted()})
 	for _, r := range s.Relays {
 		report := s.current(r.report)
@@ -127,7 +127,7 @@ func (a *Assessment) AddStatus(s *Status) {
 
 // addReach adds the brokers that a live relay cannot reach. current is the part of its report for which events wait.
 func (a *Assessment) addReach(s *Status, r Relay, current selfreport.Report) {
-	for _, c := range s.unreached(r) {
+	for _, c := range unreachedBrokers(s, r) {
 		if c.Kind == "down" {
 			a.AddUnreached(c)
 		} else {
@@ -137,7 +137,7 @@ func (a *Assessment) addReach(s *Status, r Relay, current selfreport.Report) {
 	explained := len(current.Outages)+len(r.report.Unreached) > 0
 	if !explained && slices.ContainsFunc(r.report.Unreachable, selfreport.IsBroker) {
 		a.Add(s.Name, Concern{
-			Kind: s.kindOfLack(r), Text: "The relay on " + r.name() + " cannot reach a broker",
+			Kind: kindOfLack(s, r), Text: "The relay on " + r.name() + " cannot reach a broker",
 			Hint: "It could not send an event there. Its log has the cause.",
 		})
 	}
