@@ -313,7 +313,11 @@ const contentRows = 2000
 func (r Reader) Contents(ctx context.Context, refs []Ref) (map[Ref]Content, error) {
 	events, contents := r.backend.Events(), map[Ref]Content{}
 	if bulk, ok := events.(BulkReader); ok {
-		for some := range slices.Chunk(refs, contentRows) {
+		rows := contentRows
+		if r.backend.Traits().LongLists {
+			rows = max(rows, len(refs))
+		}
+		for some := range slices.Chunk(refs, rows) {
 			found, err := bulk.Contents(ctx, some)
 			if err != nil {
 				return nil, err

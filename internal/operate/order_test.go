@@ -161,3 +161,15 @@ func (w *world) upgradeAgain() {
 		ok(w.owner.ExecContext(ctx, strings.TrimSpace(script)))(w)
 	}
 }
+
+func TestResend_TakesAnErasedKeyForNoGap(t *testing.T) {
+	on(t, "sqlite postgres", func(w *world) {
+		w.write("orders", "a1 b1 a2")
+		since := time.Now().Add(-time.Second)
+		w.settleApart(allDelivered(w.t.Context(), w.fetch()))
+		w.do(operate.Prune, operate.Filter{Topic: "orders", Key: "a", Until: ok(w.Now(w.t.Context()))(w)}, 2)
+		q := storeapi.RecallQuery{Since: since, Until: time.Now().Add(time.Minute), Topic: func(string) bool { return true }}
+		w.equal("missing", ok(w.open().(storeapi.Archiver).Archive().Recall(w.t.Context(), q, func(storeapi.Row) error { return nil }))(w), "")
+		w.equal("a resend", w.recalled(), "[b1]")
+	})
+}

@@ -73,13 +73,23 @@ func (o ownTables) among(refs ...operate.Ref) string {
 func inArrays(columns string, key []keyColumn, refs []operate.Ref) string {
 	arrays := make([]string, len(key))
 	for i, c := range key {
-		arrays[i] = "ARRAY[" + strings.Join(c.values, ", ") + "]::" + c.postgresType + "[]"
+		arrays[i] = c.array(c.values)
 	}
-	found := key[0].name + " = ANY(" + arrays[0] + ")"
+	found := key[0].name + " = ANY(" + key[0].distinct() + ")"
 	if refs[0].State == operate.Delivered {
 		// With an array of ids, PostgreSQL 16 and older would search for each id at each time.
 		found += fmt.Sprintf(" AND delivered_at = ANY(%s) AND id BETWEEN %d AND %d",
-			arrays[1], slices.MinFunc(refs, byID).ID.Int(), slices.MaxFunc(refs, byID).ID.Int())
+			key[1].distinct(), slices.MinFunc(refs, byID).ID.Int(), slices.MaxFunc(refs, byID).ID.Int())
 	}
 	return "(" + found + " AND (" + columns + " IN (SELECT * FROM unnest(" + strings.Join(arrays, ", ") + "))) IS TRUE)"
+}
+
+// array is one constant. PostgreSQL would take longer to parse and plan ARRAY[...] than to read the rows.
+func (c keyColumn) array(values []string) string {
+	return "'{" + strings.ReplaceAll(strings.Join(values, ","), "'", `"`) + "}'::" + c.postgresType + "[]"
+}
+
+// distinct is the array without repetitions, each of which the planner would estimate.
+func (c keyColumn) distinct() string {
+	return c.array(slices.Compact(slices.Sorted(slices.Values(c.values))))
 }

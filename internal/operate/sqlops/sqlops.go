@@ -53,6 +53,7 @@ type Table interface {
 func (b Backend) Traits() operate.Traits {
 	single := b.sql().SingleWriter
 	t := operate.Traits{Schema: b.Names.Schema, SingleWriter: single, ClaimsHoldRows: b.Leased || single, Adopted: b.Table != nil}
+	t.LongLists = b.sql().Arrays && !t.Adopted
 	if table, ok := b.Table.(interface{ TextIDs() bool }); ok {
 		t.TextIDs = table.TextIDs()
 	}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/naming"
@@ -126,8 +127,8 @@ const (
 	pageRows = 5000
 	// listRows bounds the entries in memory. Half of it is far more than a settlement has.
 	listRows = 100_000
-	// loadRows and loadBytes bound the contents that are in memory at once.
-	loadRows, loadBytes = 4000, 8 << 20
+	// loadRows and loadBytes bound a part. Two are in memory at once.
+	loadRows, loadBytes = 10_000, 8 << 20
 	// queryTimeout ends a query on a connection that has gone silent. A page of an application's
 	// table may need a scan.
 	queryTimeout = 5 * time.Minute
@@ -185,23 +186,50 @@ func olderHalf(entries []entry) (older, rest []entry) {
 	return older, rest
 }
 
-// pass loads the contents of entries, and passes them on in the order of each key.
+// pass passes entries on with their contents, in the order of each key. It loads the next part meanwhile.
 func (r *recall) pass(ctx context.Context, entries []entry, each func(storeapi.Row) error) error {
 	slices.SortStableFunc(entries, compare)
+	ctx, cancel := context.WithCancel(ctx)
+	parts := make(chan part)
+	var loading sync.WaitGroup
+	defer loading.Wait()
+	defer cancel()
+	var failure error
+	loading.Go(func() {
+		defer close(parts)
+		failure = r.loadParts(ctx, entries, parts)
+	})
+	for p := range parts {
+		for _, e := range p.entries {
+			if c, ok := p.contents[e.ref]; !ok {
+				r.missing = "the history does not have their payloads"
+			} else if err := each(r.row(e, c)); err != nil {
+				return err
+			}
+		}
+	}
+	return failure
+}
+
+// part has entries that were loaded together.
+type part struct {
+	entries  []entry
+	contents map[operate.Ref]operate.Content
+}
+
+func (r *recall) loadParts(ctx context.Context, entries []entry, to chan<- part) error {
 	for len(entries) > 0 {
 		refs := nextRefs(entries)
 		contents, err := r.load(ctx, refs)
 		if err != nil {
 			return err
 		}
-		for _, e := range entries[:len(refs)] {
-			if c, ok := contents[e.ref]; !ok {
-				r.missing = "the history does not have their payloads"
-			} else if err := each(r.row(e, c)); err != nil {
-				return err
-			}
+		select {
+		case to <- part{entries[:len(refs)], contents}:
+			entries = entries[len(refs):]
+		case <-ctx.Done():
+			return ctx.Err()
 		}
-		entries = entries[len(refs):]
 	}
 	return nil
 }
@@ -252,7 +280,7 @@ func (r *recall) checkRemovals(ctx context.Context) error {
 		return err
 	}
 	for _, op := range operations {
-		if op.MayHavePruned(r.query.Since) {
+		if op.MayHavePruned(r.query.Since) && !op.ErasesKey() { // erased events are meant to stay away
 			r.missing = fmt.Sprintf("operation %d has pruned the history", op.ID)
 		}
 	}

@@ -58,7 +58,10 @@ const (
 )
 
 func newAuditor(k *keeper) *auditor {
-	return &auditor{keeper: k, watch: watch{failed: map[string]time.Time{}}, sender: checkpoint.Sender{ID: rand.Text()[:8]}, inherits: true}
+	return &auditor{
+		keeper: k, sender: checkpoint.Sender{ID: rand.Text()[:8]}, inherits: true,
+		watch: watch{failed: map[string]time.Time{}, news: make(chan struct{})},
+	}
 }
 
 // auditableOf returns the broker with a name if a route uses it and it can be audited, or nil.

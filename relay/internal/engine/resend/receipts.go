@@ -95,6 +95,7 @@ type watch struct {
 	mu        sync.Mutex
 	announced bool                 // the record has this relay as a sender
 	newest    []checkpoint.Period  // of each log on record
+	news      chan struct{}        // closed when the record has been read again
 	held      map[string]error     // by the topic as it was written, or "" for all
 	failed    map[string]time.Time // when a topic's last batch or the audit of its periods has failed, if it has
 }
@@ -127,7 +128,7 @@ func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broke
 		}
 	}
 	if errors.Is(err, errclass.ErrNotSent) {
-		xtime.Sleep(ctx, drainPause)
+		a.watch.awaitNews(ctx)
 	}
 	if err != nil {
 		return errclass.SameResult(err, len(events))
@@ -152,8 +153,7 @@ func isOffline(topic string, periods []checkpoint.Period, verdicts []brokerapi.V
 // recheck finds a loss that the audit of the epoch has not, as when the server was still loading its
 // data, or when another node of a cluster restarts.
 func recheck(ctx context.Context, broker brokerapi.Auditable, periods []checkpoint.Period) []brokerapi.Verdict {
-	deadline, _ := ctx.Deadline() // a batch always has one
-	ctx, cancel := context.WithTimeout(ctx, min(recheckTime, time.Until(deadline)/4))
+	ctx, cancel := context.WithTimeout(ctx, withinBatch(ctx, recheckTime))
 	defer cancel()
 	return broker.Audit(ctx, receiptsOf(periods))
 }
@@ -189,6 +189,25 @@ func (w *watch) admit(written, topic string) (doubted []checkpoint.Period, faile
 		doubted = w.newest[:1]
 	}
 	return doubted, failed, nil
+}
+
+// awaitNews delays a batch that is turned away, because each return costs a fetch.
+func (w *watch) awaitNews(ctx context.Context) {
+	w.mu.Lock()
+	news := w.news
+	w.mu.Unlock()
+	xtime.Sleep(ctx, drainPause)
+	select {
+	case <-news:
+	case <-time.After(withinBatch(ctx, time.Second)):
+	case <-ctx.Done():
+	}
+}
+
+// withinBatch shortens a wait so that it leaves a batch most of its time.
+func withinBatch(ctx context.Context, wait time.Duration) time.Duration {
+	deadline, _ := ctx.Deadline() // a batch always has one
+	return min(wait, time.Until(deadline)/4)
 }
 
 // doubt makes the next batch, and the next one of a topic, audit first.
@@ -230,6 +249,8 @@ func (w *watch) follow(record *checkpoint.Record, hosts string, announced bool) 
 	for topic := range held {
 		holdsMore = holdsMore || w.held[topic] == nil
 	}
+	close(w.news)
+	w.news = make(chan struct{})
 	w.announced, w.newest, w.held = announced, newest(record.Periods, hosts, 1), held
 	return holdsMore
 }
