@@ -1,0 +1,239 @@
+package modeltest
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+// # A broker that forgets
+//
+// A server crashes beside killed relays, late commits, replays, a consumer that trims, and a second
+// producer. A key's order is that of its first deliveries. What the consumer has read, followed by
+// what the server has in the end, must meet these rules:
+//
+//   - It has every event, and "status" shows neither a gap nor a resend.
+//   - The last arrivals of a key's events are in order, so a consumer without an inbox ends with the newest state.
+//   - The first arrivals are too, unless lanes can move between running relays.
+//   - A replay of a key is in order, whatever was replayed before.
+func TestLog_GetsWhatItHasForgottenInOrder(t *testing.T) {
+	t.Parallel()
+	eachSeed(t, 60, func(t *testing.T, seed uint64) {
+		w := &logWorld{t: t, Rand: rand.New(rand.NewPCG(seed, 0)), db: memory.New(memory.Config{})}
+		if w.IntN(2) == 0 {
+			w.server.reach = 20 * time.Second
+		}
+		w.trims = w.IntN(3) > 0
+		for range 1 + w.IntN(2) {
+			w.kills = append(w.kills, w.startRelay())
+		}
+		steps := []func(){w.write, w.write, w.write, w.commitLate, w.replayTwice, w.crash, w.crash, w.killRelay, w.killBeforeCrash, w.shareStream}
+		for range 25 {
+			steps[w.IntN(len(steps))]()
+			time.Sleep(10*time.Millisecond + w.within(2*time.Second, 2*time.Second, 15*time.Second))
+		}
+		time.Sleep(2 * time.Minute)
+		w.check()
+	})
+}
+
+type logWorld struct {
+	*rand.Rand
+	t       *testing.T
+	db      *memory.Store
+	server  logServer
+	trims   bool
+	kills   []func()
+	written []string
+}
+
+// within draws one of some bounds, and a time below it.
+func (w *logWorld) within(bounds ...time.Duration) time.Duration {
+	return time.Duration(w.Int64N(int64(bounds[w.IntN(len(bounds))])))
+}
+
+func (w *logWorld) note(format string, args ...any) {
+	w.t.Logf(time.Now().Format("04:05.000 ")+format, args...)
+}
+
+func (w *logWorld) startRelay() (kill func()) {
+	client, store := &logClient{logServer: &w.server}, w.db.Connect()
+	r, err := relay.New(relay.Config{
+		Databases: []relay.Database{{Name: "db", Store: store}}, Brokers: map[string]relay.Broker{"default": client},
+		Routes: []relay.Route{{}}, Logger: slog.New(slog.DiscardHandler),
+	})
+	testutil.Must(w.t, err)
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan struct{})
+	go func() { defer close(ended); _ = r.Run(ctx) }()
+	w.t.Cleanup(func() { cancel(); <-ended })
+	return func() {
+		client.dead.Store(true)
+		_ = store.Close()
+		cancel()
+	}
+}
+
+func (w *logWorld) killRelay() {
+	i := w.IntN(len(w.kills))
+	w.note("kill relay %d", i)
+	w.kills[i]()
+	w.kills[i] = w.startRelay()
+}
+
+func (w *logWorld) drawKey() relay.Key {
+	return relay.Key{Topic: fmt.Sprint("topic", w.IntN(2)), Key: fmt.Sprint("key", w.IntN(3))}
+}
+
+func (w *logWorld) event(key relay.Key) relay.Row {
+	body := fmt.Sprint(len(w.written))
+	w.written = append(w.written, body)
+	w.note("write %s to %v", body, key)
+	return relay.Row{Key: key, Payload: []byte(body)}
+}
+
+func (w *logWorld) write() {
+	for range 1 + w.IntN(6) {
+		w.db.Insert(w.event(w.drawKey()))
+	}
+}
+
+func (w *logWorld) awaitDelivery() {
+	for began := time.Now(); len(w.db.Pending()) > 0; time.Sleep(100 * time.Millisecond) {
+		if time.Since(began) > 2*time.Minute {
+			w.t.Fatalf("%d events wait", len(w.db.Pending()))
+		}
+	}
+}
+
+// commitLate delivers a lower id after a higher one.
+func (w *logWorld) commitLate() {
+	key, tx := w.drawKey(), w.db.Begin()
+	tx.Insert(w.event(key))
+	w.db.Insert(w.event(key))
+	w.awaitDelivery()
+	testutil.Must(w.t, tx.Commit())
+}
+
+// replayTwice replays one event, and then its whole key. The consumer has got them, as is usual for a replay.
+func (w *logWorld) replayTwice() {
+	time.Sleep(time.Minute)
+	w.awaitDelivery()
+	delivered := w.db.Delivered()
+	if len(delivered) == 0 || !w.trims {
+		return
+	}
+	w.server.locked(w.server.trim)
+	one := delivered[w.IntN(len(delivered))]
+	w.replay(operate.Filter{Topic: one.Topic, Key: one.Key.Key, EventIDs: []outbox.ID{one.EventID}})
+	var before int
+	w.server.locked(func() { before = len(w.server.accepted) })
+	w.replay(operate.Filter{Topic: one.Topic, Key: one.Key.Key})
+	w.server.locked(func() { w.wantOrder("a replay", firstOf(w.server.accepted[before:])) })
+}
+
+func (w *logWorld) replay(f operate.Filter) {
+	w.note("replay %s %s %v", f.Topic, f.Key, f.EventIDs)
+	ctx, o := w.t.Context(), operate.New(w.db.OperatorBackend(), false)
+	plan, err := o.Plan(ctx, operate.Replay, f)
+	testutil.Must(w.t, err)
+	op, err := o.Start(ctx, plan, onCall)
+	testutil.Must(w.t, err)
+	_, err = o.Run(ctx, op.ID, onCall, operate.Pace{})
+	testutil.Must(w.t, err)
+	w.awaitDelivery()
+}
+
+// shareStream lets the second producer write, and the consumer trim.
+func (w *logWorld) shareStream() {
+	w.server.locked(func() {
+		w.note("another producer writes")
+		if w.server.append(logEntry{}); w.trims {
+			w.server.trim()
+		}
+	})
+}
+
+func (w *logWorld) crash() {
+	lost := w.within(time.Second, 10*time.Second, 20*time.Second)
+	if w.server.reach == 0 {
+		lost = w.within(10*time.Second, time.Minute, 20*time.Minute)
+	}
+	w.crashLosing(lost)
+}
+
+// killBeforeCrash loses only the events whose receipts have died with their relay, after its takeover.
+func (w *logWorld) killBeforeCrash() {
+	w.write()
+	time.Sleep(time.Second)
+	began := time.Now()
+	w.write()
+	time.Sleep(500 * time.Millisecond)
+	w.killRelay()
+	time.Sleep(19 * time.Second)
+	w.crashLosing(time.Since(began) + time.Millisecond)
+}
+
+func (w *logWorld) crashLosing(lost time.Duration) {
+	loading := w.within(1, 1, 12*time.Second)
+	w.note("crash: %v lost, %v loading", lost, loading)
+	w.server.locked(func() { w.server.crash(lost, loading) })
+	if w.IntN(2) == 0 { // before any relay can look
+		w.shareStream()
+	}
+	time.Sleep(loading)
+}
+
+// firstOf returns the first arrival of each event.
+func firstOf(entries []logEntry) (first []logEntry) {
+	seen := map[string]bool{"": true}
+	for _, e := range entries {
+		if !seen[e.body] {
+			seen[e.body], first = true, append(first, e)
+		}
+	}
+	return first
+}
+
+func (w *logWorld) wantOrder(what string, entries []logEntry) {
+	order, last := firstOf(w.server.accepted), map[relay.Key]int{}
+	for _, e := range entries {
+		place := slices.IndexFunc(order, func(o logEntry) bool { return o.body == e.body })
+		if place < last[e.key] {
+			w.t.Errorf("%s of %v: event %s follows %s", what, e.key, e.body, order[last[e.key]].body)
+		}
+		last[e.key] = place
+	}
+}
+
+func (w *logWorld) check() {
+	gaps, resends, err := operate.GapsAndResends(w.t.Context(), w.db.OperatorBackend())
+	if err != nil || len(gaps)+len(resends) > 0 {
+		w.t.Errorf("gaps %+v, resends %+v, %v", gaps, resends, err)
+	}
+	w.server.mu.Lock()
+	defer w.server.mu.Unlock()
+	got := slices.Concat(w.server.read, w.server.entries)
+	for _, body := range w.written {
+		if !slices.ContainsFunc(got, func(e logEntry) bool { return e.body == body }) {
+			w.t.Errorf("event %s is lost", body)
+		}
+	}
+	if len(w.kills) == 1 {
+		w.wantOrder("the first arrivals", firstOf(got))
+	}
+	slices.Reverse(got)
+	last := firstOf(got)
+	slices.Reverse(last)
+	w.wantOrder("the last arrivals", last)
+}
