@@ -58,14 +58,11 @@ func evidenceOf(audited []Audited) map[logOfRun]*evidence {
 	return all
 }
 
-// atRisk returns the part of a period that lies within the reach of the restart, if there is one.
-func (e *evidence) atRisk(p Period, reach time.Duration) (_ Period, found bool) {
-	if reach == 0 {
-		p.Unproven = true
-		return p, true
-	}
-	p.From = instant.Later(p.From, e.ran.Add(-reach))
-	return p, !p.Outlived && p.Until.After(e.outlived) && !p.Until.Before(p.From)
+// atRisk reports whether a period ends within the reach of the restart. It is then at risk as a whole,
+// because that of a repetition begins long before its events were acknowledged.
+func (e *evidence) atRisk(p Period, reach time.Duration) bool {
+	outlived := p.Outlived || !p.Until.After(e.outlived) || e.ran.Sub(p.Until) > reach
+	return reach == 0 || !outlived
 }
 
 // Judge records the verdicts of one audit. After a restart, that must be of all periods of a broker.
@@ -96,8 +93,8 @@ func (r *Record) judge(i int, v brokerapi.Verdict, e *evidence, now time.Time) {
 	}
 	if v.Fate == brokerapi.Unproven {
 		v.Fate = brokerapi.Survived
-		if part, found := e.atRisk(*p, v.Reach); found {
-			*p, v.Fate = part, brokerapi.Forgotten
+		if e.atRisk(*p, v.Reach) {
+			p.Unproven, v.Fate = v.Reach == 0, brokerapi.Forgotten
 		}
 	}
 	switch v.Fate {
@@ -145,9 +142,9 @@ func (r *Record) judgeUnrecorded(hosts string, logs map[logOfRun]*evidence) {
 			if !e.restarted || !p.At(hosts) || e.survivor.Until.After(p.Until) {
 				continue
 			}
-			if part, found := e.atRisk(p, e.reach); found {
-				part.Forgotten = true
-				r.Periods = append(r.Periods, part)
+			if e.atRisk(p, e.reach) {
+				p.Forgotten, p.Unproven = true, e.reach == 0
+				r.Periods = append(r.Periods, p)
 				return true
 			}
 		}

@@ -20,7 +20,7 @@ func TestJudge_RepeatsWhatATrimmedStreamCanHaveLost(t *testing.T) {
 		repeated time.Duration
 		gaps     int
 	}{
-		"an append-only file":     {reach: reach, last: brokerapi.Unproven, repeated: reach},
+		"an append-only file":     {reach: reach, last: brokerapi.Unproven, repeated: 10 * time.Minute},
 		"a promoted replica":      {last: brokerapi.Unproven, repeated: Horizon},
 		"a later entry survives":  {last: brokerapi.Survived, repeated: never},
 		"the server has run on":   {reach: reach, idle: 2 * Horizon, watched: true, last: brokerapi.Unproven, repeated: never},
