@@ -3,7 +3,7 @@
 #
 #   test-all.sh "STAGE..." [ARGUMENT...]
 #
-# It resumes, unless RESUME=0: a stage that has passed with the same files and arguments does not run
+# It resumes, unless RESUME=0: a stage that has passed today with the same inputs does not run
 # again, and within a stage, Go's cache has the packages that have passed. The stages use the folder
 # and the compiler's flags of .ci/run, so they share its compiled packages.
 set -eu
@@ -12,7 +12,12 @@ cd "$(dirname "$0")/.."
 . scripts/copy.sh
 stages=${1:?usage: test-all.sh "STAGE..." [ARGUMENT...]}; shift
 GOFLAGS=$(quick_goflags)
-tree=$({ git rev-parse 'HEAD^{tree}'; git diff HEAD --binary; git ls-files -zo --exclude-standard | xargs -0 cksum --; echo "$*"; env | grep '^POSTRIDER_' | sort; } | git hash-object --stdin)
+# The day is an input, because the stores' variations take turns by it.
+inputs() {
+	git rev-parse 'HEAD^{tree}'; git diff HEAD --binary; git ls-files -zo --exclude-standard | xargs -0 cksum --
+	go version; date -u +%F; echo "$GOFLAGS $*"; env | grep -E '^(POSTRIDER|RAPID|PYTEST)_' | sort
+}
+tree=$(inputs "$@" | git hash-object --stdin)
 [ "${RESUME:-1}" = 0 ] || export RESUMED_TREE="$tree"
 export GOFLAGS TEST_RESULTS="$PWD/bin/test"
 
