@@ -32,7 +32,7 @@ func claimStopsAtBytes(t *testing.T, d *desk) {
 		{"a large payload passes the bound", 101, 2},
 		{"large payloads reach the bound exactly", 10100, 3},
 		{"the first payload passes the bound", 1, 1},
-		{"the bound is one byte", 1, 1},
+		{"the next payload passes it too", 1, 1},
 		{"the payloads stay below the bound", 5101, 2},
 	} {
 		for _, r := range d.Look(t).Pending {

@@ -21,7 +21,8 @@ const LockWait = time.Minute
 
 var errLocked = fmt.Errorf("another run has been migrating the tables of this schema for more than %s", LockWait)
 
-// lockKey must not change, because every release has to take the same lock.
+// lockKey is the same for all outboxes of a schema, because they share the inbox. It must not change,
+// because the commands of all releases take this lock.
 func lockKey(schema string) int64 {
 	sum := sha256.Sum256([]byte("postrider migrate\x00" + schema + "\x00outbox"))
 	return int64(binary.BigEndian.Uint64(sum[:8]) >> 1)
