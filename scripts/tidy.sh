@@ -28,4 +28,4 @@ done
 sync_workspace
 # Go adds to go.work.sum whenever it resolves an import for the first time. Resolve all of them now,
 # so that no other target changes that file.
-GOWORK= go list -deps -test work github.com/nats-io/nats-server/v2 >/dev/null
+GOWORK= go list -e -deps -test work github.com/nats-io/nats-server/v2 >/dev/null
