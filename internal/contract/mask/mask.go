@@ -189,7 +189,7 @@ func (r *redaction) find(v needle) {
 		from, to := next+at, next+at+len(v.text)
 		partOfWord := !v.unspaced && (r.wordAt(from-1) || r.wordAt(to))
 		byChance := partOfWord && (ordinary || len(v.text) < wordBytes)
-		byChance = byChance || isNumber(v.text) && len(v.text) < wordBytes && inDottedNumber(r.text[:from], r.text[to:])
+		byChance = byChance || inAddress(r.text[:from], v.text, r.text[to:])
 		if byChance || ordinary && !cites(r.text[:from], v, r.text[to:]) {
 			next = from + 1
 			continue

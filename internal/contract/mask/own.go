@@ -51,7 +51,19 @@ func ownBeginning(text, topic, key string) string {
 	return beginning
 }
 
-// spareOwn takes back the masks that lie within one of the texts.
+var (
+	beforePort = regexp.MustCompile(`(\d+\.){3}\d+:$`)
+	ipAddress  = regexp.MustCompile(`(\d+\.){3}\d|:[[:xdigit:]]*:`)
+)
+
+// inAddress reports whether a value is a number that could be there as a part of an IP address, or as its port.
+func inAddress(before, value, after string) bool {
+	isPart := len(value) <= 3 && inDottedNumber(before, after)
+	return isNumber(value) && (isPart || len(value) <= 5 && beforePort.MatchString(before))
+}
+
+// spareOwn takes back the masks that lie within one of the texts. That of a whole IP address stays,
+// because a handler may have dialed an address from its event.
 func (r *redaction) spareOwn(texts []string) {
 	for _, own := range texts {
 		for from := 0; own != ""; from += len(own) {
@@ -60,7 +72,9 @@ func (r *redaction) spareOwn(texts []string) {
 				break
 			}
 			from += at
-			r.cuts = slices.DeleteFunc(r.cuts, func(c excision) bool { return c.from >= from && c.to <= from+len(own) })
+			r.cuts = slices.DeleteFunc(r.cuts, func(c excision) bool {
+				return c.from >= from && c.to <= from+len(own) && !ipAddress.MatchString(r.text[c.from:c.to])
+			})
 		}
 	}
 }

@@ -58,3 +58,22 @@ func TestRedactor_ShowsAPlainKeyThatABrokerHasMasked(t *testing.T) {
 		}
 	}
 }
+
+func TestConceal_MasksNumbersAndAddressesOfTheEventBesideOwnWords(t *testing.T) {
+	t.Parallel()
+	dial := &net.OpError{Op: "dial", Net: "tcp", Addr: &net.TCPAddr{IP: net.IPv4(10, 1, 2, 3), Port: 80}, Err: syscall.ECONNREFUSED}
+	for _, c := range []struct {
+		err    error
+		event  driver.Event
+		secret string
+	}{
+		{errors.New("no subject orders.v1.1234567"), driver.Event{Key: "1234567"}, "1234567"},
+		{errors.New("duplicate '4711:3'"), driver.Event{Key: "4711"}, "4711"},
+		{dial, driver.Event{Payload: []byte(`{"ip":"10.1.2.3"}`)}, "10.1.2.3"},
+		{dial, driver.Event{Key: "10.1.2.3"}, "10.1.2.3"},
+	} {
+		if got := Conceal(c.err, &c.event); strings.Contains(got, c.secret) {
+			t.Errorf("%s shows %s", got, c.secret)
+		}
+	}
+}
