@@ -2,6 +2,7 @@ package scenariotest
 
 import (
 	"errors"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -122,5 +123,53 @@ func TestAlarms_ACrashIsRememberedForAnHourAndAStopIsNot(t *testing.T) {
 		a.stop() // the only witness
 		w.alarmsAfter(55*time.Minute, "note: "+lost)
 		w.alarmsAfter(5*time.Minute, "")
+	})
+}
+
+func TestAlarms_AnOutageOfSlowFailuresKeepsItsAge(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{})
+		w.node(func(c fault.Call) (f fault.Fault) {
+			if c.Method == "Publish" {
+				f.Before, f.Err = 14*time.Second, relay.Unavailable(errors.New("no answer"))
+			}
+			return f
+		}, func(c *relay.Config) { c.PublishTimeout = 15 * time.Second })
+		for i := range 600 {
+			w.put("orders", strconv.Itoa(i), "waits")
+			time.Sleep(time.Second)
+		}
+		w.alarmsAfter(0, `down: Broker "default" has been down for at least 9m`)
+	})
+}
+
+func TestAlarms_ACancellationEndsTheOutageOfEveryRelay(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, fails := newWorld(t, memory.ServerConfig{}), new(switches)
+		fails.broker.Store(true)
+		both := func(c *relay.Config) { c.Active = 2 }
+		nodes := []*node{w.node(fails.plan, both), w.node(fails.plan, both)}
+		time.Sleep(30 * time.Second)
+		var cancel []func()
+		for i := range 40 {
+			row := w.put("orders", strconv.Itoa(i), "cancelled")
+			cancel = append(cancel, func() { w.cancel(row) })
+		}
+		expect := func(outages int) {
+			t.Helper()
+			for i, n := range nodes {
+				if got := n.status().Destinations; len(got) != outages {
+					t.Errorf("relay %d has the outages %+v, want %d", i, got, outages)
+				}
+			}
+		}
+		time.Sleep(time.Minute)
+		expect(1)
+		for _, one := range cancel {
+			one()
+		}
+		expect(0)
 	})
 }

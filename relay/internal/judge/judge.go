@@ -63,7 +63,7 @@ type Call struct {
 	// Began and Ended are readings of a counter that rises whenever a call ends. They order the
 	// calls, which equal times could not.
 	Began, Ended uint64
-	Now          time.Time
+	Started, Now time.Time
 	Events       int
 }
 

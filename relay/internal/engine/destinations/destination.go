@@ -164,8 +164,9 @@ const untriedGap = 10 * time.Second
 
 // noteFailure starts the age of an outage anew if its earlier events are gone, as after a cancellation.
 // The circuit has then stayed half-open, whatever the destination did.
-func (d *Destination) noteFailure(eventAge time.Duration, now time.Time) {
-	untried := now.Sub(instant.Later(d.failed, d.Judge.Until())) > untriedGap
+func (d *Destination) noteFailure(eventAge time.Duration, call judge.Call) {
+	now := call.Now
+	untried := call.Started.Sub(instant.Later(d.failed, d.Judge.Until())) > untriedGap
 	writtenSince := eventAge < now.Sub(d.failed)
 	if !d.IsClosed() && untried && writtenSince {
 		d.noticed = now

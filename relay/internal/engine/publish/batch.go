@@ -2,6 +2,7 @@ package publish
 
 import (
 	"slices"
+	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
@@ -13,7 +14,8 @@ type Batch struct {
 	Items  []*buffer.Item
 
 	began      uint64 // the breaker's count of calls at its start
-	probe      bool   // it probes a destination that is down
+	started    time.Time
+	probe      bool // it probes a destination that is down
 	resolution *Resolution
 }
 
@@ -25,7 +27,7 @@ func (b *Batch) Remove(match func(*buffer.Item) bool) { b.Items = slices.DeleteF
 
 // Begin is told that the batch is complete. probe says that a destination of it is half-open.
 func (b *Batch) Begin(breaker *destinations.Breaker, probe bool) {
-	b.began, b.probe = breaker.Calls(), probe
+	b.began, b.started, b.probe = breaker.Calls(), time.Now(), probe
 }
 
 // Resolution returns nil if the payloads are those of the rows.

@@ -133,7 +133,7 @@ func (p *Policy) observe(b *Batch, errs []error) {
 
 // call describes the batch that has just returned.
 func (p *Policy) call(b *Batch) judge.Call {
-	return judge.Call{Began: b.began, Ended: p.breaker.Calls(), Now: time.Now(), Events: len(b.Items)}
+	return judge.Call{Began: b.began, Ended: p.breaker.Calls(), Started: b.started, Now: time.Now(), Events: len(b.Items)}
 }
 
 // resultOf describes an event and its error in the terms of package judge.
