@@ -147,7 +147,9 @@ func (re *reporter) countHeld(ctx context.Context, tx transaction, r *report) er
 		}
 		last = k
 	}
-	r.Estimated = r.Estimated || n == reportRows
+	if n == reportRows { // a later topic may have only held rows
+		r.Estimated, r.TopicsCut = true, true
+	}
 	return rows.Err()
 }
 

@@ -58,7 +58,7 @@ func (s *Status) Covers(topic, branch string) bool {
 func (s *Status) Narrow(branch string) {
 	s.only, s.whole = branch, s.Topics
 	all := s.Report
-	s.Report = driver.Report{Topics: []driver.TopicReport{}, Estimated: all.Estimated}
+	s.Report = driver.Report{Topics: []driver.TopicReport{}, Estimated: all.Estimated, TopicsCut: all.TopicsCut}
 	for _, t := range all.Topics {
 		if s.Covers(t.Topic, t.Branch) {
 			s.Topics = append(s.Topics, t)

@@ -2,7 +2,9 @@ package inspect_test
 
 import (
 	"context"
+	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -119,6 +121,26 @@ func TestStatus_ShowsAStandbyThatCannotReachItsBroker(t *testing.T) {
 		run(t, db, "old", broker.Connect(), spec.Route{})
 		run(t, db, "new", fault.NewBroker(broker.Connect(), fault.New(fault.Script{{Method: "Check", Fault: fault.Fault{Err: fault.ErrHung}}}.Plan())), spec.Route{})
 		if got := concerns(t, db); got != `standby: The relay on new has never reached broker "default"` {
+			t.Error(got)
+		}
+	})
+}
+
+func TestStatus_TakesNoIdleRelayForProofThatABrokerWorks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, broker := memory.New(memory.Config{}), memory.NewBroker(memory.ServerConfig{})
+		var down atomic.Bool
+		plan := func(fault.Call) (f fault.Fault) {
+			if down.Load() {
+				f.Err = relay.Unavailable(errors.New("connection refused"))
+			}
+			return f
+		}
+		run(t, db, "old", fault.NewBroker(broker.Connect(), fault.New(plan)), spec.Route{})
+		down.Store(true)
+		run(t, db, "new", fault.NewBroker(broker.Connect(), fault.New(plan)), spec.Route{})
+		time.Sleep(time.Minute)
+		if got := concerns(t, db); !strings.HasPrefix(got, `down: Broker "default" has not answered`) {
 			t.Error(got)
 		}
 	})

@@ -46,6 +46,19 @@ func (r Relay) failsCheck(broker string) bool {
 	return slices.Contains(r.report.Unreachable, selfreport.BrokerMark+naming.HashKey(broker))
 }
 
+// reaches reports whether the relay has answered that it reaches a broker which another relay lacks.
+func (r Relay) reaches(broker string) bool {
+	return r.report.Fleet != nil && r.report.Fleet.Reaches[selfreport.BrokerMark+naming.HashKey(broker)]
+}
+
+// unreached returns the brokers that the relay has never reached, once it has had time for that.
+func (r Relay) unreached() []selfreport.Outage {
+	if r.StartedSeconds < settleSeconds {
+		return nil
+	}
+	return r.report.Unreached
+}
+
 // kindOfLack is "standby" for a relay that could not take over from another, and otherwise "note".
 func kindOfLack(s *Status, r Relay) string {
 	works := func(other Relay) bool {
@@ -59,9 +72,8 @@ func kindOfLack(s *Status, r Relay) string {
 
 // unreachedBrokers is about the brokers that a relay has never reached.
 func unreachedBrokers(s *Status, r Relay) (all []Concern) {
-	for _, o := range r.report.Unreached {
-		same := func(other selfreport.Outage) bool { return other.Broker == o.Broker }
-		works := func(other Relay) bool { return other.delivers() && !slices.ContainsFunc(other.report.Unreached, same) }
+	for _, o := range r.unreached() {
+		works := func(other Relay) bool { return other.delivers() && other.reaches(o.Broker) }
 		if !slices.ContainsFunc(s.Relays, works) {
 			all = append(all, Unreached(o.Broker, o.Cause, o.Hint))
 			continue
@@ -112,7 +124,10 @@ func lostConcerns(s *Status) []Concern {
 	live, wanted := 0, 0
 	for _, r := range s.Relays {
 		if !r.expired && r.report.Fleet != nil {
-			live, wanted = live+1, max(wanted, r.report.Fleet.Active)
+			live++
+			if active := r.report.Fleet.Active; active > 0 { // the lowest holds
+				wanted = min(cmp.Or(wanted, active), active)
+			}
 		}
 	}
 	if live < wanted {

@@ -82,6 +82,7 @@ func (db *DB) report(ctx context.Context, hot ...count) (driver.Report, error) {
 			return driver.Report{}, err
 		}
 		r.Estimated = r.Estimated || cut
+		r.TopicsCut = r.TopicsCut || cut && c.index != IndexTime // dead letters are not pending
 		for _, n := range tallies {
 			if topics[n.Topic] == nil {
 				topics[n.Topic] = &driver.TopicReport{Topic: n.Topic}
