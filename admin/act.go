@@ -89,15 +89,18 @@ func (a actions) start(ctx context.Context, r request) (any, error) {
 	return a.work(ctx, r, by, defaultRate, func() (operate.Operation, error) { return r.outbox.Start(ctx, p, by) })
 }
 
+// repeatWithin is how long after an operation a confirmation may be its repeat.
+const repeatWithin = 5 * time.Minute
+
 // whyChanged explains a confirmation that no longer fits its preview. It may be the second one, after the
 // answer to the first was lost.
 func (r request) whyChanged(ctx context.Context, p *operate.Plan) error {
 	latest, _ := r.outbox.Operations(ctx, 0, pageRows) // the refusal stands without them
 	for _, op := range latest {
-		if p.Repeats(op) {
+		if p.Repeats(op) && time.Since(op.Updated) < repeatWithin {
 			return failure{
 				http.StatusConflict,
-				fmt.Sprintf("this request has changed nothing, but operation %d by %s has the same selection, and is %s: %d done, %d missed, %d left",
+				fmt.Sprintf("the matching events have changed since the preview, so this request did nothing; operation %d by %s has the same selection, and is %s: %d done, %d missed, %d left",
 					op.ID, op.By, op.Stage, op.Done, op.Missed, op.Left),
 				"follow it under Activity, or open a new preview",
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/mask"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 )
 
@@ -212,7 +213,7 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 	}
 	p.Causes = p.causes.sorted()
 	if len(p.Causes) > 0 && f.WholeCause == p.Causes[0].Hash { // the audit outlives the events that explain the hash
-		p.Selection += causeField + strconv.Quote(errclass.CleanText(p.Causes[0].Text, auditedCauseBytes))
+		p.Selection += causeField + strconv.Quote(errclass.CleanText(withoutKeys(p.Causes[0].Text, p.Sample), auditedCauseBytes))
 	}
 	p.Causes = p.Causes[:min(len(p.Causes), 10)]
 	for _, c := range p.Causes {
@@ -220,6 +221,15 @@ func (pl Planner) plan(ctx context.Context, a Action, f Filter, wanted func(Even
 	}
 	p.sort()
 	return p, nil
+}
+
+// withoutKeys masks the events' keys, which a cause has with log.keys: plain. The audit outlives an erasure.
+func withoutKeys(cause string, events []Event) string {
+	for _, e := range events {
+		private := mask.Private{Key: e.Key, KeyAlias: mask.KeyAlias(e.Key)}
+		cause, _ = private.Redact(cause)
+	}
+	return cause
 }
 
 func (p *Plan) validate() error {
