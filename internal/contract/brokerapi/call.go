@@ -20,7 +20,7 @@ type Call struct {
 	// Attempt is set for a call with a single event.
 	Attempt Attempt
 	// Run ends when the relay begins to stop. It is nil outside a relay.
-	Run context.Context
+	Run context.Context //nolint:containedctx // it outlives the context that carries the call
 	// TakeReceipt is nil if nobody wants receipts. Several goroutines may call it until Publish returns.
 	TakeReceipt func(Receipt)
 }

@@ -64,7 +64,7 @@ func postgresKind(version int) *kind[*PG] {
 		k.install += ", or set " + k.env + " to a superuser's URL (a test that stops its server needs a private one all the same)"
 	}
 	first, _ := postgresKinds.LoadOrStore(version, k)
-	return first.(*kind[*PG]) //nolint:errcheck // the map has nothing else
+	return first.(*kind[*PG])
 }
 
 func givenPostgres(given string) (*PG, error) {

@@ -98,7 +98,7 @@ func (p *PG) copyDatabase(name string, o databaseOptions) error {
 		template := "template_" + unique()
 		return template, p.createDatabase(template, o)
 	}))
-	template, err := once.(func() (string, error))() //nolint:errcheck // the map has nothing else
+	template, err := once.(func() (string, error))()
 	if err != nil {
 		return err
 	}

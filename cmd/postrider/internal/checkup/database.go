@@ -29,6 +29,7 @@ type Database struct {
 	demand doctor.Demand
 }
 
+// ExamineDatabase runs all checks of a database. maxAge is how old an event or a transaction may be.
 func ExamineDatabase(ctx context.Context, conn connect.Connector, cfg *config.Config, d config.Database, maxAge time.Duration) Database {
 	unreachable := func(err error) Database {
 		return Database{
