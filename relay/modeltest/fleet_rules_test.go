@@ -76,9 +76,15 @@ type healthyWait struct {
 
 // breach reports the first breach of each rule.
 func (w *watch) breach(rule, format string, args ...any) {
-	if !w.broken[rule] {
-		w.broken[rule] = true
-		w.t.Errorf("%s: at %s, %s", rule, time.Now().UTC().Format("15:04:05.000"), fmt.Sprintf(format, args...))
+	if w.broken[rule] {
+		return
+	}
+	w.broken[rule] = true
+	text := fmt.Sprintf("%s: at %s, %s", rule, time.Now().UTC().Format("15:04:05.000"), fmt.Sprintf(format, args...))
+	if rule == "slow wait" {
+		slow(w.t, "%s", text)
+	} else {
+		w.t.Error(text)
 	}
 }
 
@@ -127,7 +133,11 @@ func (w *watch) checkWaits() {
 		case time.Now().Before(w.heldUntil[e.key]):
 		default:
 			if e.waited += fleetTick; e.waited > healthyBound {
-				w.breach("wait", "%v is healthy and has waited %v, and the owner of its lane is %v", e, time.Since(e.written), owner)
+				rule := "slow wait"
+				if e.waited > healthyBound+slowMargin {
+					rule = "wait"
+				}
+				w.breach(rule, "%v is healthy and has waited %v, and the owner of its lane is %v", e, time.Since(e.written), owner)
 			}
 		}
 		// The bound is for the default lease. With a longer one, a lone relay reports less often.

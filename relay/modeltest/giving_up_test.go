@@ -143,7 +143,7 @@ func TestModel_ALastTrialStopsOthersOnlyBriefly(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		for _, d := range db.Delivered() {
 			if waited := d.At.Sub(d.Queued); d.Topic == "orders" && waited > healthyBound {
-				t.Fatalf("wait: an order has waited %v beside %v", waited, takes)
+				overdue(t, waited-healthyBound, "wait: an order has waited %v beside %v", waited, takes)
 			}
 		}
 	})

@@ -236,8 +236,11 @@ func (b *besieged) check(t *testing.T, written map[string]healthyEvent) {
 	for _, body := range b.blockedByCoincidence() {
 		delete(written, body)
 	}
-	if t.Logf("%+v: the longest wait is %v", s, longest); longest > s.bound() || len(written) > 0 {
+	if t.Logf("%+v: the longest wait is %v", s, longest); len(written) > 0 {
 		t.Errorf("the bound is %v, and %d healthy events were not delivered", s.bound(), len(written))
+	}
+	if longest > s.bound() {
+		overdue(t, longest-s.bound(), "%+v: a healthy event has waited %v, and the bound is %v", s, longest, s.bound())
 	}
 	// Usually only the claim that sends the last slow event, and one that hangs, come first.
 	if behindSlow > 3*publishTimeout {

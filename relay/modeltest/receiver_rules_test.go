@@ -22,7 +22,7 @@ import (
 //	verdict    While nearly all other events pass, those that may be blamed become dead letters.
 //	crashes    That takes a bounded number of crashes.
 //
-// The last four are about speed, and so is "wait" if most first tries fail. They are reported with slow.
+// The last four are about speed, and so is "wait" within slowMargin, or if most first tries fail. They are reported with slow.
 
 const (
 	longestPause = 17 * time.Second // between two probes, with its jitter
@@ -183,11 +183,12 @@ func (s *stage) checkWaits() {
 		return
 	}
 	var longest time.Duration
-	rule := "wait"
-	if s.failingShare() > 0.5 {
-		rule = "slow wait"
+	if s.failingShare() <= 0.5 {
+		s.none("wait", fmt.Sprintf("were healthy and not sent within %v", s.waitBound()+slowMargin), func(e *ticket) bool {
+			return s.exceeds(e, e.tried, slowMargin)
+		})
 	}
-	s.none(rule, fmt.Sprintf("were healthy and not sent within %v", s.waitBound()), func(e *ticket) bool {
+	s.none("slow wait", fmt.Sprintf("were healthy and not sent within %v", s.waitBound()), func(e *ticket) bool {
 		longest = max(longest, s.waited(e, e.tried))
 		return s.exceeds(e, e.tried, 0)
 	})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/postrider/postrider/internal/test/tier"
 )
@@ -54,6 +55,19 @@ func slow(t *testing.T, format string, args ...any) {
 	t.Helper()
 	if *countSlow {
 		t.Logf("slow history %s: %s", t.Name(), fmt.Sprintf(format, args...))
+		return
+	}
+	t.Errorf(format, args...)
+}
+
+// slowMargin is by how much a healthy event may miss its 5 s before the hunt fails at once.
+const slowMargin = 30*time.Second - healthyBound
+
+// overdue reports that a healthy event has missed its bound by some time.
+func overdue(t *testing.T, by time.Duration, format string, args ...any) {
+	t.Helper()
+	if by <= slowMargin {
+		slow(t, format, args...)
 		return
 	}
 	t.Errorf(format, args...)

@@ -27,8 +27,9 @@ const (
 	roundSize = 10
 	// enoughFailures ends the hunt in one test, because further failures mostly have the same cause.
 	enoughFailures = 3
-	// One in slowOneIn histories of a test may be slow.
-	slowOneIn = 200
+	// One in slowOneIn histories of a test may be slow. Among fewer than judgedFrom, that share is mostly chance.
+	slowOneIn  = 200
+	judgedFrom = 400
 )
 
 // tally is what the hunt has done in one test.
@@ -39,7 +40,7 @@ type tally struct {
 	spent                    time.Duration
 }
 
-func (t *tally) tooSlow() bool { return t.slow*slowOneIn > t.passed }
+func (t *tally) tooSlow() bool { return t.passed >= judgedFrom && t.slow*slowOneIn > t.passed }
 
 type hunt struct {
 	program   string

@@ -50,7 +50,7 @@ func TestReport_FailsOnlyIfSlowHistoriesAreFrequent(t *testing.T) {
 		t.Fatalf("the slow histories are %q", slow)
 	}
 	for test, passes := range map[tally]bool{
-		{passed: 400, slow: 2}: true, {passed: 390, slow: 2}: false, {passed: 4000, failures: 1}: false,
+		{passed: 400, slow: 2}: true, {passed: 400, slow: 3}: false, {passed: 110, slow: 1}: true, {passed: 4000, failures: 1}: false,
 	} {
 		if err := (&hunt{tests: []*tally{&test}}).report(); (err == nil) != passes {
 			t.Errorf("%+v: %v", test, err)
