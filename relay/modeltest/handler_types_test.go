@@ -24,12 +24,19 @@ type mailOutage struct {
 	Backlog        int           // of mails, at the start of the outage
 	FailsAfter     time.Duration // how long a mail takes to fail
 	Guessed        bool          // the library is not certain that this is an outage
+	HealthyMails   bool          // a few mails go to another server
+}
+
+// fillsPlaces reports whether the failing mails would take all of the handler's places.
+func (o mailOutage) fillsPlaces() bool {
+	return time.Duration(o.MailsPerSecond)*o.FailsAfter >= time.Duration(o.Places)*time.Second
 }
 
 // shopEvent is an event of that topic. One that is bad always fails with an error that looks like an outage.
 type shopEvent struct {
 	kind             string
 	bad              bool
+	healthy          bool       // a mail for a tenant whose server is up
 	previous         *shopEvent // of its key
 	written, handled time.Time
 }
@@ -82,7 +89,7 @@ func (s *shop) outcome(e *shopEvent) (time.Duration, error) {
 	switch reset := errors.New("connection reset"); {
 	case e.bad:
 		return time.Millisecond, calls.Guessed(reset)
-	case e.kind == "mail" && s.down:
+	case e.kind == "mail" && s.down && !e.healthy:
 		if s.failedMails++; s.Guessed {
 			return s.FailsAfter, calls.Guessed(reset)
 		}
@@ -105,12 +112,15 @@ func (s *shop) write(key string, e *shopEvent) *shopEvent {
 
 // traffic writes mails and orders. Each second, one more order shares its key with a mail.
 func (s *shop) traffic(seconds int) {
-	for range seconds {
+	for second := range seconds {
 		for i := range s.MailsPerSecond {
 			key := fmt.Sprint("mail-", len(s.events))
 			if mail := s.write(key, &shopEvent{kind: "mail"}); i == 0 {
 				s.write(key, &shopEvent{kind: "order", previous: mail})
 			}
+		}
+		if s.HealthyMails && second%20 == 19 {
+			s.write(fmt.Sprint("healthy-", len(s.events)), &shopEvent{kind: "mail", healthy: true})
 		}
 		for range 2 {
 			s.write(fmt.Sprint("order-", len(s.events)), &shopEvent{kind: "order"})
@@ -125,8 +135,9 @@ func (s *shop) setDown(down bool) {
 	s.down = down
 }
 
-// A type that is down delays no other, gets few calls and uses no attempts. An event whose own error looks
-// like an outage becomes a dead letter all the same.
+// A type that is down delays no other, and uses no attempts. It gets few calls if they would fill the places,
+// and if they fail promptly, its healthy events pass. An event whose own error looks like an outage becomes
+// a dead letter all the same.
 func TestModel_AHandlersTypeFailsAlone(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, 24, func(t *testing.T, seed uint64) {
@@ -136,6 +147,7 @@ func TestModel_AHandlersTypeFailsAlone(t *testing.T) {
 			Places: oneOf(r, 4, 8, 32), MailsPerSecond: oneOf(r, 1, 10), Backlog: oneOf(r, 0, 0, 400),
 			FailsAfter: oneOf(r, time.Millisecond, 2*time.Second, 5*time.Second), Guessed: r.IntN(2) == 0,
 		}}
+		s.HealthyMails = s.FailsAfter == time.Millisecond && !s.Guessed // their successes would be evidence against a guess
 		t.Log(setFields(s.mailOutage))
 		s.pool = calls.New(calls.Config{Places: s.Places, Hung: relay.Unavailable(errors.New("hung"))})
 		shopRelay, err := relay.New(relay.Config{
@@ -176,15 +188,15 @@ func (s *shop) check(outage int) {
 	}
 	var longest time.Duration
 	for _, e := range s.events {
-		if e.kind == "order" && e.previous == nil && !e.bad {
+		if e.healthy || e.kind == "order" && e.previous == nil && !e.bad {
 			longest = max(longest, e.handled.Sub(e.written))
 		}
 	}
 	t.Logf("the longest wait of an order is %v, and %d calls of mails have failed", longest, s.failedMails)
 	if most := healthyBound + 3*s.FailsAfter; longest > most { // the first failures fill the places
-		t.Errorf("wait: an order has waited %v, want at most %v", longest, most)
+		overdue(t, longest-most, "wait: a healthy event has waited %v, want at most %v", longest, most)
 	}
-	if most := 2*outage + 2*s.Places; s.failedMails > most {
+	if most := 2*outage + 2*s.Places; s.fillsPlaces() && s.failedMails > most {
 		slow(t, "requests: %d calls of a type that is down, want at most %d", s.failedMails, most)
 	}
 }

@@ -65,6 +65,10 @@ type Call struct {
 	Began, Ended uint64
 	Started, Now time.Time
 	Events       int
+	// Took is how long a call of a handler has taken, and Places how many the relay makes at once.
+	// Failures lower that number.
+	Took   time.Duration
+	Places int
 }
 
 func (c Call) follows(ended uint64) bool { return c.Began >= ended }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math/rand/v2"
 	"time"
+
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 // Types tells an outage of a handler from that of a server which only some types of its events need.
@@ -14,8 +16,10 @@ import (
 // of its own. Until there is that evidence, the handler's circuit opens as usual, so a backlog behind
 // an outage of all types costs no writes. Its probes prefer the types that have not failed.
 //
-// A type's circuit opens after a run of failed first tries. Its events are then held without a call,
-// except for one probe at a time. Any answer closes it.
+// A type's circuit keeps its failures from filling the handler's places. It opens after a run of failed
+// first tries, if those need more than half of the places. The type's events are then held without a call,
+// except for one probe at a time. Any answer closes it. So does a fall of that need, for which a held
+// event counts like the last failure. Prompt failures therefore hold no healthy event of their type.
 type Types struct {
 	failing map[string]*failingType
 	passed  map[string]Call // the types whose last result was a success
@@ -26,10 +30,23 @@ type failingType struct {
 	cause error
 	run   int // the first tries that have failed since the last answer
 
+	// busyUntil is when half of the places would be done with the first tries so far.
+	busyUntil time.Time
+	last      Call // that has failed
+
 	opened  time.Time // zero while the circuit is closed
 	probed  time.Time // when the last probe began
 	probing bool      // that probe has not failed yet
-	failed  time.Time
+}
+
+// charge counts a first try that ends now, and that has taken as long as the last failure.
+func (f *failingType) charge(now time.Time) {
+	began, work := now.Add(-f.last.Took), 2*f.last.Took/time.Duration(max(f.last.Places, 1))
+	f.busyUntil = instant.Earlier(instant.Later(f.busyUntil, began).Add(work), now.Add(longestPause))
+}
+
+func (f *failingType) isOpen(now time.Time) bool {
+	return !f.opened.IsZero() && now.Before(f.busyUntil)
 }
 
 const (
@@ -62,9 +79,10 @@ func (t *Types) observe(name string, kind Kind, err error, counts bool, c Call) 
 			delete(t.passed, name)
 			t.failing[name] = f
 		}
-		f.cause, f.failed, f.probing = err, c.Now, false
+		f.cause, f.last, f.probing = err, c, false
 		if counts {
 			f.run++
+			f.charge(c.Now)
 		}
 	}
 }
@@ -93,8 +111,23 @@ func (t *Types) Confined(name string, now time.Time) bool {
 // take long to make a whole run, so a shorter one counts once the type has failed for a while.
 func (t *Types) Sending(name string, now time.Time) {
 	f := t.failing[name]
-	if f != nil && (f.run >= outageRun || f.run >= ProbesPerRound && now.Sub(f.first.Now) >= outageSilence) {
+	if f == nil {
+		return
+	}
+	if !f.isOpen(now) {
+		f.opened = time.Time{}
+	}
+	down := f.run >= outageRun || f.run >= ProbesPerRound && now.Sub(f.first.Now) >= outageSilence
+	fillsPlaces := f.busyUntil.Sub(now) >= typePause
+	if f.isOpen(now) || down && fillsPlaces {
 		f.opened, f.probed, f.probing = cmp.Or(f.opened, now), now, true
+	}
+}
+
+// Holding is told of each event that the circuit holds in place of its first try.
+func (t *Types) Holding(name string, now time.Time) {
+	if f := t.failing[name]; f != nil {
+		f.charge(now)
 	}
 }
 
@@ -128,10 +161,10 @@ type Gate struct {
 // random, so that events keep falling due as probes.
 func (t *Types) Gate(name string, n Novelty, now time.Time) Gate {
 	f := t.failing[name]
-	if f == nil || f.opened.IsZero() {
+	if f == nil || !f.isOpen(now) {
 		return Gate{}
 	}
-	nextProbe := f.failed.Add(time.Duration(n) * typePause)
+	nextProbe := f.last.Now.Add(time.Duration(n) * typePause)
 	if f.probing {
 		nextProbe = f.probed.Add(longestPause)
 	}

@@ -1,6 +1,9 @@
 package judge
 
-import "testing"
+import (
+	"testing"
+	"time"
+)
 
 func TestTypes_ASuccessEndsTheFailureOfItsType(t *testing.T) {
 	var types Types
@@ -31,7 +34,7 @@ func TestTypes_ATypeThatIsDownGetsOneProbeAtATime(t *testing.T) {
 			if types.Sending("mail", b.now); types.Gate("mail", Tried, b.now) != (Gate{}) {
 				t.Fatal("the circuit has opened before a whole run")
 			}
-			types.observe("mail", Failed, nil, true, b.call())
+			types.observe("mail", Failed, nil, true, lasting(b.call(), 2*time.Second))
 		}
 		types.Sending("mail", b.now)
 		if types.Gate("mail", New, b.now).AwaitsProbe.IsZero() || types.Gate("mail", New, b.now.Add(typePause)).Hold == 0 {
@@ -44,6 +47,43 @@ func TestTypes_ATypeThatIsDownGetsOneProbeAtATime(t *testing.T) {
 		}
 		if types.observe("mail", answer, nil, true, b.call()); types.Gate("mail", Tried, b.now) != (Gate{}) {
 			t.Errorf("an answer of kind %d has not closed the circuit", answer)
+		}
+	}
+}
+
+// lasting makes c a call of a handler with eight places.
+func lasting(c Call, took time.Duration) Call {
+	c.Took, c.Places = took, 8
+	return c
+}
+
+func TestTypes_ATypeIsHeldOnlyWhileItsFailuresFillThePlaces(t *testing.T) {
+	var types Types
+	b := newBench()
+	for _, phase := range []struct {
+		name        string
+		took, every time.Duration
+		held        bool
+	}{
+		{"prompt failures", time.Millisecond, 10 * time.Millisecond, false},
+		{"few slow failures", 2 * time.Second, time.Second, false},
+		{"many slow failures", 2 * time.Second, 100 * time.Millisecond, true},
+		{"fewer of them", 2 * time.Second, 2 * time.Second, false},
+		{"many again", 2 * time.Second, 100 * time.Millisecond, true},
+		{"failures that have become prompt", time.Millisecond, 100 * time.Millisecond, false},
+	} {
+		held, began := false, b.now
+		for ; b.now.Sub(began) < time.Minute; b.now = b.now.Add(phase.every) {
+			if types.Gate("mail", New, b.now) == (Gate{}) {
+				types.Sending("mail", b.now)
+				types.observe("mail", Failed, nil, true, lasting(b.call(), phase.took))
+			} else {
+				types.Holding("mail", b.now)
+			}
+			held = held || b.now.Sub(began) > 30*time.Second && types.Gate("mail", New, b.now) != (Gate{})
+		}
+		if held != phase.held {
+			t.Errorf("%s: held is %v", phase.name, held)
 		}
 	}
 }

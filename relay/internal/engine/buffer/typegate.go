@@ -25,6 +25,9 @@ func (it *Item) TypeGate() judge.Gate {
 
 // awaitType holds an event whose type is down. A row that has a cause of its own keeps it.
 func (s *Screen) awaitType(it *Item, gate judge.Gate) storeapi.Mark {
+	if !it.HasFailed() { // retries have only a share of the places anyway
+		it.Dest.Judge.Types.Holding(it.Type(), time.Now())
+	}
 	if left, expires := s.TimeLeft(it); expires {
 		gate.Hold = min(gate.Hold, left)
 	}

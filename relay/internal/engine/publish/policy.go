@@ -61,7 +61,7 @@ func (p *Policy) Accept(b *Batch, errs []error, took time.Duration, deliver func
 		p.countResults(b, errs, took)
 	}
 	p.progress.Published(b.Items, errs)
-	p.observe(b, errs)
+	p.observe(b, errs, took)
 	for i, it := range b.Items {
 		if errs[i] == nil {
 			n++
@@ -103,9 +103,12 @@ func (p *Policy) countResults(b *Batch, errs []error, took time.Duration) {
 }
 
 // observe shows the results of a batch to the judges of its destinations.
-func (p *Policy) observe(b *Batch, errs []error) {
+func (p *Policy) observe(b *Batch, errs []error, took time.Duration) {
 	p.breaker.CountCall()
 	call, now := p.call(b), p.connection.Now()
+	if b.Outlet.Handler != nil {
+		call.Took, call.Places = took, min(b.Outlet.Concurrency(), b.Items[0].Dest.Window.Size())
+	}
 	var failed map[*buffer.Queue]bool
 	for i, it := range b.Items {
 		err := errs[i]
