@@ -65,7 +65,21 @@ func (o ownTables) among(refs ...operate.Ref) string {
 	if listed {
 		return "(" + columns + " IN (" + strings.Join(rows, ", ") + "))"
 	}
-	return "(" + strings.Join(rows, " OR ") + ")"
+	return anyOf(rows)
+}
+
+// anyOf joins conditions by OR. It groups a long list, because SQLite refuses an expression that
+// is 1,000 operators deep.
+func anyOf(conditions []string) string {
+	const group = 100
+	if len(conditions) <= group {
+		return "(" + strings.Join(conditions, " OR ") + ")"
+	}
+	var groups []string
+	for some := range slices.Chunk(conditions, group) {
+		groups = append(groups, anyOf(some))
+	}
+	return anyOf(groups)
 }
 
 // inArrays finds the rows by the primary key alone, and then tests their other columns. IS TRUE keeps
