@@ -173,3 +173,37 @@ func TestResend_TakesAnErasedKeyForNoGap(t *testing.T) {
 		w.equal("a resend", w.recalled(), "[b1]")
 	})
 }
+
+func TestRecall_ReadsThousandsOfEvents(t *testing.T) {
+	on(t, backends, func(w *world) {
+		var want []string
+		for range 25 {
+			var some []string
+			for range 100 {
+				some = append(some, fmt.Sprint("a", len(want)+len(some)))
+			}
+			w.write("orders", strings.Join(some, " "))
+			w.deliver()
+			want = append(want, some...)
+		}
+		if got := w.recalled(); !slices.Equal(got, want) {
+			w.t.Errorf("got %d events, want all %d in their order", len(got), len(want))
+		}
+	})
+}
+
+func TestRepeats_KeepTheirPlaceThroughASplit(t *testing.T) {
+	on(t, "postgres sqlite memory mongodb mariadb", func(w *world) {
+		w.write("orders", "a1 a2 a3")
+		w.deliver()
+		w.do(operate.Replay, operate.Filter{Type: "t2"}, 1)
+		w.split("orders", "mail")
+		w.deliver()
+		w.equal("a resend", w.recalled(), "[a1 a2 a3]")
+		if w.Dialect == outbox.SQLite {
+			var orphans int
+			w.check(w.owner.QueryRow("SELECT count(*) FROM outbox_first_delivery WHERE of_topic = 'orders'").Scan(&orphans))
+			w.equal("records of the original", orphans, "0")
+		}
+	})
+}
