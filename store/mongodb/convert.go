@@ -24,8 +24,11 @@ func (s *Store) Convert(ctx context.Context) error {
 		if err := cmp.Or(err, format.Check()); err != nil || format.Protocol == protocol.Number {
 			return err
 		}
-		if err := convertHeld(ctx, db); err != nil {
-			return err
+		outdated := format.Protocol < protocol.Converted
+		if outdated {
+			if err := convertHeld(ctx, db); err != nil {
+				return err
+			}
 		}
 		return db.Transact(ctx, func(ctx context.Context) error {
 			unconverted := and(mongobase.TheFormat(), bson.M{"lowest_release": bson.M{"$not": bson.M{"$gte": protocol.Number}}})
@@ -33,6 +36,9 @@ func (s *Store) Convert(ctx context.Context) error {
 			result, err := db.Version.UpdateOne(ctx, unconverted, bar)
 			if err != nil || result.MatchedCount == 0 { // another relay was faster
 				return err
+			}
+			if !outdated {
+				return nil
 			}
 			_, err = db.Control.BulkWrite(ctx, []mongo.WriteModel{
 				mongo.NewDeleteManyModel().SetFilter(bson.M{"_id.kind": "topic", "by": storeapi.RecordAuthor}),

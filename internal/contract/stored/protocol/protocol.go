@@ -14,7 +14,10 @@ import (
 
 // Number is the protocol of this release. It continues the count of the nine releases that state
 // none in their leases, because the last four of them obey the recorded number.
-const Number = 10
+const Number = 11
+
+// Converted is the first protocol whose stored data this release reads as it is.
+const Converted = 10
 
 // Check returns a [errclass.Misconfigured] error if the number that an outbox has recorded bars this release.
 func Check(recorded int) error {

@@ -24,7 +24,12 @@ func Convert(dialect outbox.Dialect, recorded func() (int, error), transact func
 	if err != nil {
 		return err
 	}
-	err = transact(sql.statements())
+	// This comes first, so that a second relay waits here and then changes nothing.
+	statements := []string{fmt.Sprintf(`INSERT INTO {{outbox_release}} (feature, lowest) VALUES ('protocol %[1]d', %[1]d)`, protocol.Number)}
+	if number < protocol.Converted {
+		statements = append(statements, sql.statements()...)
+	}
+	err = transact(statements)
 	if err != nil {
 		if number, _ := recorded(); number == protocol.Number { // another relay was faster
 			return nil
@@ -64,8 +69,6 @@ func (c conversion) statements() []string {
 	}
 	wait := fmt.Sprintf(`replace(replace('{"wait":{"until":"UNTIL","held":"HELD"}}', 'UNTIL', %s), 'HELD', %s)`, timeAt(20), timeAt(54))
 	return []string{
-		// This comes first, so that a second relay waits here and then changes nothing.
-		fmt.Sprintf(`INSERT INTO {{outbox_release}} (feature, lowest) VALUES ('protocol %[1]d', %[1]d)`, protocol.Number),
 		// The row 1000 and these false pauses kept out the releases without branches.
 		`DELETE FROM {{version}} WHERE version = 1000`,
 		`DELETE FROM {{control}} WHERE kind = 'topic' AND ` + c.by + ` = '` + storeapi.RecordAuthor + `'`,

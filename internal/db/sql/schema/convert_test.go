@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/contract/stored/branchrecord"
 	"github.com/postrider/postrider/internal/contract/stored/protocol"
+	"github.com/postrider/postrider/internal/db/sql/schema"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 )
@@ -108,4 +109,14 @@ func TestConvert_RefusesAnOutboxOfAHigherProtocol(t *testing.T) {
 			t.Errorf("got %v, want a refusal", err)
 		}
 	})
+}
+
+func TestConvert_OnlyBarsTheReleaseWhoseDataItReads(t *testing.T) {
+	t.Parallel()
+	var ran []string
+	recorded := func() (int, error) { return protocol.Converted, nil }
+	testutil.Must(t, schema.Convert(outbox.Postgres, recorded, func(statements []string) error { ran = statements; return nil }))
+	if len(ran) != 1 || !strings.Contains(ran[0], fmt.Sprint("protocol ", protocol.Number)) {
+		t.Errorf("ran %q, want only the record of the number", ran)
+	}
 }
