@@ -49,6 +49,8 @@ type Config struct {
 	MaxPayload int
 	// InboxRetention is how long the inbox remembers a message. With 0, that follows the source.
 	InboxRetention time.Duration
+	// Lease is the relay's, and bounds the wait for a silent connection. With 0, it is the default one.
+	Lease time.Duration
 	// DrainTimeout is how long a stop waits for an open transaction.
 	DrainTimeout time.Duration
 	// InLibrary says that the positions are those of a Go consumer, which has no table. Only a rewind takes it.

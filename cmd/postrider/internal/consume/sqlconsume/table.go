@@ -49,6 +49,13 @@ func (t *Table) render(statement string) string { return t.dialect.Static(t.name
 // Classify implements [dbapi.Intake].
 func (t *Table) Classify(err error) inboxdb.Class { return t.dialect.Classify(err) }
 
+// CloseIdle closes the pool's unused connections.
+func (t *Table) CloseIdle() {
+	const defaultIdle = 2 // of database/sql
+	t.db.SetMaxIdleConns(0)
+	t.db.SetMaxIdleConns(defaultIdle)
+}
+
 // Backlog implements [dbapi.Intake].
 func (t *Table) Backlog(ctx context.Context, limit int) (events int, err error) {
 	err = t.db.QueryRowContext(ctx, t.render(countRows), int64(limit)).Scan(&events)
