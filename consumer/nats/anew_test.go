@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -85,7 +84,7 @@ func TestReceive_ReportsTheAnswerOfAnIdleStream(t *testing.T) {
 	}
 }
 
-func TestConsumer_CreationIsLoggedAndADeletedOneIsLeftToTheOperator(t *testing.T) {
+func TestConsumer_CreationIsLoggedAndADeletedOneIsCreatedAgain(t *testing.T) {
 	t.Parallel()
 	js, stream := connect(t, testenv.NATS(t).URL()), "S"+rand.Text()
 	var log testutil.Buffer
@@ -107,15 +106,18 @@ func TestConsumer_CreationIsLoggedAndADeletedOneIsLeftToTheOperator(t *testing.T
 	}
 
 	testutil.Must(t, js.DeleteConsumer(ctx, stream, "billing"))
-	for !strings.Contains(fmt.Sprint(err), "events may be lost") {
-		if _, err = c.Receive(ctx, 1); err == nil || ctx.Err() != nil {
-			t.Fatalf("the deletion is not reported: %v", err)
+	_, err = js.Publish(ctx, stream+".orders.paid", []byte("later"))
+	testutil.Must(t, err)
+	for { // the first message was not acknowledged, and comes again
+		got, err := c.Receive(ctx, 1)
+		testutil.Must(t, ctx.Err())
+		if err == nil && string(got[0].Payload) == "later" {
+			break
 		}
 	}
-	_, err = js.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: "billing", AckPolicy: jetstream.AckExplicitPolicy})
-	testutil.Must(t, err)
-	_, err = c.Receive(ctx, 1)
-	testutil.Must(t, err)
+	if !strings.Contains(log.String(), "events may be lost") {
+		t.Errorf("the deletion is not reported in %q", log.String())
+	}
 }
 
 func TestConsumer_MaxAckPendingYieldsToALimit(t *testing.T) {
@@ -190,7 +192,7 @@ func TestConsumer_RecoversInAReplacedStreamThatItMayNotLookUp(t *testing.T) {
 		got, err = c.Receive(ctx, 1)
 	}
 	testutil.Must(t, err)
-	if string(got[0].Payload) != "fresh" || !strings.Contains(log.String(), "STREAM.INFO.orders") {
+	if string(got[0].Payload) != "fresh" || !strings.Contains(log.String(), "events may be lost") {
 		t.Errorf("%s came, and the log has %q", got[0].Payload, log.String())
 	}
 }

@@ -26,8 +26,8 @@ type Config struct {
 	Connect func() (jetstream.JetStream, error)
 	// Stream is the stream's name.
 	Stream string
-	// Consumer is the durable consumer's name. It is created if it is missing at the start, or if its
-	// stream was replaced. An existing one is altered only with Update.
+	// Consumer is the durable consumer's name. It is created whenever it is missing. An existing
+	// one is altered only with Update.
 	Consumer string
 	// Subjects are those that a new consumer takes. Default: all of the stream.
 	Subjects []string

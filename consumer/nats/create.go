@@ -14,26 +14,13 @@ import (
 	"github.com/postrider/postrider/internal/receive/outage"
 )
 
-var errVanished = errors.New("the durable consumer was deleted, so events may be lost " +
-	"(hint: add it again, or restart this process to create it; " + advice.RepairAtProducer + ")")
-
 // errPendingLimit says that the server, the account or the stream allows fewer unacknowledged messages.
 var errPendingLimit = &jetstream.APIError{ErrorCode: 10121}
 
-// create creates the durable consumer at the start, and in a stream that has replaced the former one.
-// A consumer that was deleted by itself is left to the operator: a new one would lack its settings,
-// and would hide that a stream with interest retention has dropped its messages. A user who may not
-// read the stream's information cannot tell the two apart, and gets a new consumer in both cases.
+// create creates the durable consumer whenever it is missing, as a restart of the process would.
+// One that has existed may have taken messages with it, which is reported.
 func (c *Client) create(ctx context.Context) (jetstream.Consumer, error) {
-	js, again := c.cfg.JetStream, c.info != nil
-	var unknown error // why it is not known whether the stream was replaced
-	if again {
-		var stream *jetstream.StreamInfo
-		stream, unknown = c.streamInfo(ctx, silence)
-		if unknown == nil && !stream.Created.After(c.info.Created) {
-			return nil, errVanished
-		}
-	}
+	js := c.cfg.JetStream
 	wanted := c.cfg.wanted(!c.cfg.Shared && pins(js.Conn().ConnectedServerVersion()))
 	source, err := js.CreateConsumer(ctx, c.cfg.Stream, wanted)
 	if errors.Is(err, errPendingLimit) {
@@ -44,13 +31,9 @@ func (c *Client) create(ctx context.Context) (jetstream.Consumer, error) {
 		return nil, err
 	}
 	log := outage.Logger(ctx).With("stream", c.cfg.Stream, "durable", c.cfg.Consumer)
-	switch {
-	case unknown != nil:
-		log.Warn("durable consumer created again: it was deleted, or its stream was replaced", "error", unknown,
-			"hint", "allow publishing to $JS.API.STREAM.INFO."+c.cfg.Stream+" to tell the two apart; "+advice.RepairAtProducer)
-	case again:
-		log.Warn("durable consumer created again: its stream was replaced", "hint", advice.RepairAtProducer)
-	default:
+	if c.info != nil {
+		log.Error("durable consumer created again: it was deleted, or its stream was replaced, so events may be lost", "hint", advice.RepairAtProducer)
+	} else {
 		log.Info("durable consumer created")
 	}
 	c.checkSubjects(ctx)
