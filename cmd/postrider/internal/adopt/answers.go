@@ -71,6 +71,21 @@ func (a *Answers) Register(f *pflag.FlagSet) {
 	f.StringArrayVar(&a.Unused, "unused", nil, "column to leave out of the mapping (repeatable)")
 }
 
+// with returns the answers together with the flags of an option.
+func (a Answers) with(o Option) (Answers, error) {
+	var more Answers
+	flags := pflag.NewFlagSet("adopt", pflag.ContinueOnError)
+	more.Register(flags)
+	more = a
+	err := flags.ParseAll(o.Args, func(f *pflag.Flag, value string) error {
+		if list, ok := f.Value.(pflag.SliceValue); ok { // Set would replace the earlier values
+			return list.Replace(append(list.GetSlice(), value))
+		}
+		return f.Value.Set(value)
+	})
+	return more, err
+}
+
 // null stands for NULL in a flag.
 const null = "NULL"
 

@@ -49,17 +49,37 @@ func (f *idFinder) find() error {
 		f.draft.EventID = f.pool.take(eventIDs, func(c *Column) bool {
 			return c.kind == kindUUID || f.table.dynamicTypes() && is(kindText, kindBytes)(c)
 		})
+		if f.draft.EventID == "" {
+			f.primaryAsEventID()
+		}
 		return nil
 	}
 	f.draft.OrderBy = f.pool.takeIf(func(c *Column) bool { return c.kind == kindInt && c.Serial })
 	if id == nil {
 		f.draft.EventID = f.pool.takeIf(func(c *Column) bool { return c.kind == kindUUID && plain(c.Name) == "id" })
-	} else if id.kind == kindText && len(f.table.Sample.rows()) > 0 && !f.table.Sample.any(func(r Row) bool {
-		return uuidPattern.MatchString(strings.ReplaceAll(r[id.Name], "-", ""))
-	}) && !f.table.dynamicTypes() { // SQLite may keep a uuid's bytes in a text column
+	} else if f.holdsOtherText(id) {
 		f.draft.IDAs = adopted.IDText
 	}
 	return nil
+}
+
+// primaryAsEventID keeps the events' ids when a table has got a sequence beside its primary key.
+func (f *idFinder) primaryAsEventID() {
+	f.draft.EventID = f.pool.take(ids, func(c *Column) bool {
+		return is(kindUUID, kindText, kindBytes)(c) && slices.Equal(f.table.primary(), []string{c.Name})
+	})
+	if c := f.table.column(f.draft.EventID); c != nil && f.holdsOtherText(c) {
+		f.draft.IDAs = adopted.IDText
+	}
+}
+
+// holdsOtherText reports whether the sample shows that a text column has no uuids. SQLite may keep
+// a uuid's bytes in such a column.
+func (f *idFinder) holdsOtherText(c *Column) bool {
+	if c.kind != kindText || len(f.table.Sample.rows()) == 0 || f.table.dynamicTypes() {
+		return false
+	}
+	return !f.table.Sample.any(func(r Row) bool { return uuidPattern.MatchString(strings.ReplaceAll(r[c.Name], "-", "")) })
 }
 
 func (f *idFinder) isMark(name string) bool {

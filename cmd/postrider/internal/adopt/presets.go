@@ -63,6 +63,15 @@ func findPreset(t *Table, name string) (preset, error) {
 	return preset{}, nil
 }
 
+// Alternative names a better way than adopting the table, or is empty. It precedes all questions,
+// because they are then needless.
+func (t *Table) Alternative(a Answers) string {
+	if framework, _ := findPreset(t, a.Preset); framework.name != "debezium" {
+		return ""
+	}
+	return `This is Debezium's outbox table. Prefer "postrider import debezium", which keeps the order and the exact records, and needs no new column.`
+}
+
 // noRecipe begins the recipe of a framework whose own delivery cannot be turned off.
 const noRecipe = "There is NO SAFE WAY to relay this table while the framework runs. Use this configuration only to drain the table after you have removed the framework. "
 

@@ -50,6 +50,8 @@ func (t *Table) Propose(a Answers) (Proposal, error) {
 	if guessed && newScheduleCheck(t, d, a).isBusinessDate() {
 		d.AvailableAt = ""
 	}
+	// The question about the order may have assumed another answer about the progress.
+	d.AcceptSkips = d.AcceptSkips && d.Sent.As == adopted.SentCursor
 	proposal := Proposal{Mapping: d.Mapping, Where: d.condition(), Preset: framework.title, Recipe: rules.recipe, Notes: r.notes}
 	questions := r.questions
 	if len(questions) == 0 && guessed { // an open question may yet give a column its part

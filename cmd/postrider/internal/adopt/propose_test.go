@@ -39,7 +39,7 @@ func TestPropose(t *testing.T) {
 	}{
 		"names of .NET, a flag": {
 			table("OutboxMessages", "Id uuid", "OccurredOn timestamp with time zone!", "Type text!", "Content text!", "Processed boolean!"),
-			"id: Id\ntopic: Type\ntype: Type\npayload: Content\ncreated_at: OccurredOn\nsent: {column: Processed, as: flag}\n",
+			"id: Id\ntopic: \"=OutboxMessages\"\ntype: Type\npayload: Content\ncreated_at: OccurredOn\nsent: {column: Processed, as: flag}\n",
 		},
 		"a sequence beside the uuid orders better": {
 			withSequence(table("outbox", "event_id uuid", "seq bigint!", "topic text!", "key text", "body bytea", "created_at timestamp with time zone!", "sent_at timestamp with time zone"), "seq"),
@@ -226,4 +226,30 @@ func TestSummary_ListsEveryColumnThatIsNotSent(t *testing.T) {
 	if text := strings.Join(table.Summary(p, adopted.Preview{}), "\n"); !strings.Contains(text, "the columns id, region, remark, attempts, sent_at\n") {
 		t.Error(text)
 	}
+}
+
+func TestPropose_KeepsAKeyInOneTopic(t *testing.T) {
+	t.Parallel()
+	handmade := withSequence(table("outbox_events", "id bigint", "aggregate_id text!", "event_type text!", "payload jsonb!", "published_at timestamp"), "id")
+	eShop := table("log", "EventId uuid", "EventTypeName text!", "State integer!", "TimesSent integer!", "CreationTime timestamp!", "Content text!", "TransactionId uuid!").rows()
+	for want, p := range map[string]Proposal{
+		"=outbox_events": follow(t, handmade, nil, 0),
+		"=log":           follow(t, eShop, []string{"--key", "TransactionId"}, 0),
+		"event_type":     follow(t, handmade, []string{"--topic", "event_type", "--type", "event_type"}, 0),
+	} {
+		if m := p.Mapping; m.Topic != want || m.Key == "" || m.Type == "" {
+			t.Errorf("want the topic %s, a key and a type in\n%s", want, m.YAML())
+		}
+	}
+}
+
+func TestPropose_AnAddedSequenceKeepsTheEventID(t *testing.T) {
+	t.Parallel()
+	with := func(id string) *Table {
+		return withSequence(table("outbox", id, "seq bigint!", "payload jsonb!", "sent_at timestamp"), "seq")
+	}
+	checkShapes(t, map[string]shape{
+		"a uuid": {table: with("id uuid"), has: has("id: seq", "event_id: id", "!id_as")},
+		"a text": {table: with("id text").rows("1 id=cm4x0"), has: has("event_id: id", "id_as: text")},
+	})
 }

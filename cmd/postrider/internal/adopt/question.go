@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -31,6 +32,27 @@ func (q Questions) Error() string {
 		return "1 question is open"
 	}
 	return fmt.Sprintf("%d questions are open", len(q))
+}
+
+// Later returns the questions that would follow if each question got its first answer, so that one
+// run can show them all. propose tries a set of answers. Its other errors end the search, because
+// the user has not given those answers.
+func (q Questions) Later(a Answers, propose func(Answers) error) (later Questions) {
+	for open := q; len(open) > 0; {
+		for _, question := range open {
+			var err error
+			if a, err = a.with(question.Options[0]); err != nil {
+				return later
+			}
+		}
+		next, _ := errors.AsType[Questions](propose(a))
+		asked := slices.Concat(q, later)
+		open = slices.DeleteFunc(next, func(n Question) bool {
+			return slices.ContainsFunc(asked, func(o Question) bool { return o.Text == n.Text })
+		})
+		later = append(later, open...)
+	}
+	return later
 }
 
 // Lines renders the question with its evidence and its numbered options.

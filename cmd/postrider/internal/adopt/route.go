@@ -42,9 +42,14 @@ func (f *routeFinder) find() {
 	fill(&m.Key, f.askForKey, f.pool.byName(keys, isWord), f.pool.byTest(isCalledKey))
 	fill(&m.Type, f.pool.byName(types, is(kindText, kindInt, kindOther)))
 	fill(&m.Key, f.onlyReference, f.pool.byName(rareKeys, isWord))
-	if m.Topic == "" {
+	// Order holds only within a topic, so a preset's topic for each type suits only events without a key.
+	splitsKeys := a.Topic == "" && m.Key != "" && m.Topic == m.Type
+	if m.Topic == "" || splitsKeys {
 		m.Topic = f.defaultTopic()
 		f.report.note("No column names a destination, so the topic is %s. --topic sets another.", strings.TrimPrefix(m.Topic, "="))
+		if m.Type != "" {
+			f.report.note(`To send each type to its own destination, give the route destination: "{type}". A topic for each type would break the order of a key.`)
+		}
 	}
 	fill(&m.Type, f.pool.byName(names("record_type payload_type event_kind kind event_class type_name"), is(kindText, kindOther)))
 	f.checkTopic()
@@ -136,13 +141,13 @@ func (f *routeFinder) onlyReference() string {
 	return found[0].Name
 }
 
-// defaultTopic is the table's name, where that says more than "outbox", or else the events' type.
+// defaultTopic is the table's name, without the word "outbox" if the rest says enough.
 func (f *routeFinder) defaultTopic() string {
 	bare := strings.Trim(strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(f.table.Name), "outbox", ""), "__", "_"), "_- ")
 	if !slices.Contains([]string{"", "event", "events", "message", "messages"}, bare) {
 		return "=" + bare
 	}
-	return cmp.Or(f.draft.Type, "="+f.table.Name)
+	return "=" + f.table.Name
 }
 
 // checkTopic asks if most rows have no topic, because the relay would leave them out.

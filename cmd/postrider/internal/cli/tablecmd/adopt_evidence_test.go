@@ -64,6 +64,24 @@ func TestAdopt_AsksAndTakesTheSuggestedFlags(t *testing.T) {
 	})
 }
 
+func TestAdopt_AsksAllInOneRunAndNamesDebeziumFirst(t *testing.T) {
+	t.Parallel()
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+		d.CreateFile(t)
+		d.Exec(t, `CREATE TABLE outbox (id char(36) PRIMARY KEY, aggregatetype varchar(50) NOT NULL, aggregateid varchar(50) NOT NULL,
+			type varchar(50) NOT NULL, payload text, extra_headers text)`)
+		r := clitest.Program(t, d.Env(), "adopt", "--table", "outbox")
+		first, _, _ := strings.Cut(r.Errors, "\n")
+		clitest.Contains(t, first, "postrider import debezium")
+		clitest.Contains(t, r.Errors, "--delete", "--unused extra_headers", "--accept-disorder", "3 questions are open")
+		// The later answers also suit another first answer than the assumed one.
+		proposed := clitest.Must(t, d.Env(), "adopt", "--table", "outbox", "--delete", "--unused", "extra_headers", "--accept-skips", "--accept-disorder")
+		if strings.Contains(proposed, "accept_skips") {
+			t.Errorf("a risk is accepted that the mapping does not have:\n%s", proposed)
+		}
+	})
+}
+
 func TestAdopt_FollowsANeighbouringCursor(t *testing.T) {
 	t.Parallel()
 	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {

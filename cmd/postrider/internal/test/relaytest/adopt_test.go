@@ -74,7 +74,7 @@ sent: {column: published_at, as: time}`,
 			created_at datetime NOT NULL DEFAULT current_timestamp, published_at datetime)`,
 		insert: `INSERT INTO outbox (event_type, payload) VALUES ('made', '{"n": %d}')`,
 		columns: `id: id
-topic: event_type
+topic: "=outbox"
 type: event_type
 payload: payload
 created_at: created_at
