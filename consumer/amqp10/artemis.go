@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -31,7 +32,8 @@ const (
 var artemisLimit = redelivery.Limit{Default: 10, Remedy: "set the address's max-delivery-attempts to -1 and its redelivery-delay to 0"}
 
 // liftArtemisLimit changes the settings with which Artemis removes a message after failed deliveries, or
-// lets later ones pass it. Reading them needs the same permission as changing them.
+// lets later ones pass it. Reading them needs the same permission as changing them. They apply to all
+// queues of an address, so those of a shared address stay as they are.
 func (s *subscription) liftArtemisLimit() error {
 	if s.cfg.DeliveryLimitLifted {
 		return nil
@@ -50,11 +52,36 @@ func (s *subscription) liftArtemisLimit() error {
 	if len(changes) == 0 {
 		return nil
 	}
+	if own, err := s.conn.OwnsAddress(s.address.Name); err != nil || !own {
+		_, delays := changes["redeliveryDelay"]
+		return s.acceptSharedAddress(settings, delays)
+	}
 	if err := s.conn.ChangeAddressSettings(s.address.Name, changes); err != nil {
 		return errclass.Hint(fmt.Errorf("its address has a delivery limit or a redelivery delay, which could not be removed: %w", err), artemisLimit.Remedy)
 	}
 	s.log.Info("changed the address's settings, so that Artemis neither drops nor delays a redelivery", "queue", s.cfg.Queue, "settings", changes)
 	return nil
+}
+
+// acceptSharedAddress takes care of the address's delivery limit. It refuses settings against which
+// the precautions do not help.
+func (s *subscription) acceptSharedAddress(settings map[string]any, delays bool) error {
+	limit := artemisLimit
+	if attempts, err := strconv.Atoi(fmt.Sprint(settings["maxDeliveryAttempts"])); err == nil {
+		limit.Default = attempts
+	}
+	var objections []string
+	if delays {
+		objections = append(objections, "a redelivery delay, which would break the order of keys")
+	}
+	if limit.Default >= 0 && limit.Default < artemisLimit.Default {
+		objections = append(objections, fmt.Sprintf("a limit of %d deliveries, which a few broken connections would use up", limit.Default))
+	}
+	if objections == nil {
+		return s.assumeLimit(limit)
+	}
+	return errclass.Hint(fmt.Errorf("its address has %s; the client leaves that alone, because other queues can share the address", strings.Join(objections, ", and ")),
+		"divert the events to an address that has only this queue; or, for all queues of the address, "+limit.Remedy)
 }
 
 // attachToArtemis is attach for Artemis. It limits the queue to one consumer, or refuses it.

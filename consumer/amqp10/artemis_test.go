@@ -199,6 +199,46 @@ func TestArtemis_MakingAQueueSafeKeepsItsOtherSettings(t *testing.T) {
 	}
 }
 
+// sharedAddress returns a place whose address has a second queue.
+func sharedAddress(t *testing.T, subscription bool) (place, *amqp10conn.Conn) {
+	t.Helper()
+	p := realQueue(t, testenv.Artemis(t).URL(), oneConsumer)
+	conn, err := amqp10conn.Dial(t.Context(), amqp10conn.Settings{URL: p.cfg.URL, Timeout: patience})
+	testutil.Must(t, err)
+	t.Cleanup(conn.Close)
+	testutil.Must(t, conn.CreateQueue(rand.Text(), map[string]any{"address": p.cfg.Queue, "filter-string": "JMSXGroupID = 'other'"}))
+	if subscription {
+		name := rand.Text()
+		testutil.Must(t, conn.CreateQueue(name, map[string]any{"address": p.cfg.Queue, "max-consumers": 1}))
+		p.cfg.Queue += "::" + name
+	}
+	return p, conn
+}
+
+func TestArtemis_ASharedAddressKeepsItsSettingsAndItsMessages(t *testing.T) {
+	t.Parallel()
+	for _, subscription := range []bool{false, true} {
+		p, conn := sharedAddress(t, subscription)
+		want, err := conn.AddressSettings(p.cfg.Queue)
+		testutil.Must(t, err)
+		p.send(t, "a", "b", "c")
+		proxy := testenv.Proxy(t, p.addr)
+		breakUntilItStops(t, open(t, amqp10.Config{URL: p.url(proxy.Addr()), Queue: p.cfg.Queue}), 3, proxy.Cut, "max-delivery-attempts")
+		if got, err := conn.AddressSettings(p.cfg.Queue); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("the settings of %s are %v, %v, want %v", p.cfg.Queue, got, err, want)
+		}
+	}
+}
+
+func TestArtemis_ASharedAddressThatWouldLoseOrReorderIsRefused(t *testing.T) {
+	t.Parallel()
+	p, conn := sharedAddress(t, false)
+	testutil.Must(t, conn.ChangeAddressSettings(p.cfg.Queue, map[string]any{"maxDeliveryAttempts": 2, "redeliveryDelay": 5000}))
+	if err := wantFailure(t, open(t, p.cfg), "a redelivery delay"); !strings.Contains(err.Error(), "a limit of 2") {
+		t.Errorf("one objection is missing: %v", err)
+	}
+}
+
 // The login may not manage the server, which removes a message after ten deliveries.
 func TestArtemis_ALimitThatCannotBeReadIsNotUsedUp(t *testing.T) {
 	t.Parallel()

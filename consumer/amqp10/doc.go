@@ -19,8 +19,8 @@
 // # Delivery limits
 //
 // A broken connection uses a delivery of each message in hand. The client lifts the limit on
-// Artemis if its login may, and refuses a RabbitMQ queue that has one. Where it cannot read the
-// limit, it takes a message that has failed several times alone.
+// Artemis if its login may and no other queue shares the address. It refuses a RabbitMQ queue that
+// has a limit. Elsewhere, it takes a message that has failed several times alone.
 //
 // # Locks
 //

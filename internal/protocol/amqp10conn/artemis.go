@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/Azure/go-amqp"
@@ -51,6 +52,24 @@ func (c *Conn) AddressSettings(name string) (settings map[string]any, err error)
 	return settings, err
 }
 
+// OwnsAddress reports whether a queue's address serves no other queue. The address of a subscription
+// never counts as its own, because other applications can subscribe at any time.
+func (c *Conn) OwnsAddress(name string) (bool, error) {
+	address, queue := artemisNames(name)
+	if address != queue {
+		return false, nil
+	}
+	result, err := c.callArtemis("address."+address, "getAllQueueNames")
+	if err != nil {
+		if strings.Contains(err.Error(), "Cannot find resource") { // the first link creates the address
+			return true, nil
+		}
+		return false, err
+	}
+	queues, listed := result.([]any)
+	return listed && !slices.ContainsFunc(queues, func(other any) bool { return other != queue }), nil
+}
+
 // ChangeAddressSettings changes settings of a queue's address, and of no other. The server keeps them over restarts.
 //
 // The request replaces what was set for exactly this address, so it must repeat that. It must not repeat
@@ -80,23 +99,29 @@ func (c *Conn) ChangeAddressSettings(name string, changes map[string]any) error 
 
 // askArtemis calls an operation of a resource, and returns its result if that is a text.
 func (c *Conn) askArtemis(resource, operation string, arguments ...any) (string, error) {
+	result, err := c.callArtemis(resource, operation, arguments...)
+	text, _ := result.(string)
+	return text, err
+}
+
+// callArtemis calls an operation of a resource, and returns its decoded result, which may be nil.
+func (c *Conn) callArtemis(resource, operation string, arguments ...any) (result any, _ error) {
 	body, err := json.Marshal(append([]any{}, arguments...))
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	reply, err := c.request("activemq.management", &amqp.Message{
 		ApplicationProperties: map[string]any{"_AMQ_ResourceName": resource, "_AMQ_OperationName": operation}, Value: string(body),
 	})
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	if reply.ApplicationProperties["_AMQ_OperationSucceeded"] != true {
-		return "", fmt.Errorf("%s: %v", operation, reply.Value)
+		return nil, fmt.Errorf("%s: %v", operation, reply.Value)
 	}
 	var results []any
-	if text, ok := reply.Value.(string); !ok || json.Unmarshal([]byte(text), &results) != nil || len(results) == 0 {
-		return "", nil
+	if text, ok := reply.Value.(string); ok && json.Unmarshal([]byte(text), &results) == nil && len(results) > 0 {
+		result = results[0]
 	}
-	text, _ := results[0].(string)
-	return text, nil
+	return result, nil
 }
