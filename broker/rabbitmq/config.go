@@ -41,7 +41,7 @@ type Config struct {
 	// is silent, or leaves a request unanswered, for 1.5 intervals. Default 10s.
 	Heartbeat time.Duration
 	// CreateQueue creates up to 64 missing queues that destinations name, as durable queues
-	// without a single active consumer. It alters no queue and creates no exchange or binding.
+	// with a single active consumer. It alters no queue and creates no exchange or binding.
 	CreateQueue bool
 	// QueueType is the type of created queues: "quorum" or "classic". Default quorum.
 	QueueType string

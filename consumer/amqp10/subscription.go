@@ -147,17 +147,17 @@ func (s *subscription) checkRabbitMQ() error {
 		return err
 	case queue.Stream:
 		return errclass.Hint(errors.New("it is a stream, so events published while the consumer is down would be skipped"), "use a quorum or classic queue")
-	case !queue.SingleActiveConsumer && !s.cfg.Shared:
-		return errclass.Hint(errors.New("it has no single active consumer, so several processes would break the order of keys"),
-			"declare the queue with x-single-active-consumer, or set Shared (shared=true) if order does not matter")
-	case !queue.Quorum:
-		return nil
+	case queue.Quorum:
+		s.longestHold = consumerTimeout(queue) * 9 / 10
 	}
-	s.longestHold = consumerTimeout(queue) * 9 / 10
-	if s.cfg.DeliveryLimitLifted {
-		return nil
+	var limit error
+	if queue.Quorum && !s.cfg.DeliveryLimitLifted {
+		limit = redelivery.CheckQuorumQueue(queue.Arguments[redelivery.RabbitMQArgument], true)
 	}
-	return redelivery.CheckQuorumQueue(queue.Arguments[redelivery.RabbitMQArgument], true)
+	if !queue.SingleActiveConsumer && !s.cfg.Shared {
+		return redelivery.RefuseUnordered(limit)
+	}
+	return limit
 }
 
 // consumerTimeout returns the time after which a quorum queue takes back a message, unless a policy or

@@ -25,6 +25,8 @@ type Client struct {
 	opening   chan opened // a subscription that is being made, nil if none is
 	source    *subscription
 	queue     presence // belongs to the subscription that is being made, if there is one
+	standby   standby
+	standsBy  bool // the subscription that is being made has found the queue taken
 }
 
 // opened is what became of a new subscription.
@@ -43,7 +45,10 @@ func New(cfg Config) (*Client, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Client{cfg: cfg, receiving: make(chan struct{}, 1)}, nil
+	return &Client{
+		cfg: cfg, receiving: make(chan struct{}, 1),
+		standby: standby{waits: make(chan struct{}, 1), closing: make(chan struct{})},
+	}, nil
 }
 
 // Receive implements [consumer.Client].
@@ -98,35 +103,59 @@ func (c *Client) connect(ctx context.Context) error {
 	if c.opening == nil {
 		c.opening = make(chan opened, 1)
 		go func(to chan<- opened) {
-			s, err := subscribe(c.cfg, &c.queue)
+			s, err := subscribe(c.cfg, &c.queue, c.standby)
 			to <- opened{s, err}
 		}(c.opening)
 	}
-	select {
-	case o := <-c.opening:
-		c.opening, c.source = nil, o.source
-		if c.queue.created {
-			c.queue.created = false
-			outage.Logger(ctx).Warn("queue created: it has no bindings", "queue", c.cfg.Queue,
-				"hint", `if the queue should have existed, check its name; if events go to an exchange, bind the queue to it; `+
-					"if it was deleted, events may be lost; "+advice.RepairAtProducer)
+	for {
+		select {
+		case o := <-c.opening:
+			return c.adopt(ctx, o)
+		case <-c.standby.waits:
+			if !c.standsBy {
+				c.standsBy = true
+				outage.Logger(ctx).Info("standing by: the queue has another consumer", "queue", c.cfg.Queue)
+			}
+			outage.Answered(ctx)
+		case <-ctx.Done():
+			return context.Cause(ctx)
 		}
-		if o.err == nil && o.source.limitUnknown && !c.warned {
-			c.warned = true
-			outage.Logger(ctx).Warn("the queue's delivery limit cannot be checked: a quorum queue that has one drops messages after 20 restarts", "queue", c.cfg.Queue,
-				"hint", "give the user configure permission on the queue; or "+redelivery.RabbitMQ.Hint())
-		}
-		return o.err
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
+}
+
+// adopt takes the result of a new subscription, and logs what that has found.
+func (c *Client) adopt(ctx context.Context, o opened) error {
+	log := outage.Logger(ctx).With("queue", c.cfg.Queue)
+	if c.standsBy && o.err == nil {
+		log.Info("taking over the queue")
+	}
+	c.opening, c.source, c.standsBy = nil, o.source, false
+	select {
+	case <-c.standby.waits: // it says nothing of the next subscription
+	default:
+	}
+	if c.queue.created {
+		c.queue.created = false
+		log.Warn("queue created: it has no bindings",
+			"hint", `if the queue should have existed, check its name; if events go to an exchange, bind the queue to it; `+
+				"if it was deleted, events may be lost; "+advice.RepairAtProducer)
+	}
+	if o.err == nil && o.source.limitUnknown && !c.warned {
+		c.warned = true
+		log.Warn("the queue's delivery limit cannot be checked: a quorum queue that has one drops messages after 20 restarts",
+			"hint", "give the user configure permission on the queue; or "+redelivery.RabbitMQ.Hint())
+	}
+	return o.err
 }
 
 // Close implements [consumer.Client].
 func (c *Client) Close(context.Context) error {
 	c.receiving <- struct{}{}
 	defer func() { <-c.receiving }()
-	c.closed = true
+	if !c.closed {
+		c.closed = true
+		close(c.standby.closing)
+	}
 	if c.opening != nil {
 		c.source, c.opening = (<-c.opening).source, nil
 	}

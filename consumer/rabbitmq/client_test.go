@@ -21,17 +21,23 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Run(m)) }
 
-func TestClient_QuorumQueue(t *testing.T) { consumertest.Run(t, harness(amqp.QueueTypeQuorum)) }
+func TestClient_QuorumQueue(t *testing.T) { consumertest.Run(t, harness(safe(amqp.QueueTypeQuorum))) }
+
 func TestClient_ClassicQueue(t *testing.T) {
 	tier.Full(t)
-	consumertest.Run(t, harness(amqp.QueueTypeClassic))
+	consumertest.Run(t, harness(safe(amqp.QueueTypeClassic)))
 }
 
-func harness(kind string) consumertest.Harness {
+func TestClient_StockClassicQueue(t *testing.T) {
+	tier.Full(t)
+	consumertest.Run(t, harness(nil))
+}
+
+func harness(arguments amqp.Table) consumertest.Harness {
 	return consumertest.Harness{
 		New: func(t testing.TB) *consumertest.Source {
 			server := testenv.RabbitMQ(t)
-			queue := newQueue(t, safe(kind))
+			queue := newQueue(t, arguments)
 			b, err := broker.New(broker.Config{URL: server.URL()})
 			testutil.Must(t, err)
 			t.Cleanup(func() { b.Close(t.Context()) })

@@ -45,19 +45,31 @@ func (s *subscription) ensure(cfg Config, queue *presence) error {
 		return err
 	}
 	found, err := amqpqueue.Read(wanted, declare)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case !cfg.Shared && slices.Contains(found.Differences, amqp.SingleActiveConsumerArg):
-		return errclass.Hint(errors.New("it has no single active consumer, so several processes would break the order of keys"),
-			"declare the queue again with x-single-active-consumer, or set Shared if order does not matter")
-	case cfg.DeliveryLimitLifted, found.Arguments[amqp.QueueTypeArg] != amqp.QueueTypeQuorum:
-		return nil
-	case !found.Complete:
-		s.limitUnknown = amqpqueue.HasDefaultLimit(s.conn.Properties)
-		return nil
 	}
-	return redelivery.CheckQuorumQueue(found.Arguments[redelivery.RabbitMQArgument], amqpqueue.HasDefaultLimit(s.conn.Properties))
+	return s.accept(cfg, found)
+}
+
+// accept decides how an existing queue is read, or returns all objections to it.
+func (s *subscription) accept(cfg Config, found amqpqueue.Queue) error {
+	kind := found.Arguments[amqp.QueueTypeArg]
+	unordered := !cfg.Shared && slices.Contains(found.Differences, amqp.SingleActiveConsumerArg)
+	// Only a classic queue honors an exclusive subscription.
+	s.exclusive = unordered && (kind == nil || kind == amqp.QueueTypeClassic)
+	var limit error
+	if kind == amqp.QueueTypeQuorum && !cfg.DeliveryLimitLifted {
+		hasDefault := amqpqueue.HasDefaultLimit(s.conn.Properties)
+		if found.Complete {
+			limit = redelivery.CheckQuorumQueue(found.Arguments[redelivery.RabbitMQArgument], hasDefault)
+		} else {
+			s.limitUnknown = hasDefault
+		}
+	}
+	if unordered && !s.exclusive {
+		return redelivery.RefuseUnordered(limit)
+	}
+	return limit
 }
 
 // vanishedHint is a part of the error's text, because a consumer logs a hint only at the start of an outage.
@@ -70,13 +82,17 @@ const vanishedHint = "declare it again with its bindings; " +
 //
 // Classic and quorum queues accept a consumer priority, and 0 is their default. A stream
 // rejects the argument. Unlike a declaration, this test needs no configure permission.
-func consume(ch *amqp.Channel, queue string, priority int32) (<-chan amqp.Delivery, error) {
+func consume(ch *amqp.Channel, queue string, priority int32, exclusive bool) (<-chan amqp.Delivery, error) {
 	const priorityArg = "x-priority"
-	messages, err := ch.Consume(queue, "", false, false, false, false, amqp.Table{priorityArg: priority})
+	messages, err := ch.Consume(queue, "", false, exclusive, false, false, amqp.Table{priorityArg: priority})
 	// The server names the queue's type last, where a long queue name cuts it off.
 	if refused, ok := errors.AsType[*amqp.Error](err); ok && strings.HasPrefix(refused.Reason, "PRECONDITION_FAILED - invalid arg '"+priorityArg+"'") {
 		return nil, errclass.Hint(errors.New("it is a stream (x-queue-type: stream), so events published while the consumer is down would be skipped, and every process would get every event"),
 			"use a quorum or classic queue")
+	}
+	// A missing permission has the same code, and a long name cuts off the end of the reason.
+	if refused, ok := errors.AsType[*amqp.Error](err); ok && exclusive && strings.HasPrefix(refused.Reason, "ACCESS_REFUSED - queue ") {
+		return nil, errTaken
 	}
 	return messages, err
 }

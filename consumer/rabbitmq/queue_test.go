@@ -3,6 +3,7 @@ package rabbitmq_test
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -55,23 +56,43 @@ func TestQueue_MissingIsMadeAndKeepsTheOrder(t *testing.T) {
 	}
 }
 
-func TestQueue_WithoutASingleActiveConsumerIsRefusedUnlessShared(t *testing.T) {
+func TestQueue_AStockQuorumQueueGetsAllObjectionsAtOnce(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []string{amqp.QueueTypeClassic, amqp.QueueTypeQuorum} {
-		arguments := safe(kind)
-		delete(arguments, amqp.SingleActiveConsumerArg)
-		queue := newQueue(t, arguments)
-		c := open(t, rabbitmq.Config{Queue: queue, Dial: dial(testenv.RabbitMQ(t).URL())})
-		_, err := c.Receive(t.Context(), 1)
-		if err == nil || !strings.Contains(err.Error(), "single active consumer") || errclass.HintOf(err) == "" {
-			t.Errorf("%s: %v", kind, err)
-		}
-		closed(t, c)
+	server, queue := testenv.RabbitMQ(t), newQueue(t, amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum})
+	err := receiveOnce(t, server, queue, server.URL())
+	text := fmt.Sprint(err)
+	if !strings.Contains(text, "single active consumer") || strings.Contains(text, "delivery limit") != limitsDeliveries(t, server) {
+		t.Errorf("got %v", err)
+	}
+	if hint := errclass.HintOf(err); !strings.Contains(hint, "shared=true") || !strings.Contains(hint, "deletes its messages") {
+		t.Errorf("the hint is %q", hint)
+	}
+	emptying := open(t, rabbitmq.Config{Queue: queue, Dial: dial(server.URL()), Shared: true, DeliveryLimitLifted: true})
+	defer closed(t, emptying)
+	receive(t, emptying)
+}
 
-		shared := open(t, rabbitmq.Config{Queue: queue, Dial: dial(testenv.RabbitMQ(t).URL()), Shared: true})
-		send(t, queue)
-		receive(t, shared)
-		closed(t, shared)
+func TestQueue_AStockClassicQueueHasOneReaderAndHealthyStandbys(t *testing.T) {
+	t.Parallel()
+	cfg := rabbitmq.Config{Queue: newQueue(t, nil), Dial: dial(testenv.RabbitMQ(t).URL()), Prefetch: 1}
+	for _, id := range []string{"first", "second"} {
+		admin(t, func(ch *amqp.Channel) error {
+			return errors.Join(ch.Publish("", cfg.Queue, false, false, amqp.Publishing{MessageId: id}), ch.Close())
+		})
+	}
+	active, leaving, staying := open(t, cfg), open(t, cfg), open(t, cfg)
+	defer closed(t, staying)
+	receive(t, active)
+	for _, standby := range []consumer.Client{leaving, staying} {
+		ctx, answered := context.WithTimeout(t.Context(), patience)
+		if got, err := standby.Receive(outage.OnAnswer(ctx, answered), 1); len(got) > 0 || !errors.Is(err, context.Canceled) {
+			t.Errorf("a standby got %d messages and %v, want only a sign of health", len(got), err)
+		}
+	}
+	closed(t, leaving)
+	closed(t, active)
+	if got := receive(t, staying).ID; got != "first" {
+		t.Errorf("after the takeover, the queue begins with %q", got)
 	}
 }
 
@@ -164,8 +185,8 @@ func TestQueue_KeepsAMessageOverManyRestarts(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		// prepare creates the queue, unless the broker is to create it.
-		prepare        func(t *testing.T, server *testenv.RabbitMQServer, queue string)
-		shared, lifted bool
+		prepare func(t *testing.T, server *testenv.RabbitMQServer, queue string)
+		lifted  bool
 	}{
 		"created by the consumer": {prepare: func(t *testing.T, server *testenv.RabbitMQServer, queue string) {
 			client := open(t, rabbitmq.Config{Queue: queue, Dial: dial(server.URL())})
@@ -174,7 +195,7 @@ func TestQueue_KeepsAMessageOverManyRestarts(t *testing.T) {
 			_, _ = client.Receive(ctx, 1) // begins the subscription, and Close waits for it
 			closed(t, client)
 		}},
-		"created by the broker": {prepare: func(*testing.T, *testenv.RabbitMQServer, string) {}, shared: true},
+		"created by the broker": {prepare: func(*testing.T, *testenv.RabbitMQServer, string) {}},
 		"created without the argument, with the documented policy": {lifted: true, prepare: func(t *testing.T, server *testenv.RabbitMQServer, queue string) {
 			declare(t, server, queue, true, false, amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, amqp.SingleActiveConsumerArg: true})
 			result := server.Eval(t, fmt.Sprintf(
@@ -199,7 +220,7 @@ func TestQueue_KeepsAMessageOverManyRestarts(t *testing.T) {
 				testutil.Must(t, b.Publish(t.Context(), []driver.Event{{Identity: id, Destination: queue, Payload: []byte(id)}})[0])
 			}
 			for restart := range defaultDeliveryLimit + 3 {
-				client := open(t, rabbitmq.Config{Queue: queue, Dial: dial(server.URL()), Prefetch: 1, Shared: c.shared, DeliveryLimitLifted: c.lifted})
+				client := open(t, rabbitmq.Config{Queue: queue, Dial: dial(server.URL()), Prefetch: 1, DeliveryLimitLifted: c.lifted})
 				got := receive(t, client)
 				closed(t, client)
 				if string(got.Payload) != "first" {
@@ -265,8 +286,8 @@ func TestQueue_SingleActiveConsumerIsCheckedWhateverElseDiffers(t *testing.T) {
 				}
 				declare(t, server, queue, !q.transient, q.autoDelete, arguments)
 				err := receiveOnce(t, server, queue, server.URL())
-				if accepted, _ := single.(bool); accepted && err != nil ||
-					!accepted && (err == nil || !strings.Contains(err.Error(), "no single active consumer")) {
+				accepted := single == true || arguments[amqp.QueueTypeArg] == nil // a classic queue is read exclusively
+				if accepted && err != nil || !accepted && !strings.Contains(fmt.Sprint(err), "no single active consumer") {
 					t.Errorf("x-single-active-consumer %v: %v", single, err)
 				}
 			}

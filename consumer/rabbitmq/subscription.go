@@ -25,6 +25,8 @@ type subscription struct {
 	conn     *amqp.Connection
 	channel  *amqp.Channel
 	messages <-chan amqp.Delivery
+	// exclusive says that the queue admits no other subscription beside this one.
+	exclusive bool
 	// silence is for how long the server may owe an answer.
 	silence time.Duration
 	// over is closed when the channel has ended, and with it the server's patience for
@@ -44,7 +46,7 @@ type subscription struct {
 }
 
 // subscribe opens a connection and begins to receive.
-func subscribe(cfg Config, queue *presence) (*subscription, error) {
+func subscribe(cfg Config, queue *presence, standby standby) (*subscription, error) {
 	conn, err := cfg.dial()
 	if err != nil {
 		return nil, err
@@ -55,8 +57,10 @@ func subscribe(cfg Config, queue *presence) (*subscription, error) {
 		// Messages have numbers that begin anew with each channel.
 		return nil, errors.New("dial: with Recovery an acknowledgement may go to another message (hint: leave it out, the client makes new connections itself)")
 	}
-	if err := s.ask(func() error { return s.begin(cfg, queue) }); err != nil {
-		s.leave()
+	if err := s.beginInTurn(cfg, queue, standby); err != nil {
+		if !errors.Is(err, errClosed) {
+			s.leave()
+		}
 		s.hangUp()
 		return nil, err
 	}
@@ -90,7 +94,7 @@ func (s *subscription) begin(cfg Config, queue *presence) (err error) {
 	if err := s.channel.Qos(cfg.Prefetch, 0, false); err != nil {
 		return err
 	}
-	s.messages, err = consume(s.channel, cfg.Queue, 0)
+	s.messages, err = consume(s.channel, cfg.Queue, 0, s.exclusive)
 	return err
 }
 
@@ -150,8 +154,9 @@ func (s *subscription) watch(closed <-chan *amqp.Error, cfg Config) {
 
 // mayProbe reports whether no message has come for a while, and none would go to a probe. A shared
 // queue would give it those for which the subscription has no room, and count their deliveries.
+// Beside an exclusive subscription, the server would refuse the probe.
 func (s *subscription) mayProbe(cfg Config, quiet time.Duration) bool {
-	if s.unacked.Load() >= int64(cfg.Prefetch) {
+	if s.exclusive || s.unacked.Load() >= int64(cfg.Prefetch) {
 		return false
 	}
 	since := s.waitingSince.Load()
@@ -165,7 +170,7 @@ func (s *subscription) probe(queue string) error {
 		if err := ch.Qos(1, 0, false); err != nil {
 			return err
 		}
-		_, err := consume(ch, queue, -1)
+		_, err := consume(ch, queue, -1, false)
 		return err
 	})
 }

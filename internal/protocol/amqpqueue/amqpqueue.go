@@ -17,14 +17,15 @@ import (
 )
 
 // Arguments returns the arguments for a new queue of a type ("quorum" or "classic").
-// server are the properties that the server announced for the connection.
+// server are the properties that the server announced for the connection. The queue has a single
+// active consumer, which the order of keys needs and which cannot be added later.
 //
 // Since RabbitMQ 4 a quorum queue drops a message after 20 deliveries by default, and
 // every restart of a consumer counts as a delivery of all its unacknowledged messages.
 // The arguments lift that limit. RabbitMQ 3 has no default limit and does not get the
 // argument, because every other client that declares the queue would have to repeat it.
 func Arguments(server amqp.Table, queueType string) amqp.Table {
-	arguments := amqp.Table{amqp.QueueTypeArg: queueType}
+	arguments := amqp.Table{amqp.QueueTypeArg: queueType, amqp.SingleActiveConsumerArg: true}
 	if queueType == amqp.QueueTypeQuorum && HasDefaultLimit(server) {
 		arguments[redelivery.RabbitMQArgument] = int32(redelivery.Unlimited)
 	}
@@ -94,9 +95,12 @@ func (d *Declaration) adopt(name, reason string) bool {
 		if !ok {
 			return false
 		}
-		if value == nil {
+		switch {
+		case value == nil:
 			delete(d.Arguments, name)
-		} else {
+		case name == amqp.SingleActiveConsumerArg: // the server takes only a boolean
+			d.Arguments[name] = value == "true"
+		default:
 			d.Arguments[name] = value
 		}
 	}

@@ -22,7 +22,7 @@ func TestArguments_LiftTheDeliveryLimitWhereThereIsOne(t *testing.T) {
 		{nil, "quorum", true},
 		{"4.2.5", "classic", false},
 	} {
-		want := amqp.Table{"x-queue-type": c.queueType}
+		want := amqp.Table{"x-queue-type": c.queueType, "x-single-active-consumer": true}
 		if c.lifted {
 			want["x-delivery-limit"] = int32(2147483647) // documented: other clients repeat it
 		}

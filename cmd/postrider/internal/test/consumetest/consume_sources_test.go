@@ -87,10 +87,8 @@ func TestConsume_FromRabbitMQ(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	url, queue := testenv.RabbitMQ(t).URL(), rand.Text()
-	relayAndConsume(t, queue, url+"?create_queue=true", url+"?shared=true&queue="+queue)
+	relayAndConsume(t, queue, url+"?create_queue=true", url+"?queue="+queue)
 	showsBacklog(t, queue, url+"?create_queue=true", url+"?shared=true&queue="+queue)
-	ordered := startConsumer(t, clitest.NewFileDB(t).Env(), "billing", url+"?queue="+queue, "stdout:")
-	ordered.WaitFor(t, "declare the queue again with x-single-active-consumer")
 }
 
 func TestConsume_FromSQS(t *testing.T) {
