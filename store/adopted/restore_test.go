@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -96,6 +97,37 @@ func TestRestore_ALoneRelayHoldsWhatItFindsAndRenamesTheRest(t *testing.T) {
 		must(t, err)
 		n.receive(reads[0].Rows, "c d")
 	})
+}
+
+// The owner of MariaDB's files changes the time of creation as OPTIMIZE TABLE does.
+func TestRestore_ATableThatIsOlderThanTheServersStartHoldsNoRow(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	server := testenv.StartMariaDB(t, testenv.MySQLConfig{})
+	n := newNumbered(t, mysqlOn(t, server))
+	n.reset(t, SentFlag, "at")
+	n.write(1, "a")
+	n.deliver(n.relay(), "a")
+	n.write(2, "b")
+	time.Sleep(time.Second) // MySQL dates tables in whole seconds
+	n.exec(t, "OPTIMIZE TABLE "+n.table("postrider_progress")+"; DELETE FROM "+n.table("postrider_relay"))
+	server.Stop()
+	server.Start()
+
+	r, err := relay.New(spec.Config{
+		Databases: []spec.Database{{Name: "shop", Store: n.store(t, n.config)}},
+		Brokers:   map[string]driver.Broker{"default": new(discardingBroker)}, Routes: []spec.Route{{}},
+		Logger: slog.New(slog.DiscardHandler),
+	})
+	must(t, err)
+	if report, err := r.Drain(t.Context()); report.Delivered != 1 {
+		t.Fatalf("Drain = %+v, %v, want the unsent row", report, err)
+	}
+	n.write(3, "c")
+	n.deliver(n.relay(), "c")
+	if !strings.Contains(n.identity["c"], "@") {
+		t.Errorf("a row is named %s, as one before a restore may have been", n.identity["c"])
+	}
 }
 
 func TestRestore_OptimizeTableIsNoRestore(t *testing.T) {

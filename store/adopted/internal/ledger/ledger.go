@@ -123,11 +123,15 @@ func (l *Ledger) relocate(ctx context.Context, db sqldialect.Querier, here locat
 	_, err = l.change(ctx, db, []int64{pageOf(last.number)}, func(v *view) {
 		l.memory.restore(v, last, nil)
 		moved = v.Location != here && v.Location != location{}
+		unproven := lost.touched && v.Location.Server == here.Server
 		if v.Location != here && (force || !moved) {
 			v.Location, v.changed = here, true
 		}
 		if moved && force && lost.possible { // the time exceeds every epoch that was given since the backup
-			v.Restored, v.Doubtful = max(v.Restored+1, time.Now().Unix()), max(v.Doubtful, lost.upTo)
+			v.Restored = max(v.Restored+1, time.Now().Unix())
+			if !unproven {
+				v.Doubtful = max(v.Doubtful, lost.upTo)
+			}
 		}
 	})
 	return moved, err

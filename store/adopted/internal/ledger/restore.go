@@ -17,6 +17,9 @@ import (
 //
 // In MySQL, a rebuilt table looks like a restored one. A relay that has published tells them apart
 // by its last assignment, unless other relays may have made later ones.
+//
+// In MariaDB, so does a table whose files got a new owner while the server was down. That proves
+// no restore, so no row waits. The new epoch still keeps a used name from a new event.
 
 // location identifies the server and the incarnation of the table that hold a ledger.
 type location struct{ Server, Table string }
@@ -90,6 +93,8 @@ func (n *Namer) checkLocation(ctx context.Context, hasRows bool) error {
 type lostNames struct {
 	possible bool
 	upTo     int64
+	// touched says that on the same server, the ledger may be no copy at all.
+	touched bool
 }
 
 // lostNames judges a copy that no relay has repaired. A relay that has published finds its last
@@ -99,11 +104,24 @@ func (n *Namer) lostNames(ctx context.Context) (lostNames, error) {
 	if last := n.Used.memory.lastAssigned(); last.made {
 		return lostNames{possible: last.shared}, nil
 	}
+	touched, err := n.mayBeTouched(ctx)
+	if err != nil {
+		return lostNames{}, err
+	}
 	highest, err := pool.First[int64](ctx, n.Pool.DB, "SELECT "+n.Table.Dialect.Integer.Of("max("+n.number()+")")+" FROM "+n.Table.Name+" t")
 	if highest == nil {
 		return lostNames{possible: true}, err
 	}
-	return lostNames{possible: true, upTo: *highest}, err
+	return lostNames{possible: true, upTo: *highest, touched: touched}, err
+}
+
+func (n *Namer) mayBeTouched(ctx context.Context) (bool, error) {
+	query, names := n.Table.Dialect.Touched, n.Table.Names
+	if query == "" {
+		return false, nil
+	}
+	tables, err := pool.First[int64](ctx, n.Pool.DB, query, names.Schema, names.Prefix+"_progress")
+	return tables != nil && *tables > 0, err
 }
 
 // DoubtfulFlaw is the flaw of a row that may have been published since a backup.
