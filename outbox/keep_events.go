@@ -1,8 +1,20 @@
 package outbox
 
-// A framework's rollback runs the Down sections without asking. Each section of the outbox therefore
-// begins with a check, so the way down fails at its first step, from whichever version it starts.
-// Released migrations never change, so the check is added here. The Python library has the same check.
+import "strings"
+
+// A framework's rollback runs the Down sections without asking, so the section that drops the events
+// begins with a check. Released migrations never change, so the check is added here. The Python
+// library has the same check.
+
+// needsCheck reports whether a migration's Down section drops the events, or the inbox just before
+// them. goose does not tell a section how far the run goes, and a refusal at the last step would
+// come after the inbox was gone.
+func needsCheck(file string, o MigrationOptions) bool {
+	if o.DropEvents || o.InboxOnly {
+		return false
+	}
+	return strings.HasPrefix(file, "00001_") || strings.HasPrefix(file, "00002_")
+}
 
 const eventsWait = "postrider: events or dead letters would be lost. Deliver them first. A test can set drop_events."
 

@@ -41,7 +41,7 @@ func TestGoose_TakesTurnsWithTheCommand(t *testing.T) {
 	eachGooseProject(t, func(p *project) {
 		p.postrider("migrate", "up", "--database", p.url)
 		p.writeEvent()
-		provider := p.goose("--drop-events")
+		provider := p.goose()
 		thenTheCommand := func(_ []*goose.MigrationResult, err error) {
 			p.Helper()
 			testutil.Must(p, err)
@@ -62,11 +62,16 @@ func TestGoose_TakesTurnsWithTheCommand(t *testing.T) {
 		_, err := p.db.Exec("DELETE FROM outbox_schema WHERE version > 4") // the record of an earlier release
 		testutil.Must(p, err)
 		thenTheCommand(provider.Up(p.Context()))
-		if _, err := p.goose().DownTo(p.Context(), 0); err == nil || !strings.Contains(err.Error(), "would be lost") {
-			p.Fatalf("goose goes down with %v, want a refusal", err)
-		}
 		thenTheCommand(provider.DownTo(p.Context(), 4))
 		thenTheCommand(provider.Up(p.Context()))
+		if _, err := provider.DownTo(p.Context(), 0); err == nil || !strings.Contains(err.Error(), "would be lost") {
+			p.Fatalf("goose goes down with %v, want a refusal", err)
+		}
+		_, err = p.db.Exec("SELECT count(*) FROM inbox")
+		testutil.Must(p, err)
+		thenTheCommand(provider.Up(p.Context()))
+		_, err = p.goose("--drop-events").DownTo(p.Context(), 0)
+		testutil.Must(p, err)
 	})
 }
 

@@ -14,7 +14,11 @@ func TestDown_KeepsWaitingEvents(t *testing.T) {
 	each(t, servers, func(t *testing.T, db *database) {
 		db.write(t, outbox.Config{}, outbox.Event{Topic: "t"})
 		downs := half(t, db, outbox.MigrationOptions{}, true)
-		for _, down := range []string{downs[len(downs)-1], downs[0]} {
+		later, last := downs[:len(downs)-2], downs[len(downs)-2:] // those of the inbox and the outbox
+		for _, down := range later {
+			db.exec(t, down)
+		}
+		for _, down := range last {
 			if _, err := db.sql.ExecContext(t.Context(), down); err == nil || !strings.Contains(err.Error(), "would be lost") {
 				t.Fatalf("got %v, want a refusal", err)
 			}
@@ -23,7 +27,10 @@ func TestDown_KeepsWaitingEvents(t *testing.T) {
 			t.Fatal("the event is gone")
 		}
 		db.exec(t, db.spell("DELETE FROM {{outbox}}"))
-		db.exec(t, downs[0])
+		db.exec(t, db.spell("SELECT count(*) FROM {{inbox}}"))
+		for _, down := range last {
+			db.exec(t, down)
+		}
 	})
 }
 

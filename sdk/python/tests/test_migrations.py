@@ -241,9 +241,33 @@ def test_no_step_down_loses_an_event(db, table):
         for statement in statements(db.dialect, step, down=True, names=names):
             db.sql(statement)
 
-    for step in 1, 13, LATEST:
-        with pytest.raises(Exception, match="would be lost"):
-            undo(step)
+    for step in range(LATEST, 1, -1):
+        undo(step)
+    with pytest.raises(Exception, match="would be lost"):
+        undo(1)
     topic = b"t" if db.dialect == "mysql" else "t"
     assert db.column("SELECT topic FROM kept UNION ALL SELECT topic FROM kept_dead") == [topic]
-    db.migrate(down=True, names=names, drop_events=True)
+    for statement in statements(db.dialect, 1, down=True, names=names, drop_events=True):
+        db.sql(statement)
+
+
+@pytest.mark.parametrize("tool", ["django", "alembic"])
+def test_only_a_run_that_drops_events_is_refused_and_at_its_start(db, conn, tool):
+    def move(start, end, **options):
+        if tool == "django":
+            with override_settings(POSTRIDER={"names": names, **options}):
+                call_command("migrate", "postrider", f"{end:04}" if end else "zero", database=db.name)
+        else:
+            change = postrider.alembic.upgrade if start < end else postrider.alembic.downgrade
+            with conn.begin(), Operations.context(MigrationContext.configure(conn)):
+                change(start, end, names=names, **options)
+
+    names = Names(prefix="whole", inbox="whole_inbox")
+    move(0, LATEST)
+    db.sql("INSERT INTO whole (topic) VALUES ('t')")
+    move(LATEST, LATEST - 1)
+    before = table_names(conn)
+    with pytest.raises(Exception, match="would be lost"):
+        move(LATEST - 1, 0)
+    assert table_names(conn) == before
+    move(LATEST - 1, 0, drop_events=True)

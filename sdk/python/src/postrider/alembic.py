@@ -1,13 +1,14 @@
 """Create Postrider's tables in Alembic revisions, and keep autogenerate from dropping them."""
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any
 
 from alembic import op
 from sqlalchemy import text
 
 from ._drivers.orm import dialect_of
+from ._keep_events import keep_events
 from ._names import Names
 from ._schema import warn_if_elsewhere
 from .migrations import Doorbell, statements, tables
@@ -37,16 +38,18 @@ def downgrade(
 ) -> None:
     """Take the tables from step `start` back to step `end`. Step 0 drops them.
 
-    It fails while events or dead letters wait, unless `drop_events` is set.
+    A run to step 0 fails at its start while events or dead letters wait, unless `drop_events` is set.
     """
     _run(range(start, end, -1), down=True, names=names, inbox_only=inbox_only, drop_events=drop_events)
 
 
-def _run(steps: Iterable[int], **options: Any) -> None:
+def _run(steps: range, **options: Any) -> None:
     if not steps:
         raise ValueError("no step lies between start and end in this direction")
     dialect = dialect_of(op.get_context().dialect.name)
     script = [sql for step in steps for sql in statements(dialect, step, **options)]
+    if options.get("down") and 1 in steps:  # the check of that step would come after the inbox was gone
+        script = keep_events(dialect, **options) + script
     if dialect == "postgres":
         # The steps shorten lock_timeout, and later revisions can run in the same transaction.
         copy = "SELECT set_config('{}', current_setting('{}'), true)".format

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from importlib.resources import files
 from typing import Literal
 
-from ._keep_events import KEEP_EVENTS
+from ._keep_events import keep_events
 from ._names import Dialect, Names, bare, expand
 from ._repeatable import repeatable
 
@@ -51,7 +51,8 @@ def statements(
 
     `doorbell` says whether PostgreSQL gets the trigger that wakes an idle relay. `inbox_only`
     leaves the outbox out, for a database that only consumes. A step that another tool has applied
-    changes nothing. A step down fails while events or dead letters wait, unless `drop_events` is set.
+    changes nothing. Undoing step 1 drops the outbox, and fails while events or dead letters wait,
+    unless `drop_events` is set.
     """
     if not 1 <= step <= LATEST:
         raise ValueError(f"step {step}: this release of postrider has the steps 1 to {LATEST}")
@@ -67,13 +68,12 @@ def statements(
         return []
     if down:
         found = _split(sections[step][1]) + ([] if _is_inbox(step) else [_DROP_RECORD])
-        if not (drop_events or _is_inbox(step)):
-            found = KEEP_EVENTS[dialect] + found
     else:
         found = repeatable(dialect, _split(sections[step][0]), "".join(up for up, _ in sections.values()))
         if dialect == "postgres" and names.schema and step == min(sections):
             found.insert(0, _CREATE_SCHEMA)
-    return [expand(sql, names, dialect) for sql in found]
+    check = keep_events(dialect, names=names, drop_events=drop_events) if down and step == 1 else []
+    return check + [expand(sql, names, dialect) for sql in found]
 
 
 def _is_inbox(step: int) -> bool:

@@ -11,6 +11,7 @@ from ._checks import celery_serializer
 from ._schema import check_schema
 from ._sqlite import begin_immediately, note_request
 from ._tables import create_before_data_migrations, create_without_migrations
+from .operations import check_before_first_step_down
 
 
 class PostriderConfig(AppConfig):  # type: ignore[misc]
@@ -21,6 +22,7 @@ class PostriderConfig(AppConfig):  # type: ignore[misc]
         pre_migrate.connect(check_schema, sender=self)
         pre_migrate.connect(create_without_migrations, sender=self)
         pre_migrate.connect(create_before_data_migrations, sender=self)
+        pre_migrate.connect(check_before_first_step_down, sender=self)
         request_started.connect(note_request)
         request_finished.connect(note_request)
         connection_created.connect(begin_immediately)
