@@ -229,6 +229,42 @@ func TestAuditor_WhatTheHistoryLacksIsAGap(t *testing.T) {
 	})
 }
 
+func TestAuditor_ADrainFailsOnlyForItsOwnGap(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{Retention: time.Minute})
+		drain := func(client relay.Broker) error {
+			r := w.relay(func(c *relay.Config) { c.Databases[0].Store, c.Brokers["default"] = w.db.Connect(), client })
+			_, err := r.Drain(t.Context())
+			return err
+		}
+		w.write("orders", 1, 0)
+		testutil.Must(t, drain(&logClient{logServer: &w.server}))
+		time.Sleep(2 * time.Hour)
+		w.server.restart(0)
+		for range 2 { // the first finds the gap
+			w.write("orders", 1, time.Second)
+			testutil.Must(t, drain(&logClient{logServer: &w.server}))
+		}
+		if w.want("orders", 1); len(w.gaps()) != 1 {
+			t.Fatalf("gaps %+v, want that of the first run", w.gaps())
+		}
+
+		w.write("orders", 1, time.Second)
+		if err := drain(forgetfulClient{&logClient{logServer: &w.server}}); err == nil {
+			t.Errorf("a Drain succeeds although its own events are gone: gaps %+v", w.gaps())
+		}
+	})
+}
+
+// forgetfulClient loses all entries after each batch, as a server does that evicts them.
+type forgetfulClient struct{ *logClient }
+
+func (c forgetfulClient) Publish(ctx context.Context, events []relay.Event) []error {
+	defer c.with(func() { c.entries = nil })
+	return c.logClient.Publish(ctx, events)
+}
+
 // The relay dies with receipts that are not on record, and the server forgets only their events.
 func TestAuditor_CoversARelayThatCrashesWithTheServer(t *testing.T) {
 	t.Parallel()

@@ -45,6 +45,8 @@ type auditor struct {
 	inherits bool
 	// repeated has the events that need not be sent again after a partial repetition in this epoch.
 	repeated map[uint64]struct{}
+	// ownGaps is the earliest end of a gap that has events of this run. It is zero until the run has sent one.
+	ownGaps time.Time
 }
 
 const (
@@ -148,13 +150,16 @@ func (a *auditor) takePeriods() []checkpoint.Period {
 	return a.unsaved.take()
 }
 
-// onRecord returns periods with times by the database's clock.
+// onRecord returns this relay's periods with times by the database's clock, and notes them as its own.
 func (a *auditor) onRecord(periods []checkpoint.Period, now time.Time) []checkpoint.Period {
 	periods = slices.Clone(periods)
 	for i := range periods {
 		p := &periods[i]
 		p.From, p.Until = now.Add(-time.Since(p.From)).Truncate(time.Millisecond), now.Add(-time.Since(p.Until)).Truncate(time.Millisecond)
 		p.Hosts = a.hosts
+		if end := p.Gap("").Until; a.ownGaps.IsZero() || end.Before(a.ownGaps) {
+			a.ownGaps = end
+		}
 	}
 	return periods
 }
@@ -259,7 +264,7 @@ func (a *auditor) ask(ctx context.Context, broker brokerapi.Auditable, periods [
 }
 
 // last records the receipts of the relay's last batches. A Drain also sends again what the broker has
-// forgotten, and returns an error if the broker is known to lack events.
+// forgotten, and returns an error if the broker lacks events that this run has sent or has yet to send again.
 func (a *auditor) last(ctx context.Context) error {
 	for d := (demand{gained: a.inherits}); a.Loop.IsDrain(); d = (demand{}) {
 		_ = a.round(ctx, d, true)
@@ -275,8 +280,13 @@ func (a *auditor) last(ctx context.Context) error {
 			record.SetSender(checkpoint.Sender{ID: a.sender.ID})
 		})
 	}
-	if gaps := a.record.Gaps(); len(gaps) > 0 {
-		return errclass.Hint(fmt.Errorf("broker %q may lack events that it has acknowledged: %s", a.name, gaps[0].Cause), gapHint)
+	ownGaps := a.ownGaps
+	a.ownGaps = time.Time{}
+	for _, gap := range a.record.Gaps() { // "status" reports those of earlier runs
+		isOwn := !ownGaps.IsZero() && !gap.Until.Before(ownGaps)
+		if isOwn || gap.Retried {
+			return errclass.Hint(fmt.Errorf("broker %q may lack events that it has acknowledged: %s", a.name, gap.Cause), gapHint)
+		}
 	}
 	if len(a.record.Forgotten(a.hosts)) > 0 {
 		return fmt.Errorf("broker %q: %w", a.name, errNotRefilled)
