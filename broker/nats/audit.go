@@ -18,6 +18,7 @@ import (
 
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/stored/place"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
@@ -26,7 +27,10 @@ import (
 // because a stream that has gone back gives the sequence to another message. Only a server outside a
 // cluster is named in it. In a cluster, a stream that goes back is itself the proof of a failure.
 
-var _ brokerapi.Auditable = (*Broker)(nil)
+var (
+	_ brokerapi.Auditable = (*Broker)(nil)
+	_ place.Identifier    = (*Broker)(nil)
+)
 
 var errOtherServer = relay.Unavailable(fmt.Errorf("publish to nats: %w", relay.ErrOtherSite))
 
@@ -38,6 +42,15 @@ func (b *Broker) Hosts() []string {
 
 // Epoch implements an interface of the relay. It counts the connections.
 func (b *Broker) Epoch() string { return strconv.FormatUint(b.epoch.Load(), 10) }
+
+// ServerID implements an interface of the relay.
+func (b *Broker) ServerID(ctx context.Context) string {
+	l, err := b.connect(ctx)
+	if err != nil {
+		return ""
+	}
+	return serverOf(l.nc)
+}
 
 // countingEpochs returns a dialer that begins an epoch with each connection.
 func (b *Broker) countingEpochs(dial dialer) dialer {

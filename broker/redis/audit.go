@@ -13,6 +13,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/stored/place"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -20,7 +21,10 @@ import (
 // the server's run id, and a stream with an entry's id. An id is a time, so a later entry of another
 // producer says nothing about ours: the audit looks for the entry itself.
 
-var _ brokerapi.Auditable = (*Broker)(nil)
+var (
+	_ brokerapi.Auditable = (*Broker)(nil)
+	_ place.Identifier    = (*Broker)(nil)
+)
 
 // servers counts an epoch for each change of the server that takes a shard's events.
 type servers struct {
@@ -41,6 +45,17 @@ func (b *Broker) Hosts() (hosts []string) {
 
 // Epoch implements an interface of the relay.
 func (b *Broker) Epoch() string { return strconv.FormatUint(b.servers.epoch.Load(), 10) }
+
+// ServerID implements an interface of the relay.
+func (b *Broker) ServerID(ctx context.Context) string {
+	l, err := b.connect(ctx)
+	if err != nil {
+		return ""
+	}
+	defer b.links.give(l)
+	_ = b.meet(ctx, l) // ctx asks for no epoch
+	return l.runID()
+}
 
 // meet notes the server behind a link. It returns an error if ctx wants events sent in another epoch.
 func (b *Broker) meet(ctx context.Context, l *link) error {

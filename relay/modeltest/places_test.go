@@ -21,12 +21,14 @@ import (
 // # Moves and stray relays
 //
 // An operator moves the outbox between brokers and back, with only the relay's message for help. Meanwhile
-// relays with other brokers start, outlive the right ones, and run once. A failure's message begins with
+// relays with other brokers start, outlive the right ones, and run once. Some have a confirmation that was
+// printed for a copy of the database. A failure's message begins with
 // the rule that it breaks:
 //
 //	stray   A relay whose move was not confirmed delivers nothing and is not ready.
 //	ready   A relay with a confirmed or an earlier place becomes ready.
 //	status  While only stray relays run, "status" fails.
+//	known   Meanwhile, a stray relay delivers the topic whose place the outbox knows, and drops nothing.
 //	both    Events go to a new place only when they have ceased to go to the old one.
 //	hole    In the end, the confirmed places together have all events, in the order of their keys.
 func TestFleet_MovesAndStrayRelays(t *testing.T) {
@@ -39,6 +41,15 @@ type venue struct {
 	*memory.Broker
 	targets []relay.Target
 }
+
+// identified is a client of a venue, whose server can name itself.
+type identified struct {
+	relay.Broker
+	venue *venue
+}
+
+func (identified) Epoch() string                     { return "" }
+func (b identified) ServerID(context.Context) string { return fmt.Sprintf("%p", b.venue) }
 
 // arrivals has the events of all venues in their order. Their times would not tell it, because a move can take none.
 type arrivals struct {
@@ -71,6 +82,8 @@ type moves struct {
 	active int
 	// branched sends the events through a branch.
 	branched bool
+	// steady is nil, or the broker of a second topic, which all relays agree on.
+	steady *memory.Broker
 
 	arrivals       *arrivals
 	venues, strays []*venue
@@ -95,15 +108,19 @@ func newMoves(t *testing.T, seed uint64) *moves {
 		claim: oneOf(r, relay.ClaimLanes, relay.ClaimLanes, relay.ClaimCompeting), active: oneOf(r, 0, 256),
 		venues: []*venue{
 			newVenue(relay.Target{Kind: "nats", Hosts: "a:1,b:1"}, relay.Target{Kind: "nats", Hosts: "b:1,c:1"}),
-			newVenue(relay.Target{Kind: "nats", Hosts: "d:1"}),
+			newVenue(relay.Target{Kind: "redis", Hosts: "d:1"}),
 			newVenue(relay.Target{Kind: "kafka", Hosts: "k:1"}),
 		},
 		strays: []*venue{
 			newVenue(relay.Target{Kind: "stdout"}, relay.Target{Kind: "file"}), newVenue(relay.Target{Handler: "shop.handle"}),
 			newVenue(relay.Target{Kind: "nats", Hosts: "localhost:1"}, relay.Target{Kind: "nats", Hosts: "a:2"}),
+			newVenue(relay.Target{Kind: "redis", Hosts: "d:1", Path: "1"}),
 		},
 	}
 	m.branched = m.claim == relay.ClaimLanes && r.IntN(2) == 0
+	if m.claim == relay.ClaimLanes && r.IntN(2) == 0 {
+		m.steady = memory.NewBroker(memory.ServerConfig{})
+	}
 	return m
 }
 
@@ -113,7 +130,7 @@ func (m *moves) run() {
 	m.visited = m.venues[:1:1]
 	m.startGood("")
 	for range 6 {
-		op := oneOf(m.random, "stray", "stray", "once", "outlive", "replica", "move", "move", "undo", "lull")
+		op := oneOf(m.random, "stray", "stray", "once", "outlive", "replica", "move", "move", "readdress", "undo", "lull")
 		m.t.Log(op)
 		m.play(op)
 	}
@@ -127,7 +144,7 @@ func (m *moves) run() {
 func (m *moves) play(op string) {
 	switch op {
 	case "stray":
-		m.bad = append(m.bad, m.start(oneOf(m.random, m.strays...), oneOf(m.random, "", "k:1")))
+		m.bad = append(m.bad, m.start(oneOf(m.random, m.strays...), oneOf(m.random, "", "k:1", "stdout@0badc0de,a:2@0badc0de,d:1@0badc0de")))
 		m.pass(oneOf(m.random, rolloutTick, lease))
 	case "once":
 		m.runOnce()
@@ -137,7 +154,13 @@ func (m *moves) play(op string) {
 		if len(m.bad) > 0 && len(statusOf(m.t, m.db).Unassigned()) == 0 {
 			m.t.Errorf("status: %d events wait, and the verdict is %+v", len(m.db.Pending()), verdictOn(m.t, m.db))
 		}
+		m.checkKnown()
 		m.runOnce()
+		m.startGood("")
+	case "readdress":
+		v := m.visited[len(m.visited)-1]
+		m.end(&m.good)
+		v.targets = []relay.Target{{Kind: v.targets[0].Kind, Hosts: fmt.Sprintf("host-%d:1", m.events)}}
 		m.startGood("")
 	case "replica":
 		m.startGood("")
@@ -147,6 +170,22 @@ func (m *moves) play(op string) {
 		m.end(&m.bad)
 	case "lull":
 		time.Sleep(8 * lease)
+	}
+}
+
+// checkKnown is called while only stray relays run. They can be rivals, which wait a lease for each other.
+func (m *moves) checkKnown() {
+	if m.steady == nil || len(m.bad) == 0 {
+		return
+	}
+	waiting := func() bool {
+		return slices.ContainsFunc(m.db.Pending(), func(r relay.Row) bool { return r.Topic == "audit" })
+	}
+	for began := time.Now(); waiting() && time.Since(began) < 3*lease; {
+		time.Sleep(time.Second)
+	}
+	if waiting() {
+		m.t.Error("known: the topic with a known place waits")
 	}
 }
 
@@ -195,15 +234,18 @@ func (m *moves) startGood(confirmed string) {
 
 func (m *moves) runOnce() {
 	p, _ := m.configure(oneOf(m.random, m.strays...), "")
-	if report, _ := p.Drain(m.t.Context()); report.Delivered > 0 || len(report.Left) == 0 {
+	if report, _ := p.Drain(m.t.Context()); report.Delivered > 0 && m.steady == nil || report.Dropped > 0 || len(report.Left) == 0 {
 		m.t.Errorf("stray: a single run reports %+v", report)
 	}
 }
 
 // aim gives a relay's configuration another broker.
 func (m *moves) aim(p *placed, to *venue, confirmed string) {
-	p.cfg.Brokers = map[string]relay.Broker{"default": fault.NewBroker(to.Connect(), p.in)}
+	p.cfg.Brokers = map[string]relay.Broker{"default": identified{fault.NewBroker(to.Connect(), p.in), to}}
 	p.cfg.Targets, p.cfg.ConfirmMove = map[string]relay.Target{"default": oneOf(m.random, to.targets...)}, confirmed
+	if m.steady != nil {
+		p.cfg.Brokers["steady"], p.cfg.Targets["steady"] = fault.NewBroker(m.steady.Connect(), p.in), relay.Target{Kind: "mqtt", Hosts: "s:1"}
+	}
 }
 
 func (m *moves) configure(to *venue, confirmed string) (*placed, *memory.Store) {
@@ -218,6 +260,12 @@ func (m *moves) configure(to *venue, confirmed string) (*placed, *memory.Store) 
 	}
 	if m.branched {
 		p.cfg.Routes = []relay.Route{{Topic: "orders", Branches: []relay.Branch{{Name: "x"}}}}
+	}
+	if slices.Contains(m.strays, to) && m.steady != nil && m.random.IntN(4) == 0 {
+		p.cfg.Routes = []relay.Route{{Topic: "orders", Drop: true}, {Topic: "other"}}
+	}
+	if m.steady != nil {
+		p.cfg.Routes = slices.Insert(p.cfg.Routes, 0, relay.Route{Topic: "audit", Broker: "steady"})
 	}
 	m.aim(p, to, confirmed)
 	var err error
@@ -252,6 +300,9 @@ func (m *moves) end(relays *[]*placed) {
 func (m *moves) pass(lasts time.Duration) {
 	for range lasts / rolloutTick {
 		m.db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: strconv.Itoa(m.events % rolloutKeys)}, Payload: []byte(strconv.Itoa(m.events))})
+		if m.steady != nil && m.events%8 == 0 {
+			m.db.Insert(relay.Row{Key: relay.Key{Topic: "audit"}})
+		}
 		m.events++
 		time.Sleep(rolloutTick)
 		if !m.t.Failed() && slices.ContainsFunc(m.bad, func(p *placed) bool { return p.Ready() == nil }) {

@@ -158,6 +158,9 @@ type Server struct {
 	// Identity changes when the store comes to another server or another
 	// history of the same one: system id and timeline, file identity.
 	Identity string
+	// Address is the database's host and name, without a login. It tells the database from a copy of
+	// it, and is the same in each process that has the same settings.
+	Address string
 	// Describe is for people: "PostgreSQL 15.18".
 	Describe string
 	// Schema is the version of our tables, 0 for an adopted table.

@@ -60,6 +60,18 @@ func (s *Status) onlyStandbys() (all []Concern) {
 	return all
 }
 
+// heldForMove returns a concern if a relay delivers only the topics whose brokers the outbox knows.
+func (r Relay) heldForMove() []Concern {
+	if r.report.Fleet == nil || r.report.Fleet.Misplaced.Reason == "" || r.yields() {
+		return nil
+	}
+	cause, hint := r.report.Fleet.Misplaced.Explain(naming.CutBranch)
+	return []Concern{{
+		Kind: "down", Text: "The relay on " + r.name() + " has another broker than the outbox, so some topics wait",
+		Cause: cause, Hint: capital(hint) + ".",
+	}}
+}
+
 // standbys returns a note for each live relay that says why it stands by.
 func (s *Status) standbys() (all []Concern) {
 	for _, r := range s.Relays {

@@ -102,6 +102,7 @@ func (s *Status) Unassigned() []Concern {
 		if r.expired || r.Lanes == 0 || r.competes() {
 			continue
 		}
+		all = append(all, r.heldForMove()...)
 		for _, topic := range s.current(r.report).NoRoute {
 			if other := s.routing(topic); other != nil {
 				c := Concern{

@@ -20,6 +20,9 @@ var openCases = []testcase{
 		if err := errors.Join(err1, err2); err != nil || one.Identity == "" || one.Identity != two.Identity {
 			t.Errorf("%+v, %+v, %v", one, two, err)
 		}
+		if one.Address == "" || one.Address != two.Address {
+			t.Errorf("the addresses are %q and %q", one.Address, two.Address)
+		}
 		if one.Lanes != d.Caps.Lanes {
 			t.Errorf("lanes %v", one.Lanes)
 		}

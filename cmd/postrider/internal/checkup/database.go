@@ -55,6 +55,9 @@ func ExamineDatabase(ctx context.Context, conn connect.Connector, cfg *config.Co
 		routes := routesCheck{conn: conn, database: d, outbox: db.Outbox(), routed: connect.RoutedBy(cfg, d)}
 		patient.More = []doctor.Check{{Name: "routes", Run: routes.run, OfTables: true}}
 	}
+	if len(cfg.Brokers) > 0 {
+		patient.More = append(patient.More, doctor.Check{Name: "places", Run: placesCheck{cfg, d, store}.run, OfTables: true})
+	}
 	patient.More = append(patient.More, doctor.Check{Name: "rows", Run: db.Outbox().CheckLocks, OfTables: true})
 	if _, splits := store.(storeapi.Splitter); splits {
 		patient.More = append(patient.More, doctor.Check{Name: "retirements", Run: tables.CheckRetirements, OfTables: true})

@@ -45,12 +45,12 @@ func TestTargetOf_DependsOnNoLoginAndNoOption(t *testing.T) {
 
 // An embedded relay and the command must agree on where one URL leads.
 func TestTargetOf_IsThePlaceThatTheBrokerTells(t *testing.T) {
-	for _, url := range []string{"kafka://a,b", "tls://app:secret@a", "rediss://a/2", "amqp://a/shop", "amqp10s://a", "mqtt://a", "https://a/in", "file:out"} {
+	for _, url := range []string{"kafka://a,b", "tls://app:secret@a", "rediss://a/2", "amqp://a/shop", "amqp://a/%2f", "amqp10s://a", "mqtt://a", "https://a/in", "file:out"} {
 		b := config.Broker{URL: url}
 		broker, err := NewBroker(b, io.Discard)
 		testutil.Must(t, err)
 		target := TargetOf(b)
-		if got, want := place.Of(broker), place.New(target.Kind, target.Hosts); got != want || got.Kind == "" {
+		if got, want := place.Of(broker), place.New(target.Kind, target.Hosts).Within(target.Path); got != want || got.Kind == "" {
 			t.Errorf("%s tells %+v, want %+v", url, got, want)
 		}
 		testutil.Must(t, broker.Close(t.Context()))

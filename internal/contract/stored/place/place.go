@@ -1,10 +1,12 @@
 // Package place says where a broker is, and which places an outbox has delivered to.
 //
-// A place is a kind of broker with its hosts and ports. Two lists of hosts lead to the same place if
-// they share a host. Logins, options, paths and the names of brokers and topics play no part.
+// A place is a kind of broker with its hosts and ports, and Redis's database number or RabbitMQ's vhost.
+// Two lists of hosts lead to the same place if they share a host. Logins, options, other paths and the
+// names of brokers and topics play no part.
 package place
 
 import (
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"net"
@@ -23,6 +25,8 @@ type Place struct {
 	Kind string `json:"kind,omitempty"`
 	// Hosts has spaces between them. It is empty for a kind without hosts, and if each relay has its own address.
 	Hosts string `json:"hosts,omitempty"`
+	// Space is the database number or the vhost. It is empty for other kinds, and in a record of schema 8.
+	Space string `json:"space,omitempty"`
 }
 
 // New returns the place with a list of HOST:PORT that has commas between them.
@@ -34,7 +38,29 @@ func New(kind, hosts string) Place {
 			all[i] = net.JoinHostPort(loopback, port)
 		}
 	}
-	return Place{kind, strings.Join(all, " ")}
+	return Place{Kind: kind, Hosts: strings.Join(all, " ")}
+}
+
+// usualSpaces has the kinds whose path selects a space, with the space of an empty path.
+var usualSpaces = map[string]string{"redis": "0", "amqp": "/"}
+
+// Within returns the place with the space that the unescaped path of its URL selects.
+func (p Place) Within(path string) Place {
+	if at := strings.LastIndexByte(path, '@'); at >= 0 { // the rest of a password that has a slash
+		_, path, _ = strings.Cut(path[at:], "/")
+	}
+	if usual := usualSpaces[p.Kind]; usual != "" && p.Hosts != "" {
+		p.Space = cmp.Or(strings.Trim(path, "/"), usual)
+	}
+	return p
+}
+
+// Via returns where a route with a destination sends. A webhook's destination can be a URL of its own.
+func (p Place) Via(destination string) Place {
+	if p.Kind == "http" && p.Hosts != "" && strings.Contains(destination, "://") {
+		return New(p.Kind, HostsIn(destination))
+	}
+	return p
 }
 
 var usualPorts = map[string]string{
@@ -92,6 +118,8 @@ func (p Place) String() string {
 		return "an application's handler"
 	case p.Hosts == "":
 		return p.Kind
+	case p.Space != "" && p.Space != usualSpaces[p.Kind]:
+		return p.Kind + " at " + p.name() + "/" + p.Space
 	}
 	return p.Kind + " at " + p.name()
 }
@@ -108,7 +136,12 @@ func (p Place) is(recorded Place) bool {
 	if recorded.Kind == "" {
 		return p.binds() && p.Kind != Handler
 	}
-	return p == recorded || p.Kind == recorded.Kind && Share(p.Hosts, recorded.Hosts)
+	return p == recorded || p.isLike(recorded) && Share(p.Hosts, recorded.Hosts)
+}
+
+// isLike reports whether p differs from a recorded place at most in its hosts.
+func (p Place) isLike(recorded Place) bool {
+	return p.Kind == recorded.Kind && (p.Space == recorded.Space || recorded.Space == "")
 }
 
 // mayBe is like is, and gives p the benefit of what it does not say.

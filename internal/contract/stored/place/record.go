@@ -1,6 +1,7 @@
 package place
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -11,12 +12,19 @@ import (
 // Record is what an outbox remembers of its places.
 //
 // A relay is refused if it has a place that the record does not know, and lacks one that is in use. So
-// a first delivery, a further broker and a return to an earlier one need no confirmation.
+// a first delivery, a further broker and a return to an earlier one need no confirmation. Nor does a new
+// address of the same running server.
+//
+// A record of schema 8 lacks the spaces, Servers and Databases. The next delivery adds them.
 type Record struct {
 	// InUse are the places that have accepted an event, and that the last relays still had routes to.
 	InUse []Place `json:"in_use,omitempty"`
-	// Accepted are all that were confirmed, or that a relay had routes to when it delivered. The newest is last.
+	// Accepted are all that a relay had routes to when it delivered. The newest is last.
 	Accepted []Place `json:"accepted,omitempty"`
+	// Servers has the process behind each place in use that can name it, by the place's first host.
+	Servers map[string]string `json:"servers,omitempty"`
+	// Databases has a hash of each address under which a relay that delivered knew this database.
+	Databases []string `json:"databases,omitempty"`
 	// Seen is when a relay with a place in use on loopback last ran, in Unix seconds, and SeenBy is its ID.
 	Seen   int64  `json:"seen,omitempty"`
 	SeenBy string `json:"seen_by,omitempty"`
@@ -28,7 +36,16 @@ type Relay struct {
 	// Listed are those of all its brokers.
 	Routed, Proven, Listed []Place
 	// Confirmed lists the hosts, or the kinds without hosts, to which an operator lets the outbox move.
+	// An entry that ends in "@" and the hash of a database holds only there.
 	Confirmed string
+	// Database is the host and the name of the outbox's database.
+	Database string
+	// Identifiers has the brokers of its routes that can name their servers.
+	Identifiers map[Place]Identifier
+	// Servers has the process that each place has led to, where that is known. Asked says that the
+	// relay has just found that out, and so knows better than the record.
+	Servers map[Place]string
+	Asked   bool
 
 	ID string
 	// Leads says that no relay with other routes delivers.
@@ -42,8 +59,9 @@ const (
 	Quiet = time.Minute
 	// seenEvery is how often a relay on loopback says that it runs.
 	seenEvery = 10 * time.Second
-	// mostAccepted bounds the record.
-	mostAccepted = 200
+	// These bound the record.
+	mostAccepted  = 200
+	mostDatabases = 8
 )
 
 // Decode reads a stored record. An empty text is that of an outbox that has never delivered.
@@ -60,42 +78,78 @@ func (r Record) Encode() string {
 	return string(text)
 }
 
-// Refusal returns why a relay must not deliver, and the value that would confirm its move. Both are
-// empty for a relay that may. now is the database's time.
-func (r Record) Refusal(relay Relay, now time.Time) (cause, confirmation string) {
+// Refusal is why a relay must not deliver. It is zero for a relay that may.
+type Refusal struct {
+	Cause string
+	// Confirmation is the value that would confirm the move, for this database only.
+	Confirmation string
+	// OnlyAddress says that the places differ only in their hosts, as if each relay had its own.
+	OnlyAddress bool
+	// Partial says that the relay may deliver to the places that the record [Record.Knows], while no
+	// accepted relay lives. It is false on a copy of the database, whose events must go nowhere.
+	Partial bool
+}
+
+// Refusal compares a relay with the record. now is the database's time.
+func (r Record) Refusal(relay Relay, now time.Time) Refusal {
 	unknown := without(relay.Routed, func(p Place) bool {
-		return relay.confirms(p) || slices.ContainsFunc(r.InUse, p.mayBe) || slices.ContainsFunc(r.Accepted, p.mayBe)
+		onKnownServer := slices.ContainsFunc(r.InUse, func(old Place) bool { return r.sameServer(relay, p, old) })
+		return relay.confirms(p) || onKnownServer || slices.ContainsFunc(r.InUse, p.mayBe) || slices.ContainsFunc(r.Accepted, p.mayBe)
 	})
-	lacked := without(r.InUse, relay.has)
+	lacked := without(r.InUse, func(old Place) bool {
+		return relay.has(old) || slices.ContainsFunc(relay.Routed, func(p Place) bool { return r.sameServer(relay, p, old) })
+	})
 	if len(without(unknown, Place.binds)) == 0 { // whoever keeps the old broker beside a new one knows of it
 		lacked = without(lacked, Relay{Routed: relay.Listed}.has)
 	}
 	if len(unknown) == 0 || len(lacked) == 0 {
-		return "", ""
+		return Refusal{}
 	}
-	cause = fmt.Sprintf("the outbox delivers to %s, and this relay has %s instead", lacked[0], unknown[0])
+	refusal := Refusal{
+		Cause:       fmt.Sprintf("the outbox delivers to %s, and this relay has %s instead", lacked[0], unknown[0]),
+		OnlyAddress: unknown[0].isLike(lacked[0]),
+		Partial:     slices.Contains(r.Databases, relay.database()) && slices.ContainsFunc(relay.Routed, r.Knows),
+	}
 	if len(without(slices.Concat(unknown, lacked), Place.onLoopback)) == 0 {
 		if r.SeenBy == relay.ID || now.Sub(time.Unix(r.Seen, 0)) >= Quiet {
-			return "", ""
+			return Refusal{}
 		}
-		cause += ", which needs no confirmation once the other relay has been stopped for a minute"
+		refusal.Cause += ", which needs no confirmation once the other relay has been stopped for a minute"
 	}
 	names := make([]string, len(unknown))
 	for i, p := range unknown {
-		names[i] = p.name()
+		names[i] = p.name() + "@" + relay.database()
 	}
-	return cause, strings.Join(names, ",")
+	refusal.Confirmation = strings.Join(names, ",")
+	return refusal
 }
 
-// After returns the record with what a relay adds to it. A refused relay adds nothing.
+// Knows reports whether a place is certainly one that the outbox has accepted.
+func (r Record) Knows(p Place) bool {
+	is := func(recorded Place) bool { return recorded.Kind != "" && p.is(recorded) }
+	return slices.ContainsFunc(r.InUse, is) || slices.ContainsFunc(r.Accepted, is)
+}
+
+// sameServer reports whether a relay's place leads to the very process that a recorded one led to.
+func (r Record) sameServer(relay Relay, p, recorded Place) bool {
+	return p.isLike(recorded) && relay.Servers[p] != "" && relay.Servers[p] == r.Servers[recorded.name()]
+}
+
+// After returns the record with what a relay adds to it. A relay adds nothing before its first
+// delivery, or while it is refused.
 func (r Record) After(relay Relay, now time.Time) Record {
-	if cause, _ := r.Refusal(relay, now); cause != "" {
+	if r.Refusal(relay, now).Cause != "" {
 		return r
 	}
-	accepted := without(relay.Routed, func(p Place) bool { return !relay.confirms(p) })
+	var accepted []Place
 	if len(relay.Proven) > 0 {
 		accepted = relay.Routed
+		r.InUse, r.Accepted = withSpaces(r.InUse, relay.Proven), withSpaces(r.Accepted, relay.Proven)
 		r.InUse = with(without(r.InUse, func(p Place) bool { return relay.Leads && !relay.has(p) }), relay.Proven)
+		r.Servers = r.serversAfter(relay)
+	}
+	if slices.ContainsFunc(relay.Proven, Place.binds) && !slices.Contains(r.Databases, relay.database()) {
+		r.Databases = append(slices.Clone(r.Databases[max(0, len(r.Databases)+1-mostDatabases):]), relay.database())
 	}
 	// An undescribed broker stands for every other one, so it counts only while it is in use.
 	undescribed := func(p Place) bool { return p.Kind == "" }
@@ -120,8 +174,37 @@ func (relay Relay) has(recorded Place) bool {
 }
 
 func (relay Relay) confirms(p Place) bool {
-	confirmed := New("", relay.Confirmed).Hosts
+	confirmed := New("", strings.ReplaceAll(relay.Confirmed, "@"+relay.database(), "")).Hosts
 	return Share(p.Hosts, confirmed) || p.Hosts == "" && Share(p.Kind, confirmed)
+}
+
+func (relay Relay) database() string { return Hash([]string{relay.Database}) }
+
+func (r Record) serversAfter(relay Relay) map[string]string {
+	servers := map[string]string{}
+	for _, p := range r.InUse {
+		server := r.Servers[p.name()]
+		if slices.Contains(relay.Proven, p) && (relay.Asked || server == "") {
+			server = cmp.Or(relay.Servers[p], servers[p.name()], server)
+		}
+		if server != "" {
+			servers[p.name()] = server
+		}
+	}
+	return servers
+}
+
+// withSpaces returns a new list in which a place without a space has that of a proven one at its hosts.
+func withSpaces(places, proven []Place) (all []Place) {
+	for _, recorded := range places {
+		if at := slices.IndexFunc(proven, func(p Place) bool { return p.is(recorded) }); at >= 0 && recorded.Kind != "" {
+			recorded.Space = proven[at].Space
+		}
+		if !slices.Contains(all, recorded) {
+			all = append(all, recorded)
+		}
+	}
+	return all
 }
 
 // without returns a new list of the places that do not match.

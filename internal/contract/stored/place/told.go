@@ -1,5 +1,10 @@
 package place
 
+import (
+	neturl "net/url"
+	"strings"
+)
+
 // Told lets a broker that a Go program has made tell its place. The broker embeds it under an
 // unexported alias, so that the public API gains nothing.
 type Told struct{ at Place }
@@ -10,7 +15,18 @@ func Tell(kind, url string) Told {
 	if at.Hosts == "" && at.binds() {
 		return Told{}
 	}
-	return Told{at}
+	return Told{at.Within(pathIn(url))}
+}
+
+func pathIn(url string) string {
+	_, rest, _ := strings.Cut(url, "://")
+	rest = rest[strings.LastIndexByte(rest, '@')+1:]
+	rest, _, _ = strings.Cut(rest, "?")
+	_, path, _ := strings.Cut(rest, "/")
+	if plain, err := neturl.PathUnescape(path); err == nil {
+		return plain
+	}
+	return path
 }
 
 func (t Told) place() Place { return t.at }

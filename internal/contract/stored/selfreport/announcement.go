@@ -16,6 +16,9 @@ type Announcement struct {
 	Process  string   `json:"process,omitempty"`
 	Branches Branches `json:"branches,omitzero"`
 	Standby  Standby  `json:"standby,omitzero"`
+	// Misplaced is why the outbox's record of places refuses the relay. If it does not stand by, it
+	// delivers only the topics whose places the record knows.
+	Misplaced Standby `json:"misplaced,omitzero"`
 	// Competes says that the relay claims only the topics that it has routes for. It has no branches.
 	Competes bool `json:"competes,omitempty"`
 	// Denied is the database's refusal of a statement that the routes need.

@@ -29,6 +29,8 @@ type Standby struct {
 	Subject string `json:"subject,omitempty"`
 	// Confirmation is the value that would confirm the move to an OtherPlace. That reason has no Host.
 	Confirmation string `json:"confirmation,omitempty"`
+	// OnlyAddress says that the OtherPlace differs only in its hosts.
+	OnlyAddress bool `json:"only_address,omitempty"`
 	// InForce says that this relay keeps its routes in force although it stands by. The other relay
 	// has the same routes, and also delivers the copies of a branch that a reload has removed.
 	// Without a Reason, this relay is stopping, and waits for the last calls of its handler.
@@ -72,7 +74,7 @@ func (s Standby) Explain(cutBranch func(stored string) (topic, branch string), l
 	case s.Reason == UnknownRoutes:
 		return fmt.Sprintf("the report of the relay on %s cannot be read, so it may send the events elsewhere", s.Host), "restart that relay"
 	case s.Reason == OtherPlace:
-		return s.Subject, advice.ConfirmMove(s.Confirmation)
+		return s.Subject, advice.ConfirmMove(s.Confirmation, s.OnlyAddress)
 	case s.Reason == NoRoute && branch != "":
 		branches, further := []string{branch}, ""
 		for _, stored := range lacks {

@@ -33,6 +33,9 @@ type Router struct {
 	moving bool
 	next   routing.Table
 
+	// permitted is nil unless only some routes may be used.
+	permitted map[*routing.Route]bool
+
 	topics       map[string]*Topic
 	waiting      map[string]TopicWait // the topics that wait for something other than a destination
 	destinations map[string]*Destination
@@ -230,9 +233,17 @@ func (r *Router) outlet(id, name string, rt *routing.Route) *Outlet {
 	return r.outlets[id]
 }
 
+// Permit pauses the topics of all other routes, or of none if routes is nil. It reports whether that is a change.
+func (r *Router) Permit(routes map[*routing.Route]bool) bool {
+	same := (routes == nil) == (r.permitted == nil) && maps.Equal(routes, r.permitted)
+	r.permitted = routes
+	return !same
+}
+
 // Paused reports whether no row of a topic may be sent.
 func (r *Router) Paused(t *Topic) bool {
-	if t.Route == nil || t.moving || r.Waits(t) {
+	forbidden := r.permitted != nil && !r.permitted[t.Route]
+	if t.Route == nil || t.moving || forbidden || r.Waits(t) {
 		return true
 	}
 	return r.pauses.Topic(t) || t.Dest != nil && r.pauses.Blocks(t.Dest)

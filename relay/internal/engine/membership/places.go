@@ -18,11 +18,15 @@ import (
 // lanes, unless it is alone and has some. It writes the record when a place has accepted its first event,
 // and before it leaves. Of two relays that write at once, one loses its change, and repeats it
 // after its next renewal.
+//
+// A refused relay stands by while an accepted one has a lease. Otherwise, it may deliver the topics whose
+// places the record knows. It then writes no record, repeats nothing for other brokers, and is not ready.
 
 // placeMemory is the record as this relay has last read or written it.
 type placeMemory struct {
 	id      string
 	record  place.Record
+	servers place.Servers
 	known   bool // it has tried to read one
 	failing bool // the last exchange has failed
 }
@@ -32,22 +36,28 @@ type placeExchange struct {
 	leaser storeapi.Leaser
 	self   place.Relay
 	now    time.Time
+	// patience bounds the wait for brokers to name their servers.
+	patience time.Duration
 	// mustRead says that the relay may take no lanes without the record. due says that it may have changed, or must.
 	mustRead, due bool
 
-	record place.Record
-	done   bool
-	err    error
+	record  place.Record
+	servers place.Servers
+	done    bool
+	err     error
 }
 
 func (m *Membership) selfAsPlaced() place.Relay {
 	self := m.events.Places()
 	self.ID, self.Once, self.Leads = m.places.id, m.Loop.IsDrain(), m.balancer.leads()
+	self.Database, self.Servers = m.connection.Server().Address, m.places.servers.IDs()
 	return self
 }
 
 func (m *Membership) changesPlaces(self place.Relay) bool {
-	return m.places.record.After(self, m.connection.Now()).Encode() != m.places.record.Encode()
+	record, now := m.places.record, m.connection.Now()
+	refused := record.Refusal(self, now).Cause != ""
+	return record.After(self, now).Encode() != record.Encode() || len(m.places.servers.Due(self, refused)) > 0
 }
 
 // hasNewPlace reports, once, that a first delivery is not on record yet.
@@ -60,7 +70,7 @@ func (m *Membership) hasNewPlace() bool {
 func (m *Membership) preparePlaces() *placeExchange {
 	self := m.selfAsPlaced()
 	return &placeExchange{
-		leaser: m.leaser, self: self, now: m.connection.Now(), record: m.places.record,
+		leaser: m.leaser, self: self, now: m.connection.Now(), patience: m.cfg.Lease / 10, record: m.places.record, servers: m.places.servers,
 		mustRead: m.owned == driver.Lanes{}, due: len(m.members) > 1 || m.changesPlaces(self),
 	}
 }
@@ -78,12 +88,24 @@ func (x *placeExchange) exchange(ctx context.Context, shared bool) error {
 		return nil
 	}
 	x.record = stored
+	x.askServers(ctx)
 	if next := stored.After(x.self, x.now); next.Encode() != stored.Encode() {
 		if x.err = x.leaser.SetPlaces(ctx, next.Encode()); x.err == nil {
 			x.record = next
 		}
 	}
 	return nil
+}
+
+func (x *placeExchange) askServers(ctx context.Context) {
+	due := x.servers.Due(x.self, x.record.Refusal(x.self, x.now).Cause != "")
+	if len(due) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, x.patience)
+	defer cancel()
+	x.servers = x.servers.Ask(ctx, due)
+	x.self.Servers, x.self.Asked = x.servers.IDs(), true
 }
 
 func (x *placeExchange) read(ctx context.Context) (place.Record, error) {
@@ -106,17 +128,22 @@ func (m *Membership) takePlaces(x *placeExchange) {
 	}
 	if x.done {
 		m.places.record, m.places.known, m.places.failing = x.record, true, x.err != nil
+		m.places.servers = x.servers
 	}
 	m.judgePlaces()
 }
 
 // judgePlaces compares the latest routes with the record.
 func (m *Membership) judgePlaces() {
-	var refusal selfreport.Standby
-	if cause, confirmation := m.places.record.Refusal(m.selfAsPlaced(), m.connection.Now()); cause != "" {
-		refusal = selfreport.Standby{Reason: selfreport.OtherPlace, Subject: cause, Confirmation: confirmation}
+	r := m.places.record.Refusal(m.selfAsPlaced(), m.connection.Now())
+	if r.Cause == "" {
+		m.events.Restrict(nil)
+		m.balancer.misplace(selfreport.Standby{}, false)
+		return
 	}
-	m.balancer.misplace(refusal)
+	m.events.Restrict(m.places.record.Knows)
+	refusal := selfreport.Standby{Reason: selfreport.OtherPlace, Subject: r.Cause, Confirmation: r.Confirmation, OnlyAddress: r.OnlyAddress}
+	m.balancer.misplace(refusal, r.Partial && !m.cfg.competes()) // a claim does not ask the router which topics wait
 }
 
 // leavePlaces records what no renewal has yet, before another relay can take over.
@@ -132,10 +159,8 @@ func (m *Membership) leavePlaces(ctx context.Context) {
 	}
 }
 
-// Misplaced returns why the outbox's record of places refuses this relay, or nil.
-func (l *Lease) Misplaced() error {
-	if l.balancer.Verdict().Reason != selfreport.OtherPlace {
-		return nil
-	}
-	return l.balancer.Standby()
+// Misplaced returns why the outbox's record of places refuses this relay, or nil. wholly says that it
+// stands by for that, and so delivers no topic.
+func (l *Lease) Misplaced() (wholly bool, err error) {
+	return l.balancer.Verdict().Reason == selfreport.OtherPlace, l.balancer.refusalError()
 }

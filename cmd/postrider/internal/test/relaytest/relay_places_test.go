@@ -34,6 +34,10 @@ func TestRelay_AnotherBrokerConsumesNothingUntilItsMoveIsConfirmed(t *testing.T)
 			t.Fatalf("a look with --once: %+v", refused)
 		}
 		clitest.Contains(t, clitest.Must(t, env, "status"), "pending 1")
+		clitest.Contains(t, clitest.Exits(t, clitest.ExitFailed, env, "doctor", "--broker", "stdout:").Out, "action (places)", step[1])
+		if doctor := clitest.Program(t, append(env, step[1]), "doctor", "--broker", "stdout:"); strings.Contains(doctor.Out, "(places)") {
+			t.Errorf("doctor ignores the confirmation: %s", doctor.Out)
+		}
 		clitest.Contains(t, once("stdout:", step[1]).Shown(), "delivered 2")
 		clitest.Contains(t, once(webhookURL(receiver, "")).Shown(), "delivered 1")
 	})
@@ -59,7 +63,7 @@ func TestRelay_AnotherAddressStandsByUnlessEachRelayHasItsOwn(t *testing.T) {
 		status = clitest.Program(t, d.Env(), "status")
 		return status.Code == clitest.ExitFailed && strings.Contains(status.Out, "has another broker than the outbox")
 	}, func() string { return status.Out + status.Errors })
-	clitest.Contains(t, status.Out, "pending 1", "relay.confirm_move")
+	clitest.Contains(t, status.Out, "pending 1", "relay.confirm_move", "own_address")
 	stray.MustStop(t)
 
 	clitest.Must(t, d.Env(), "relay", "--once", "--broker", webhookURL(second, "&own_address=true"))
