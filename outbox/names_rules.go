@@ -20,7 +20,7 @@ var nameTails = []string{
 	"dead", "dead_died", "relay", "lane", "control", "health", "version",
 	"hold", "hold_key", "hold_retry", "operation", "operation_item", "audit",
 	"progress", "tracked", "tracked_place", "tracked_unsent", "json_text", "release", "history_gap", "condition", "failure", "origin", "place",
-	"first_delivery", "first_expiry", "first_discard",
+	"first_delivery", "first_expiry", "first_discard", "rebuild", "rebuild_item", "erasure",
 	"write", "write_row", "bell", "ring", "commit_order", "hot", "held", "retry", "scheduled", "check",
 	"topic_length", "topic_text", "key_length", "key_text", "headers_object", "held_state", "event_id_uuid",
 }

@@ -59,7 +59,12 @@ func Grants(url string, names outbox.Names, roles Roles) ([]string, error) {
 	}
 	grant(roles.Writer, on(names.Table, "insert"))
 	grant(roles.Handler, on(names.Inbox, change), on(names.Inbox+"_version", change), on(names.Inbox+"_dead", change), on(names.Inbox+"_crash", change))
-	if strings.HasPrefix(names.Prefix, "consume_") || roles.Handler != "" {
+	ofConsume := strings.HasPrefix(names.Prefix, "consume_")
+	if !ofConsume { // a Go consumer applies its own rebuilds
+		grant(roles.Handler, own("rebuild", "find update remove"), own("rebuild_item", "find remove"))
+	}
+	if ofConsume || roles.Handler != "" {
+		grant(roles.Relay, own("rebuild", change), own("rebuild_item", "find insert remove"), own("erasure", "find insert update"))
 		grant(roles.Relay, on(names.Inbox, change), on(names.Inbox+"_version", change), on(names.Inbox+"_dead", "find remove"))
 	}
 	grant(roles.Relay,

@@ -2,6 +2,38 @@
 -- +goose NO TRANSACTION
 
 -- +goose Up
+-- A rebuild of a read model has one record, and a list of the events that its handler has yet to apply again.
+-- An erasure keeps a key's earlier events out of later rebuilds. The times are in microseconds since 1970.
+CREATE TABLE IF NOT EXISTS {{outbox_rebuild}} (
+    consumer    VARBINARY(255) NOT NULL,
+    handler     TEXT NOT NULL,
+    branch      TEXT NOT NULL,
+    concurrency BIGINT NOT NULL,
+    started_at  BIGINT NOT NULL,
+    phase       TEXT NOT NULL,
+    total       BIGINT NOT NULL,
+    done        BIGINT NOT NULL,
+    stuck       TEXT NOT NULL,
+    cause       TEXT NOT NULL,
+    holder      TEXT NOT NULL,
+    revision    BIGINT NOT NULL,
+    signals     BIGINT NOT NULL,
+    PRIMARY KEY (consumer)
+) ENGINE=InnoDB ROW_FORMAT=DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
+CREATE TABLE IF NOT EXISTS {{outbox_rebuild_item}} (
+    consumer VARBINARY(255) NOT NULL,
+    place    BIGINT NOT NULL,
+    envelope LONGTEXT NOT NULL,
+    payload  LONGBLOB,
+    PRIMARY KEY (consumer, place)
+) ENGINE=InnoDB ROW_FORMAT=DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
+CREATE TABLE IF NOT EXISTS {{outbox_erasure}} (
+    key_hash  VARBINARY(64) NOT NULL,
+    topic     VARBINARY(2048) NOT NULL,
+    erased_at BIGINT NOT NULL,
+    PRIMARY KEY (key_hash, topic)
+) ENGINE=InnoDB ROW_FORMAT=DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin;
+
 -- Writers queue behind a statement that waits for the table, so it gives up soon.
 -- MySQL before 8.0.24 takes the defaults of these tables for zero dates, which its usual mode refuses.
 SET @postrider_lock_wait = @@session.lock_wait_timeout, @postrider_sql_mode = @@session.sql_mode;
@@ -51,4 +83,7 @@ UPDATE {{version}} SET version = 9 WHERE version < 9;
 
 -- +goose Down
 -- The columns suit every earlier version, so they stay.
+DROP TABLE IF EXISTS {{outbox_erasure}};
+DROP TABLE IF EXISTS {{outbox_rebuild_item}};
+DROP TABLE IF EXISTS {{outbox_rebuild}};
 UPDATE {{version}} SET version = 8 WHERE version = 9;

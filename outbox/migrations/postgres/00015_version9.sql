@@ -140,6 +140,59 @@ $postrider_function$, '/*ids*/', quote_nullable(pg_get_serial_sequence($name${{o
 END $postrider_create$;
 -- +goose StatementEnd
 
+-- A rebuild of a read model has one record, and a list of the events that its handler has yet to apply again.
+-- An erasure keeps a key's earlier events out of later rebuilds. The times are in microseconds since 1970.
+--
+-- The new tables lose what default privileges give to PUBLIC, or to the roles of a database's HTTP API.
+-- +goose StatementBegin
+DO $postrider$
+DECLARE
+    relation regclass;
+    grantee  text;
+BEGIN
+    IF EXISTS (SELECT FROM pg_attribute WHERE attrelid = to_regclass($name${{outbox_rebuild}}$name$) AND attname = 'signals') THEN
+        RETURN;
+    END IF;
+    CREATE TABLE {{outbox_rebuild}} (
+        consumer    text COLLATE "C" NOT NULL,
+        handler     text NOT NULL,
+        branch      text NOT NULL,
+        concurrency bigint NOT NULL,
+        started_at  bigint NOT NULL,
+        phase       text NOT NULL,
+        total       bigint NOT NULL,
+        done        bigint NOT NULL,
+        stuck       text NOT NULL,
+        cause       text NOT NULL,
+        holder      text NOT NULL,
+        revision    bigint NOT NULL,
+        signals     bigint NOT NULL,
+        PRIMARY KEY (consumer)
+    );
+    CREATE TABLE {{outbox_rebuild_item}} (
+        consumer text COLLATE "C" NOT NULL,
+        place    bigint NOT NULL,
+        envelope text NOT NULL,
+        payload  bytea,
+        PRIMARY KEY (consumer, place)
+    );
+    CREATE TABLE {{outbox_erasure}} (
+        key_hash  text COLLATE "C" NOT NULL,
+        topic     text COLLATE "C" NOT NULL,
+        erased_at bigint NOT NULL,
+        PRIMARY KEY (key_hash, topic)
+    );
+    FOR relation, grantee IN
+        SELECT DISTINCT c.oid, coalesce(quote_ident(r.rolname), 'PUBLIC')
+        FROM pg_class c CROSS JOIN aclexplode(c.relacl) a LEFT JOIN pg_roles r ON r.oid = a.grantee
+        WHERE c.oid IN (to_regclass($name${{outbox_rebuild}}$name$), to_regclass($name${{outbox_rebuild_item}}$name$), to_regclass($name${{outbox_erasure}}$name$))
+          AND a.grantee <> c.relowner AND (a.grantee = 0 OR r.rolname IN ('anon', 'anonymous', 'authenticated', 'web_anon'))
+    LOOP
+        EXECUTE format('REVOKE ALL ON %s FROM %s', relation, grantee);
+    END LOOP;
+END $postrider$;
+-- +goose StatementEnd
+
 -- This step locks writers out until the commit, so it comes last. A running relay locks these
 -- tables in any order, which can cause a deadlock.
 --
@@ -212,4 +265,7 @@ END $postrider$;
 ALTER TABLE {{outbox}} DROP COLUMN IF EXISTS first_delivered_at, DROP COLUMN IF EXISTS first_id;
 ALTER TABLE {{dead}} DROP COLUMN IF EXISTS first_delivered_at, DROP COLUMN IF EXISTS first_id;
 ALTER TABLE {{delivered}} DROP COLUMN IF EXISTS first_delivered_at, DROP COLUMN IF EXISTS first_id, DROP COLUMN IF EXISTS ordered_by_time;
+DROP TABLE IF EXISTS {{outbox_erasure}};
+DROP TABLE IF EXISTS {{outbox_rebuild_item}};
+DROP TABLE IF EXISTS {{outbox_rebuild}};
 UPDATE {{version}} SET version = 8 WHERE version = 9;

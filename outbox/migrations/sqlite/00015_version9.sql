@@ -2,6 +2,38 @@
 -- fail, so a table holds what the other databases have in columns.
 
 -- +goose Up
+-- A rebuild of a read model has one record, and a list of the events that its handler has yet to apply again.
+-- An erasure keeps a key's earlier events out of later rebuilds. The times are in microseconds since 1970.
+CREATE TABLE {{outbox_rebuild}} (
+    consumer    TEXT NOT NULL,
+    handler     TEXT NOT NULL,
+    branch      TEXT NOT NULL,
+    concurrency INTEGER NOT NULL,
+    started_at  INTEGER NOT NULL,
+    phase       TEXT NOT NULL,
+    total       INTEGER NOT NULL,
+    done        INTEGER NOT NULL,
+    stuck       TEXT NOT NULL,
+    cause       TEXT NOT NULL,
+    holder      TEXT NOT NULL,
+    revision    INTEGER NOT NULL,
+    signals     INTEGER NOT NULL,
+    PRIMARY KEY (consumer)
+);
+CREATE TABLE {{outbox_rebuild_item}} (
+    consumer TEXT NOT NULL,
+    place    INTEGER NOT NULL,
+    envelope TEXT NOT NULL,
+    payload  BLOB,
+    PRIMARY KEY (consumer, place)
+);
+CREATE TABLE {{outbox_erasure}} (
+    key_hash  TEXT NOT NULL,
+    topic     TEXT NOT NULL,
+    erased_at INTEGER NOT NULL,
+    PRIMARY KEY (key_hash, topic)
+);
+
 -- A replay adds a row for the event's next generation, with the time and the row of its first delivery.
 CREATE TABLE {{outbox_first_delivery}} (
     of_event           TEXT    NOT NULL,
@@ -28,4 +60,7 @@ UPDATE {{version}} SET version = 9 WHERE version < 9;
 DROP TRIGGER IF EXISTS {{outbox_first_discard}};
 DROP TRIGGER IF EXISTS {{outbox_first_expiry}};
 DROP TABLE IF EXISTS {{outbox_first_delivery}};
+DROP TABLE IF EXISTS {{outbox_erasure}};
+DROP TABLE IF EXISTS {{outbox_rebuild_item}};
+DROP TABLE IF EXISTS {{outbox_rebuild}};
 UPDATE {{version}} SET version = 8 WHERE version = 9;

@@ -25,6 +25,9 @@ import (
 //	operation_item  {operation, place, identity, ref, missed}
 //	audit           {_id: int64, acted_at, actor, db_user, action, operation, detail, reason}
 //	counter         {_id: "operation" or "audit", value: int64}, the last id that was drawn
+//	rebuild         {_id: the consumer, and the fields of a rebuilding.Record}
+//	rebuild_item    {_id: {consumer, place}, envelope, payload}
+//	erasure         {_id: {key_hash, topic}, erased_at}
 //	health          a view: see health.go
 //	inbox           {_id: {consumer, event}, applied_at}
 //	inbox_version   {_id: {consumer, topic, key}, version}
@@ -176,6 +179,9 @@ func (c Collections) outboxLayouts() []layout {
 		layout{c.OperationItem, requires("operation", "place"), []index{{Name: IndexPlace, Keys: Ascending("operation", "place"), Unique: true}}},
 		layout{c.Audit, requires("acted_at", "action"), nil},
 		layout{c.Counter, requires("value"), nil},
+		layout{c.Rebuild, requires("phase", "revision"), nil},
+		layout{c.RebuildItem, requires("envelope"), nil},
+		layout{c.Erasure, identifiedBy([]string{"key_hash", "topic"}, "erased_at"), nil},
 	)
 }
 

@@ -22,6 +22,8 @@ type Collections struct {
 	Health *mongo.Collection
 	// The operators' journal.
 	Operation, OperationItem, Audit, Counter *mongo.Collection
+	// A consumer's rebuilds, and the keys that stay out of them.
+	Rebuild, RebuildItem, Erasure *mongo.Collection
 	// The consumers' collections.
 	Inbox, InboxVersion, InboxCrash, InboxDead *mongo.Collection
 }
@@ -48,6 +50,7 @@ func (c *Collections) slots(n outbox.Names) []slot {
 		prefixed(&c.Relay, "relay"), prefixed(&c.Control, "control"), prefixed(&c.Version, "version"),
 		prefixed(&c.Operation, "operation"), prefixed(&c.OperationItem, "operation_item"),
 		prefixed(&c.Audit, "audit"), prefixed(&c.Counter, "counter"), prefixed(&c.Health, "health"),
+		prefixed(&c.Rebuild, "rebuild"), prefixed(&c.RebuildItem, "rebuild_item"), prefixed(&c.Erasure, "erasure"),
 		{&c.Outbox, n.Table, "Table"},
 		inbox(&c.Inbox, ""), inbox(&c.InboxVersion, "_version"), inbox(&c.InboxCrash, "_crash"), inbox(&c.InboxDead, "_dead"),
 	}

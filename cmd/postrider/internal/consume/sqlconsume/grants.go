@@ -1,17 +1,22 @@
 package sqlconsume
 
 import (
+	"strings"
+
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
 // Grants returns what a consumer needs beyond a relay's privileges. It keeps the ids of events in
-// the inbox and its positions beside them, and "reconcile", "rebuild" and "erase" maintain the inbox's other tables.
+// the inbox and its positions beside them, and "reconcile", "rebuild" and "erase" maintain the other tables.
 func Grants(dialect outbox.Dialect, names outbox.Names, quotedRole string) []string {
 	return []string{
 		names.Expand(dialect, "GRANT SELECT, INSERT, DELETE ON {{inbox}} TO ") + quotedRole,
 		names.Expand(dialect, "GRANT SELECT, INSERT, UPDATE, DELETE ON {{inbox_version}} TO ") + quotedRole,
 		names.Expand(dialect, "GRANT SELECT, DELETE ON {{inbox_dead}} TO ") + quotedRole,
+		names.Expand(dialect, "GRANT SELECT, INSERT, UPDATE, DELETE ON {{outbox_rebuild}} TO ") + quotedRole,
+		names.Expand(dialect, "GRANT SELECT, INSERT, DELETE ON {{outbox_rebuild_item}} TO ") + quotedRole,
+		names.Expand(dialect, "GRANT SELECT, INSERT, UPDATE ON {{outbox_erasure}} TO ") + quotedRole,
 	}
 }
 
@@ -20,12 +25,16 @@ func HandlerGrants(dialect outbox.Dialect, names outbox.Names, quotedRole string
 	if sqldialect.For(dialect).SearchPath { // its schemas have privileges of their own
 		statements = []string{names.Expand(dialect, "GRANT USAGE ON SCHEMA {{schema}} TO ") + quotedRole}
 	}
-	for _, grant := range []string{
+	grants := []string{
 		"SELECT, INSERT, DELETE ON {{inbox}}",
 		"SELECT, INSERT, UPDATE ON {{inbox_version}}",
 		"SELECT, INSERT, DELETE ON {{inbox_dead}}",
 		"SELECT, INSERT, UPDATE, DELETE ON {{inbox_crash}}",
-	} {
+	}
+	if !strings.HasPrefix(names.Prefix, "consume_") { // a Go consumer applies its own rebuilds
+		grants = append(grants, "SELECT, UPDATE, DELETE ON {{outbox_rebuild}}", "SELECT, DELETE ON {{outbox_rebuild_item}}")
+	}
+	for _, grant := range grants {
 		statements = append(statements, names.Expand(dialect, "GRANT "+grant+" TO ")+quotedRole)
 	}
 	return statements
