@@ -83,6 +83,10 @@ func (r Retention) validate() error {
 // retention below a day. "postrider reconcile" then does not take their recent events for missing.
 const PrunedEarly = "postrider:pruned"
 
+// LostEntries follows a consumer's name in an entry under [PrunedEarly], once any prune has removed
+// some of its entries. "postrider rebuild" then knows that the inbox no longer lists all its events.
+const LostEntries = "\tlost entries"
+
 // Prune forgets the consumer's events that are older than the retention, and returns
 // how many there were. Run it daily, say, by one process or several.
 //
@@ -90,7 +94,8 @@ const PrunedEarly = "postrider:pruned"
 // which is a transaction of its own: so it needs no index that every consumer would
 // pay for, holds no lock for long, and can be stopped at any time.
 //
-// With a retention below a day, it also adds an entry under [PrunedEarly], if the role may insert.
+// If the role may insert, it adds an entry under [PrunedEarly] before it removes anything, and
+// another for a retention below a day.
 //
 // For a pool of pgx: stdlib.OpenDBFromPool.
 func (i *Inbox) Prune(ctx context.Context, db *sql.DB, consumer string, r Retention) (removed int64, err error) {
@@ -104,13 +109,23 @@ func (i *Inbox) Prune(ctx context.Context, db *sql.DB, consumer string, r Retent
 	if keep < 24*time.Hour {
 		_, _ = i.sql.insert.exec(ctx, db, PrunedEarly, consumer) // pruning needs only SELECT and DELETE
 	}
-	for after := ""; ; {
+	for after, marked := "", false; ; {
 		var last sql.NullString
 		if err := db.QueryRowContext(ctx, i.sql.page.text, consumer, after).Scan(&last); err != nil {
 			return removed, fmt.Errorf("prune consumer %q: %w", consumer, i.sql.page.explain(err))
 		}
 		if !last.Valid {
 			return removed, nil
+		}
+		if !marked {
+			if err := db.QueryRowContext(ctx, i.sql.anyOld.text, consumer, after, last.String, keep.Milliseconds()).Scan(&marked); err != nil {
+				return removed, fmt.Errorf("prune consumer %q: %w", consumer, i.sql.anyOld.explain(err))
+			}
+			if !marked {
+				after = last.String
+				continue
+			}
+			_, _ = i.sql.insert.exec(ctx, db, PrunedEarly, consumer+LostEntries) // likewise
 		}
 		rows, err := i.prunePage(ctx, db, consumer, after, last.String, keep.Milliseconds())
 		if err != nil {

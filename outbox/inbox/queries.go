@@ -22,9 +22,9 @@ type statements struct {
 	cuts bool
 	// endsSilently says that a transaction may be over and its COMMIT succeed.
 	endsSilently bool
-	// forget, page and prune walk the primary key. Where there is old, it lists what prune
+	// forget, page, anyOld and prune walk the primary key. Where there is old, it lists what prune
 	// is to remove.
-	forget, page, old, prune statement
+	forget, page, anyOld, old, prune statement
 }
 
 func statementsOf(d outbox.Dialect, n outbox.Names) (statements, error) {
@@ -45,7 +45,7 @@ func statementsOf(d outbox.Dialect, n outbox.Names) (statements, error) {
 	}{
 		{n.Inbox, "INSERT", []*statement{&s.insert, &s.insertMany}},
 		{n.Inbox + "_version", "SELECT, INSERT, UPDATE", []*statement{&s.begin, &s.advance, &s.leap}},
-		{n.Inbox, "SELECT, DELETE", []*statement{&s.forget, &s.page, &s.old, &s.prune}},
+		{n.Inbox, "SELECT, DELETE", []*statement{&s.forget, &s.page, &s.anyOld, &s.old, &s.prune}},
 	} {
 		for _, one := range of.statements {
 			table := strings.TrimPrefix(n.Schema+"."+of.table, ".") // MySQL's has no schema
@@ -72,6 +72,9 @@ WHERE consumer = $1::text AND identity IN (SELECT json_array_elements_text($2::j
 	page: statement{text: `SELECT max(identity) FROM (
     SELECT identity FROM {{inbox}} WHERE consumer = $1::text AND identity > $2::text ORDER BY identity LIMIT 1000
 ) AS page`},
+	anyOld: statement{text: `SELECT count(*) > 0 FROM {{inbox}}
+WHERE consumer = $1::text AND identity > $2::text AND identity <= $3::text
+  AND applied_at < clock_timestamp() - $4::bigint * interval '1 millisecond'`},
 	prune: statement{text: `DELETE FROM {{inbox}}
 WHERE consumer = $1::text AND identity > $2::text AND identity <= $3::text
   AND applied_at < clock_timestamp() - $4::bigint * interval '1 millisecond'`},
@@ -92,6 +95,9 @@ WHERE consumer = ? AND topic = ? AND key = ? AND version < ?`},
 	page: statement{text: `SELECT max(identity) FROM (
     SELECT identity FROM {{inbox}} WHERE consumer = ? AND identity > ? ORDER BY identity LIMIT 1000
 ) AS page`},
+	anyOld: statement{text: `SELECT count(*) > 0 FROM {{inbox}}
+WHERE consumer = ? AND identity > ? AND identity <= ?
+  AND applied_at < CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER) - ?`},
 	prune: statement{text: `DELETE FROM {{inbox}}
 WHERE consumer = ? AND identity > ? AND identity <= ?
   AND applied_at < CAST((julianday('now') - 2440587.5) * 86400000 AS INTEGER) - ?`},

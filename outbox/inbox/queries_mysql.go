@@ -34,6 +34,9 @@ WHERE consumer = ? AND topic = ? AND ` + "`key`" + ` = ? AND version < ?`},
 	page: statement{text: `SELECT max(identity) FROM (
     SELECT identity FROM {{inbox}} WHERE consumer = ? AND identity > ? ORDER BY identity LIMIT 1000
 ) AS page`},
+	anyOld: statement{text: `SELECT count(*) > 0 FROM {{inbox}}
+WHERE consumer = ? AND identity > ? AND identity <= ?
+  AND applied_at < UTC_TIMESTAMP(6) - INTERVAL (? * 1000) MICROSECOND`},
 	// A DELETE of a range locks all of it, and waits for consumers that are at work there
 	// while others wait for it. So the old rows are looked up first, and removed by name.
 	old: statement{text: `SELECT identity FROM {{inbox}}

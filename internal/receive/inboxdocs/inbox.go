@@ -239,7 +239,11 @@ func (i *Inbox) Prune(ctx context.Context, db *mongo.Database, consumer string, 
 	if keep < 24*time.Hour {
 		_, _ = primary.Inbox.UpdateOne(ctx, byEvent(inbox.PrunedEarly, consumer), stamp(), upsert()) // pruning needs only the action remove
 	}
-	old, err := primary.Inbox.DeleteMany(ctx, bson.M{"_id.consumer": consumer, "applied_at": bson.M{"$lt": now.Add(-keep)}})
+	isOld := bson.M{"_id.consumer": consumer, "applied_at": bson.M{"$lt": now.Add(-keep)}}
+	if err := primary.Inbox.FindOne(ctx, isOld).Err(); !errors.Is(err, mongo.ErrNoDocuments) {
+		_, _ = primary.Inbox.UpdateOne(ctx, byEvent(inbox.PrunedEarly, consumer+inbox.LostEntries), stamp(), upsert()) // likewise
+	}
+	old, err := primary.Inbox.DeleteMany(ctx, isOld)
 	if err != nil {
 		return 0, fmt.Errorf("prune consumer %q: %w", consumer, mongoapp.Conceal(err))
 	}

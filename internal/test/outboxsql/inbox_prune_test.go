@@ -62,8 +62,11 @@ func TestInboxPrune_RemovesWhatIsOlderThanTheRetention(t *testing.T) {
 				t.Fatalf("removed %d, want %d, %v", n, want, err)
 			}
 		}
-		if n := db.count(t, `SELECT count(*) FROM {{inbox}}`); n != 2_251 {
+		if n := db.count(t, `SELECT count(*) FROM {{inbox}} WHERE consumer <> '`+inbox.PrunedEarly+`'`); n != 2_251 {
 			t.Errorf("%d rows left", n)
+		}
+		if n := db.count(t, `SELECT count(*) FROM {{inbox}} WHERE identity = 'c`+inbox.LostEntries+`'`); n != 1 {
+			t.Errorf("the loss of entries is recorded %d times", n)
 		}
 	})
 }
