@@ -178,6 +178,9 @@ func (f *follower) move(ctx context.Context, moves ...sourcelog.Move) error {
 // pauses and returns.
 func (f *follower) catchUp(ctx context.Context, name string, to int64) error {
 	before, err := f.applied.Load(), f.load(ctx)
+	if err == nil {
+		err = f.mergeRewinds(ctx)
+	}
 	for err == nil && f.positions[name] < to {
 		if err = f.step(ctx, name, to); err == nil {
 			f.gaps.Succeed()
@@ -208,10 +211,8 @@ func (f *follower) step(ctx context.Context, name string, to int64) error {
 	case from < p.First:
 		return f.pass(ctx, p, from, min(p.First, to))
 	}
-	for began := time.Now(); !f.backlog.hasRoom(ctx); {
-		if !xtime.Sleep(ctx, time.Until(f.backlog.nextCount)) || time.Since(began) > surveyInterval {
-			return ctx.Err() // the next step asks the log again
-		}
+	if !f.awaitRoom(ctx) {
+		return ctx.Err() // the next step asks the log again
 	}
 	reading, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
@@ -221,11 +222,9 @@ func (f *follower) step(ctx context.Context, name string, to int64) error {
 	}
 	messages := make([]*message, len(records))
 	for i, r := range records {
-		dec, err := f.Decoder.withValue(ctx, r.Delivery.Message, r.Delivery.Topic)
-		if err != nil {
+		if messages[i], err = f.messageOf(ctx, r, sourcelog.Place{Partition: name, From: from, Offset: r.Offset}); err != nil {
 			return err
 		}
-		messages[i] = &message{Delivery: r.Delivery, event: dec.decode(r.Delivery), place: sourcelog.Place{Partition: name, From: from, Offset: r.Offset}}
 		from = r.Offset + 1
 	}
 	f.backlog.credit -= len(messages)
@@ -236,6 +235,24 @@ func (f *follower) step(ctx context.Context, name string, to int64) error {
 		return nil
 	}
 	return f.move(ctx, f.positions.MoveTo(name, next))
+}
+
+// awaitRoom reports false if the backlog stays full for as long as a survey of the log is valid.
+func (f *follower) awaitRoom(ctx context.Context) bool {
+	for began := time.Now(); !f.backlog.hasRoom(ctx); {
+		if !xtime.Sleep(ctx, time.Until(f.backlog.nextCount)) || time.Since(began) > surveyInterval {
+			return false
+		}
+	}
+	return true
+}
+
+func (f *follower) messageOf(ctx context.Context, r sourcelog.Record, place sourcelog.Place) (*message, error) {
+	dec, err := f.Decoder.withValue(ctx, r.Delivery.Message, r.Delivery.Topic)
+	if err != nil {
+		return nil, err
+	}
+	return &message{Delivery: r.Delivery, event: dec.decode(r.Delivery), place: place}, nil
 }
 
 // pass moves a position over removed messages. Only the process that moves it reports them.

@@ -7,8 +7,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
 	"github.com/postrider/postrider/internal/operate/dbapi"
@@ -51,6 +53,28 @@ func TestRewind_WaitingEventsFollowTheRewoundOnes(t *testing.T) {
 			t.Errorf("the dead letters %v are left", left)
 		}
 	})
+}
+
+// A key moves to a lower partition, as it can when partitions are added.
+func TestRewind_MergesPartitionsByTime(t *testing.T) {
+	t.Parallel()
+	d, s := clitest.NewFileDB(t), fakeKafkaLog(t)
+	broker, topic := s.destination(t)
+	client, err := kgo.NewClient(kgo.SeedBrokers(strings.TrimPrefix(broker, "kafka://")), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	testutil.Must(t, err)
+	defer client.Close()
+	began := time.Now().Add(-time.Minute)
+	s.send = func(payload string) {
+		n, _ := strconv.Atoi(payload)
+		r := &kgo.Record{Topic: topic, Partition: int32(1 - n/3), Key: []byte("k"), Value: []byte(payload), Timestamp: began.Add(time.Duration(n) * time.Second)}
+		testutil.Must(t, client.ProduceSync(t.Context(), r).FirstErr())
+	}
+	table := openIntake(t, d)
+	storeLog(t, d, table, s, 3, 6)
+	_, said := rewindAll(t, d, s)
+	clitest.Contains(t, said, "rewound 2 partitions")
+	readLog(t, table, s, "")
+	awaitNumbers(t, d, 0, 6)
 }
 
 func TestRewind_AccountsForWhatTheBrokerHasRemoved(t *testing.T) {
