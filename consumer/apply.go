@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/receive/attempt"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 )
 
 // finish tries until the message is applied or dead, and reports false if it is to be
@@ -25,8 +26,14 @@ func (c *Consumer) finish(ctx, stop context.Context, j *job) bool {
 			return false
 		}
 		began := time.Now()
-		err := c.tryNoted(ctx, j, dead)
+		err := c.rebuilds.During(ctx, func() error { return c.tryNoted(ctx, j, dead) })
 		c.places.leave(taken)
+		if errors.Is(err, rebuilding.ErrHeld) {
+			if !wait(stop, j.Lost, rebuilding.Poll) {
+				return false
+			}
+			continue
+		}
 		if errors.Is(err, errEventsLost) {
 			c.checkpoints.gate.lose(j.witness.partition, j.witness.overtaken)
 			continue

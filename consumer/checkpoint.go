@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/outage"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
@@ -50,8 +51,6 @@ type checkpointer struct {
 	// acked has the group's positions at the last two checkpoints, the older first.
 	acked  map[string][2]int64
 	warned bool
-	// stopped is set while a rebuild empties the read model, which the lost events must wait for.
-	stopped bool
 }
 
 // sourceLog returns nil if the consumer keeps no positions.
@@ -152,10 +151,7 @@ func (k *checkpointer) checkAll(ctx context.Context) error {
 		to, h := p.Acknowledged(), k.gate.holdOf(p.Name)
 		before, known := k.acked[p.Name]
 		k.acked[p.Name] = [2]int64{before[1], to}
-		if k.stopped {
-			k.gate.lose(p.Name, h.overtaken)
-		}
-		if h.lost || h.reading || k.stopped {
+		if h.lost || h.reading {
 			continue
 		}
 		if !k.trail.prepare(p) && known {
@@ -206,7 +202,7 @@ func (k *checkpointer) reload(ctx context.Context, names ...string) error {
 // load reads the positions, and creates those of new and recreated partitions. It restores any that
 // the database has lost altogether.
 func (k *checkpointer) load(ctx context.Context, all []sourcelog.Partition, arrived sourcelog.Place) error {
-	names := []string{sourcelog.Stopped}
+	var names []string
 	for _, p := range all {
 		names = append(names, p.Name, p.Name+sourcelog.Epoch)
 	}
@@ -232,8 +228,6 @@ func (k *checkpointer) load(ctx context.Context, all []sourcelog.Partition, arri
 	if err != nil {
 		return err
 	}
-	k.stopped = stored[sourcelog.Stopped] > 0
-	delete(stored, sourcelog.Stopped)
 	before := k.positions
 	k.positions = stored
 	k.earliest.Note(stored)
@@ -302,11 +296,14 @@ func (k *checkpointer) readEvents(ctx context.Context, p sourcelog.Partition, fr
 	return jobs, ids, next, err
 }
 
-// transact waits out conflicts and outages.
+// transact waits out conflicts, outages and rebuilds.
 func (k *checkpointer) transact(ctx context.Context, do func(context.Context, transaction) error) error {
 	for failed := false; ; {
 		began, pause := time.Now(), outage.Jitter(50*time.Millisecond)
-		err := k.c.attempts.InTransaction(ctx, do)
+		err := k.c.rebuilds.During(ctx, func() error { return k.c.attempts.InTransaction(ctx, do) })
+		if errors.Is(err, rebuilding.ErrHeld) && xtime.Sleep(ctx, rebuilding.Poll) {
+			continue
+		}
 		if ctx.Err() != nil {
 			return err
 		}

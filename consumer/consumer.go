@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/outage"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 )
 
 type holder = attempt.Holder
@@ -30,9 +31,10 @@ type Consumer struct {
 
 	started time.Time
 
-	checkpoints *checkpointer  // nil for a queue
-	recovered   *hand          // the messages that were read again from the log
-	recovery    outage.Tracker // fails while deliveries wait for a log that cannot be read
+	checkpoints *checkpointer    // nil for a queue
+	recovered   *hand            // the messages that were read again from the log
+	recovery    outage.Tracker   // fails while deliveries wait for a log that cannot be read
+	rebuilds    *rebuilding.Gate // nil for a queue
 	// admitting is held to decode messages and to take them in hand.
 	admitting sync.Mutex
 
@@ -62,6 +64,8 @@ func New(cfg Config) (*Consumer, error) {
 		hand:   newHand(cfg.Messages, cfg.Memory),
 		places: newPlaces(cfg.Concurrency),
 		tries:  tries{of: map[string]int{}},
+
+		rebuilds: newRebuildGate(cfg, attempts),
 
 		recovered: newHand(cfg.Messages, cfg.Memory), recovery: outage.Tracker{What: "the source's log", Log: log},
 		// A source that has nothing to say is no trouble, so both begin well.
@@ -98,6 +102,9 @@ func (c *Consumer) Run(ctx context.Context) error {
 		c.checkpoints = newCheckpointer(c, log, begin)
 		defer c.checkpoints.close(ctx)
 		checkpointing.Go(func() { c.checkpoints.run(ctx) })
+	}
+	if c.rebuilds != nil {
+		workers.Go(func() { c.rebuilds.Serve(ctx, c.applyListed, c.cfg.Logger) })
 	}
 	checkPool := c.watchPool()
 	for ctx.Err() == nil {

@@ -86,7 +86,7 @@ var ErrNotDead = inboxdb.ErrNotDead
 // The database's role needs SELECT and DELETE on inbox_dead for it.
 func (c *Consumer) Revive(ctx context.Context, id string) error {
 	end := func(bool, error) {}
-	err := c.attempts.InTransaction(ctx, func(ctx context.Context, tx transaction) error {
+	revive := func(ctx context.Context, tx transaction) error {
 		e, err := c.readDead(ctx, tx, id)
 		if err != nil {
 			return err
@@ -99,7 +99,8 @@ func (c *Consumer) Revive(ctx context.Context, id string) error {
 		return tx.Guard(ctx, func(ctx context.Context) error {
 			return c.attempts.Protect(func() error { return tx.Apply(ctx, e) })
 		})
-	})
+	}
+	err := c.rebuilds.During(ctx, func() error { return c.attempts.InTransaction(ctx, revive) })
 	end(err == nil, err)
 	if err != nil {
 		return fmt.Errorf("revive event %q: %w", id, err)

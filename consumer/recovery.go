@@ -27,9 +27,7 @@ func (k *checkpointer) release(ctx context.Context) (failure error) {
 		holds[i] = k.gate.holdOf(name)
 	}
 	all, err := k.survey(ctx, holds[0].arrived)
-	if k.report(ctx, err); k.stopped {
-		return sourcelog.ErrStopped
-	}
+	k.report(ctx, err)
 	for i, name := range names {
 		h, at := holds[i], slices.IndexFunc(all, func(p sourcelog.Partition) bool { return p.Name == name })
 		problem := cmp.Or(err, errNotListed)

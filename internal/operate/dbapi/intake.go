@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/internal/receive/inboxdb"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 	"github.com/postrider/postrider/outbox"
 )
@@ -14,6 +15,7 @@ import (
 // open, so it must follow a password that rotates.
 type Intake interface {
 	Inbox
+	Rebuilder
 	// Store claims the messages in the inbox, and inserts the rows of the new ones into the outbox,
 	// in their order and in one transaction. It returns the indexes of those messages. Of two
 	// transactions that claim an id, at most one may commit. Only an error about a value of a
@@ -35,6 +37,18 @@ type Intake interface {
 	// KeysWithout lists the keys of the undelivered events that lack a header.
 	KeysWithout(ctx context.Context, header string) ([]string, error)
 	Close() error
+}
+
+// Rebuilder is a [Conn] that keeps the rebuilds of read models.
+type Rebuilder interface {
+	// Rebuilds does no I/O.
+	Rebuilds() rebuilding.Tables
+}
+
+// StatementRunner is a [Conn] that can run an operator's own SQL.
+type StatementRunner interface {
+	// RunStatements runs them in their order, in one transaction as far as the database can.
+	RunStatements(ctx context.Context, statements []string) error
 }
 
 // SmallPayload is a size that every [Intake] accepts.

@@ -89,6 +89,8 @@ type Status struct {
 	// is why that could not be read.
 	Rewinding       []string `json:"rewinding,omitempty"`
 	RewindUnchecked string   `json:"rewind_unchecked,omitempty"`
+	// Rebuilds are the unfinished rebuilds of read models.
+	Rebuilds []Rebuild `json:"rebuilds,omitempty"`
 	// Error is why nothing, or not all, could be read.
 	Error string `json:"error,omitempty"`
 	Hint  string `json:"hint,omitempty"`

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/inboxdocs"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 )
 
 // MaxPayload leaves a mebibyte of a document to the headers and the other fields.
@@ -88,6 +89,9 @@ func (c *Conn) Positions(ctx context.Context, consumer string) (map[string]int64
 	}
 	return inboxdocs.Positions(ctx, db.InboxVersion, consumer)
 }
+
+// Rebuilds implements [dbapi.Rebuilder].
+func (c *Conn) Rebuilds() rebuilding.Tables { return inboxdocs.Rebuilds(c.db) }
 
 // Classify implements [dbapi.Intake].
 func (*Conn) Classify(err error) inboxdb.Class { return inboxdocs.Classify(err) }

@@ -25,12 +25,6 @@ const Withdrawn = "\twithdrawn"
 // Epoch is appended to a partition's name for the [Partition.Epoch] that its position belongs to.
 const Epoch = "\tepoch"
 
-// Stopped is the name of a number that is 1 while a rebuild keeps the consumer from reading, and otherwise 0 or absent.
-const Stopped = "\tstopped"
-
-// ErrStopped is the error of a consumer in that state.
-var ErrStopped = errors.New(`a rebuild has stopped the consumer; if "postrider rebuild" is no longer running, run it again`)
-
 // epochSlack allows for a server that tells a slightly different time of creation after a restart.
 const epochSlack = 1000
 

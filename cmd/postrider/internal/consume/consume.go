@@ -53,20 +53,13 @@ type Config struct {
 	Lease time.Duration
 	// DrainTimeout is how long a stop waits for an open transaction.
 	DrainTimeout time.Duration
-	// InLibrary says that the positions are those of a Go consumer, which has no table. Only a rewind takes it.
-	InLibrary bool
 	// Logger receives failures and state changes.
 	Logger *slog.Logger
 }
 
 // owner is the name of the reader's records in the inbox. The handler may claim the same events
 // in the same inbox, under the plain name.
-func (c *Config) owner() string {
-	if c.InLibrary {
-		return c.Name
-	}
-	return "consume:" + c.Name
-}
+func (c *Config) owner() string { return "consume:" + c.Name }
 
 // Reader moves messages from the source into the table.
 type Reader struct {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
@@ -47,11 +48,12 @@ type destination struct {
 	byTopic      bool // the route addresses an event by its topic
 	byHeader     bool // the route's destination is originalTopic
 	keyIsSubject bool
+	gate         *rebuilding.Gate // set by HoldRelay
 }
 
-// Publish calls the broker once, unless the broker could not keep the order of the rows' keys: it
+// publish calls the broker once, unless the broker could not keep the order of the rows' keys: it
 // sees no refused row, and with keyIsSubject it orders by other keys. Then the batch is cut there.
-func (d destination) Publish(ctx context.Context, rows []relay.Event) []error {
+func (d destination) publish(ctx context.Context, rows []relay.Event) []error {
 	results, failed := make([]error, len(rows)), map[string]bool{}
 	var events []relay.Event
 	var indexes []int

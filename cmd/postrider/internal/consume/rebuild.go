@@ -1,118 +1,91 @@
 package consume
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/receive/inboxdb"
-	"github.com/postrider/postrider/internal/receive/sourcelog"
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/mask"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/wire"
 )
 
-// This file has what a rebuild needs of a consumer's positions. Each function needs the Name and Table of its cfg.
+// During a rebuild, the reader keeps storing messages. To the relay, every destination has an outage,
+// which uses no event's attempts and which no operator's command can end. The list goes to the
+// destination directly, so it leaves no row behind.
 
-// StopInterval is how often a reader that stores messages asks whether a rebuild has stopped it.
-const StopInterval = time.Second
+// RebuildName returns the name under which a rebuild of "postrider consume" is stored.
+func RebuildName(consumer string) string { return (&Config{Name: consumer}).owner() }
 
-// IsLibrary reports whether the positions under the name are those of a Go consumer.
-func IsLibrary(ctx context.Context, cfg Config) (bool, error) {
-	own, err := cfg.Table.Positions(ctx, cfg.owner())
-	if err != nil || len(own) > 0 {
-		return false, err
+// HoldRelay puts a gate before the destinations of [ConfigureRelay].
+func HoldRelay(cfg *relay.Config, gate *rebuilding.Gate) {
+	for name, b := range cfg.Brokers {
+		if d, ok := b.(destination); ok {
+			d.gate = gate
+			cfg.Brokers[name] = d
+		}
 	}
-	plain, err := cfg.Table.Positions(ctx, cfg.Name)
-	return len(plain) > 0, err
 }
 
-// IsQueue reports whether the Source keeps no log.
-func IsQueue(cfg Config) bool {
-	_, isLog := cfg.Source.(sourcelog.Source)
-	return !isLog
-}
+// lookTimeout leaves a database connection that fell silent.
+const lookTimeout = 5 * time.Second
 
-// IsStopped reports whether a rebuild has stopped the consumer's reading.
-func IsStopped(ctx context.Context, cfg Config) (bool, error) {
-	positions, err := cfg.Table.Positions(ctx, cfg.owner())
-	return positions[sourcelog.Stopped] > 0, err
-}
-
-// SetStopped stops or continues the consumer's reading.
-func SetStopped(ctx context.Context, cfg Config, stopped bool) error {
-	positions, err := cfg.Table.Positions(ctx, cfg.owner())
-	if err != nil {
-		return err
-	}
-	move := sourcelog.Positions(positions).MoveTo(sourcelog.Stopped, 0)
-	if stopped {
-		move.To = 1
-	}
-	_, err = cfg.Table.Store(ctx, dbapi.Batch{Consumer: cfg.owner(), Moves: []sourcelog.Move{move}})
-	return err
-}
-
-// Ends returns the present end of each partition of the Source.
-func Ends(ctx context.Context, cfg Config) (sourcelog.Positions, error) {
-	source, ok := cfg.Source.(sourcelog.Source)
-	if !ok {
-		return nil, ErrQueue
-	}
-	log, ends := source.Log(), sourcelog.Positions{}
-	defer log.Close()
-	all, err := log.Partitions(ctx)
-	for _, p := range all {
-		ends[p.Name] = p.End
-	}
-	return ends, err
-}
-
-// Begins returns the time of the Source's oldest message, or the present if it has none. It returns
-// zero if a partition lacks its first message although it was not trimmed, as after a compaction.
-func Begins(ctx context.Context, cfg Config) (time.Time, error) {
-	source, ok := cfg.Source.(sourcelog.Source)
-	if !ok {
-		return time.Time{}, ErrQueue
-	}
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+// Publish implements [relay.Broker].
+func (d destination) Publish(ctx context.Context, rows []relay.Event) (results []error) {
+	looking, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	log, begins := source.Log(), time.Now()
-	defer log.Close()
-	all, err := log.Partitions(ctx)
-	if err != nil {
-		return time.Time{}, err
-	}
-	for _, p := range all {
-		first, found, err := oldestRecord(ctx, log, p)
-		if err != nil || found && first.Offset > p.First && !p.Trimmed {
-			return time.Time{}, err
-		}
-		if found && first.Delivery.Time.Before(begins) {
-			begins = first.Delivery.Time
-		}
-	}
-	return begins, nil
-}
-
-// Distance returns by how many offsets the stored positions are before the ends.
-func Distance(ctx context.Context, cfg Config, ends sourcelog.Positions) (offsets int64, _ error) {
-	positions, err := cfg.Table.Positions(ctx, cfg.owner())
-	for name, end := range ends {
-		offsets += max(end-positions[name], 0)
-	}
-	return offsets, err
-}
-
-// mayStore returns [sourcelog.ErrStopped] during a rebuild.
-func (w *writer) mayStore(ctx context.Context) error {
-	if time.Since(w.unstopped) < StopInterval {
+	err := d.gate.During(looking, func() error {
+		results = d.publish(ctx, rows)
 		return nil
+	})
+	if err != nil {
+		return errclass.SameResult(relay.RetryAfter(err, time.Second), len(rows))
 	}
-	asked := time.Now()
-	switch stopped, err := IsStopped(ctx, *w.Config); {
-	case err != nil && w.Table.Classify(err) != inboxdb.Refused: // a reader may lack access to the positions
-		return err
-	case stopped:
-		return sourcelog.ErrStopped
+	return results
+}
+
+// ApplyListed sends an event of a rebuild as the relay would send its row. cfg has been through
+// [ConfigureRelay], and not through [HoldRelay].
+func ApplyListed(ctx context.Context, cfg relay.Config, branch string, it rebuilding.Item) error {
+	route := cfg.Routes[0]
+	if i := slices.IndexFunc(route.Branches, func(b relay.Branch) bool { return b.Name == branch || slices.Contains(b.Formerly, branch) }); i >= 0 {
+		route = route.Branches[i].Route
 	}
-	w.unstopped = asked
+	to, ok := cfg.Brokers[route.Broker].(destination)
+	if !ok || route.Drop || len(route.Branches) > 0 {
+		return relay.Unavailable(fmt.Errorf("the consumer's configuration has no destination for the branch %q", branch))
+	}
+	m := it.Message
+	address, err := wire.ParseTemplate(route.Destination)
+	if err != nil {
+		return relay.Unavailable(err)
+	}
+	row := relay.Event{
+		Database: cfg.Databases[0].Name, Topic: Topic, Branch: branch, Key: it.Key, Type: it.Type,
+		ContentType: m.ContentType, Headers: m.Headers, Payload: m.Payload, Due: time.Now(),
+	}
+	row.Destination, err = address.Expand(&wire.Event{Database: row.Database, Topic: Topic, Key: it.Key, Type: it.Type, Headers: m.Headers}, to)
+	if err != nil {
+		return concealedAs(relay.Permanent(err), &row)
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(cfg.PublishTimeout, attemptTimeout))
+	defer cancel()
+	if err := to.Publish(ctx, []relay.Event{row})[0]; err != nil {
+		return concealedAs(err, &row)
+	}
 	return nil
+}
+
+// concealedAs returns the class of an error, without what its text quotes of the event.
+func concealedAs(err error, e *relay.Event) error {
+	safe := errors.New(mask.Conceal(err, e))
+	if errclass.Refused(err) || errclass.IsAmbiguous(err) {
+		return relay.Rejected(safe)
+	}
+	return relay.RetryAfter(safe, errclass.RetryDelay(err))
 }

@@ -47,16 +47,8 @@ type Rewound struct {
 // Rewind moves the consumer's positions back to a time. It returns the partitions that it has
 // finished, also after an error. It needs the Name, Source and Table of cfg. Running readers notice
 // it by themselves.
-func Rewind(ctx context.Context, cfg Config, since time.Time) ([]Rewound, error) {
-	return eachPartition(ctx, rewinder{Config: &cfg}, since)
-}
-
-// PreviewRewind is [Rewind] without a change. It sets only Partition, Short and Begins.
-func PreviewRewind(ctx context.Context, cfg Config, since time.Time) ([]Rewound, error) {
-	return eachPartition(ctx, rewinder{Config: &cfg, dryRun: true}, since)
-}
-
-func eachPartition(ctx context.Context, r rewinder, since time.Time) (done []Rewound, _ error) {
+func Rewind(ctx context.Context, cfg Config, since time.Time) (done []Rewound, _ error) {
+	r := rewinder{Config: &cfg}
 	source, ok := r.Source.(sourcelog.Source)
 	if !ok {
 		return nil, relay.Hint(ErrQueue, `"postrider replay" sends events again from the consumer's history`)
@@ -91,8 +83,7 @@ var errNoPosition = relay.Hint(errors.New("the consumer has no position in this 
 
 type rewinder struct {
 	*Config
-	log    sourcelog.Log
-	dryRun bool
+	log sourcelog.Log
 	// The positions, and then the marks of the waiting rows, as they were at the beginning.
 	positions sourcelog.Positions
 	waiting   []string
@@ -112,9 +103,6 @@ func (r *rewinder) prepare(ctx context.Context) ([]sourcelog.Partition, error) {
 	r.positions, err = r.Table.Positions(ctx, r.owner())
 	if err != nil || slices.ContainsFunc(all, func(p sourcelog.Partition) bool { return !r.positions.Has(p.Name) }) {
 		return nil, cmp.Or(err, errNoPosition)
-	}
-	if r.InLibrary {
-		return all, nil
 	}
 	list := &dbapi.Withdrawal{Header: headerKeyRule, Choose: func(_ context.Context, values []string) ([]int, error) {
 		r.waiting = values
@@ -141,7 +129,7 @@ func (r *rewinder) rewind(ctx context.Context, p sourcelog.Partition, since time
 		first, _, err = oldestRecord(locating, r.log, p)
 		result.Begins = first.Delivery.Time
 	}
-	if err != nil || r.dryRun {
+	if err != nil {
 		return result, err
 	}
 	// Reading the log for most rows now keeps the transaction short.
@@ -172,11 +160,10 @@ func (r *rewinder) moveBack(ctx context.Context, w *withdrawal) (bool, error) {
 		}
 		w.to = max(p[name], p[name+sourcelog.Rewound])
 		w.forget()
-		b := dbapi.Batch{Consumer: r.owner(), Moves: []sourcelog.Move{p.MoveTo(name, w.from)}}
-		if !r.InLibrary {
-			b.Moves, b.Withdraw = movesBack(p, name, w.from, w.lowest), &dbapi.Withdrawal{Header: headerKeyRule, Prefix: markPrefix(name), Choose: w.choose}
-		}
-		_, err = r.Table.Store(ctx, b)
+		_, err = r.Table.Store(ctx, dbapi.Batch{
+			Consumer: r.owner(), Moves: movesBack(p, name, w.from, w.lowest),
+			Withdraw: &dbapi.Withdrawal{Header: headerKeyRule, Prefix: markPrefix(name), Choose: w.choose},
+		})
 		if err == nil || !errors.Is(err, sourcelog.ErrMoved) && r.Table.Classify(err) != inboxdb.Busy {
 			return err == nil, err
 		}

@@ -34,7 +34,6 @@ type writer struct {
 	*database
 	positions                   sourcelog.Positions
 	former                      formerKeys
-	unstopped                   time.Time // when no rebuild was last seen to stop the reading
 	warnedOf                    [distinct + 1]bool
 	applied, repeated, rejected atomic.Int64
 	applyTime, lag              driver.Histogram
@@ -103,9 +102,6 @@ func (w *writer) transact(ctx context.Context, batch []*message, rejections int)
 	n, moves := plan(w.positions, batch)
 	if n < len(batch) { // a lost message has left a gap
 		return sourcelog.ErrMoved
-	}
-	if err := w.mayStore(ctx); err != nil {
-		return err
 	}
 	if err := w.former.apply(ctx, w.Table, batch); err != nil {
 		return err

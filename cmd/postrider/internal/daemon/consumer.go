@@ -24,6 +24,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -46,14 +47,14 @@ func (c *Consumer) Serve(ctx context.Context, cfg *config.Config) error {
 		return err
 	}
 	defer table.Close() //nolint:errcheck // an uncommitted message comes again
-	intake := &reading{assembler: c.Assembler, table: table, log: log, next: make(chan *sourceReader)}
+	intake := &reading{assembler: c.Assembler, table: table, log: log, gate: rebuilding.NewGate(table.Rebuilds(), consume.RebuildName(one.Name)), next: make(chan *sourceReader)}
 	first, err := intake.newReader(cfg)
 	if err != nil {
 		return exit.Mistake(err)
 	}
 	intake.current.Store(first)
 	otlp := telemetry.New(c.Env, c.Assembler.Version, log)
-	a, err := c.Assembler.Assemble(cfg, log, deliveryOf(c.Assembler, one), func(rc *relay.Config) { rc.Trace = otlp.Trace(ctx) })
+	a, err := c.Assembler.Assemble(cfg, log, deliveryOf(c.Assembler, one, intake.gate), func(rc *relay.Config) { rc.Trace = otlp.Trace(ctx) })
 	if err != nil {
 		otlp.Stop()
 		if len(one.Branches) > 0 {
@@ -101,6 +102,8 @@ func (c *Consumer) Serve(ctx context.Context, cfg *config.Config) error {
 			var checking sync.WaitGroup
 			defer checking.Wait()
 			checking.Go(func() { newCopyCheck(c.Assembler.Conn, a, log).run(ctx) })
+			sender := &listSender{assembler: c.Assembler, running: a}
+			checking.Go(func() { intake.gate.Serve(ctx, sender.apply, log) })
 			reloads.run(ctx)
 			return nil
 		})
@@ -112,19 +115,23 @@ func (c *Consumer) Serve(ctx context.Context, cfg *config.Config) error {
 	return nil
 }
 
-func decoderOf(a Assembler, one config.Consumer) consume.Decoder {
+// DecoderOf returns the decoder with a consumer's settings.
+func DecoderOf(a Assembler, one config.Consumer) consume.Decoder {
 	return consume.Decoder{ID: one.IDFrom, Key: one.KeyFrom, Type: one.TypeFrom, KeylessSource: plugins.IsKeyless(one), Avro: a.Schemas.Deserializer(one.Avro.Registry)}
 }
 
-// deliveryOf returns the change that makes a relay that of a consumer.
-func deliveryOf(a Assembler, one config.Consumer) func(*relay.Config) {
+// deliveryOf returns the change that makes a relay that of a consumer. The gate may be nil.
+func deliveryOf(a Assembler, one config.Consumer, gate *rebuilding.Gate) func(*relay.Config) {
 	var functions []string
 	for _, h := range one.Handlers() {
 		if h.CallsFunction() {
 			functions = append(functions, h.Name)
 		}
 	}
-	return func(rc *relay.Config) { consume.ConfigureRelay(rc, decoderOf(a, one), functions...) }
+	return func(rc *relay.Config) {
+		consume.ConfigureRelay(rc, DecoderOf(a, one), functions...)
+		consume.HoldRelay(rc, gate)
+	}
 }
 
 // intakeError returns why no messages arrive in the table, without secrets.

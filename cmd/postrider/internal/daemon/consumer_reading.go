@@ -17,11 +17,13 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 )
 
 // reading runs a consumer's reader, and replaces it when a reload changes its settings.
 type reading struct {
 	table   dbapi.Intake
+	gate    *rebuilding.Gate
 	log     *slog.Logger
 	current atomic.Pointer[sourceReader]
 	next    chan *sourceReader
@@ -45,7 +47,7 @@ func (r *reading) newReader(cfg *config.Config) (*sourceReader, error) {
 		return nil, fmt.Errorf("from: %w", err)
 	}
 	settings := consume.Config{
-		Name: one.Name, Table: r.table, Decoder: decoderOf(r.assembler, one), Block: one.Blocks(), MaxBacklog: one.MaxBacklog,
+		Name: one.Name, Table: r.table, Decoder: DecoderOf(r.assembler, one), Block: one.Blocks(), MaxBacklog: one.MaxBacklog,
 		MaxPayload: int(cfg.Relay.Memory), DrainTimeout: time.Duration(cfg.Relay.DrainTimeout), Logger: r.log,
 		InboxRetention: time.Duration(one.InboxRetention), Takers: takersOf(one), Handlers: handlersOf(one), MaxStored: one.StoredLimit(),
 		Lease: time.Duration(cfg.Relay.Lease),

@@ -59,7 +59,7 @@ func (r *reloader) reload(ctx context.Context) error {
 		}
 		rc := next.adapters.engineConfig()
 		if r.reading != nil {
-			deliveryOf(r.Assembler, next.adapters.Cfg.Consumers[0])(&rc)
+			deliveryOf(r.Assembler, next.adapters.Cfg.Consumers[0], r.reading.gate)(&rc)
 		}
 		return rc, nil
 	})

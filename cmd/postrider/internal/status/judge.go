@@ -48,6 +48,9 @@ func Judge(statuses []Outbox, stallAfter time.Duration, limited bool, limit time
 		if limited && len(s.Rewinding) > 0 { // its events have no age in the outbox
 			errs = append(errs, connect.DatabaseError(s.Name, "a rewind is unfinished", ""))
 		}
+		if limited && len(s.Rebuilds) > 0 {
+			errs = append(errs, connect.DatabaseError(s.Name, "a rebuild is unfinished", ""))
+		}
 	}
 	return errors.Join(errs...)
 }

@@ -18,7 +18,9 @@ import (
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/db/postgres/pgpolicy"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/operate/inspect"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 	"github.com/postrider/postrider/internal/text/escape"
 	"github.com/postrider/postrider/relay"
 )
@@ -102,6 +104,11 @@ func (r Reader) read(ctx context.Context, d config.Database, db *connect.Connect
 	if r.Consumer != "" {
 		if s.Rewinding, err = rewinding(ctx, r.Conn, d, r.Consumer); err != nil {
 			s.RewindUnchecked = r.Conn.Secrets.Scrub(escape.OneLine(err.Error()))
+		}
+	}
+	if !d.IsPattern() {
+		if s.Rebuilds, err = rebuilds(ctx, db); err != nil {
+			return err
 		}
 	}
 	tables.CheckPrivileges(ctx, s.Relays)
@@ -201,6 +208,22 @@ func rewinding(ctx context.Context, conn connect.Connector, d config.Database, n
 	}
 	defer table.Close() //nolint:errcheck // it only read
 	return consume.Rewinding(ctx, consume.Config{Name: name, Table: table})
+}
+
+// rebuilds returns none to a role that may not read them, such as a producer's.
+func rebuilds(ctx context.Context, db *connect.Connection) (all []inspect.Rebuild, _ error) {
+	tables, ok := db.Conn.(dbapi.Rebuilder)
+	if !ok {
+		return nil, nil
+	}
+	records, err := tables.Rebuilds().Records(ctx)
+	if errors.Is(err, rebuilding.ErrNoAccess) {
+		return nil, nil
+	}
+	for _, r := range records {
+		all = append(all, inspect.RebuildOf(r))
+	}
+	return all, err
 }
 
 // surveyTimeout bounds the search for the URLs that have trouble.

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/receive/inboxdb"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
@@ -54,6 +55,26 @@ func (t *Table) CloseIdle() {
 	const defaultIdle = 2 // of database/sql
 	t.db.SetMaxIdleConns(0)
 	t.db.SetMaxIdleConns(defaultIdle)
+}
+
+// Rebuilds implements [dbapi.Rebuilder].
+func (t *Table) Rebuilds() rebuilding.Tables {
+	return rebuilding.NewSQLTables(t.db, t.dialect, t.names)
+}
+
+// RunStatements implements [dbapi.StatementRunner].
+func (t *Table) RunStatements(ctx context.Context, statements []string) error {
+	tx, err := t.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
+	for _, statement := range statements {
+		if _, err := tx.ExecContext(ctx, statement); err != nil {
+			return err
+		}
+	}
+	return tx.Commit()
 }
 
 // Backlog implements [dbapi.Intake].

@@ -66,7 +66,8 @@ type rebuilt struct {
 	ids func() []string
 	// empty is the shell command that empties the model.
 	empty string
-	flags []string
+	// scope selects the consumer's tables in other commands.
+	scope []string
 }
 
 const rebuiltKeys, beforeRebuild, afterRebuild = 4, 40, 120
@@ -83,19 +84,20 @@ func (c rebuilt) await(t *testing.T, n int) {
 }
 
 func (c rebuilt) rebuild(t *testing.T, reset string, flags ...string) clitest.Result {
-	args := slices.Concat([]string{"rebuild", "--consumer", "billing", "--from", c.in.url, "--reset", reset}, c.flags, flags)
+	args := slices.Concat([]string{"rebuild", "--consumer", "billing", "--from", c.in.url, "--reset", reset}, flags)
 	return clitest.Program(t, append(c.d.Env(), "PATH=/usr/bin:/bin"), args...)
 }
 
 // check kills a first rebuild after its reset, and lets a second one finish, while events arrive.
 func (c rebuilt) check(t *testing.T, origin string) {
-	clitest.Contains(t, c.rebuild(t, c.empty, "--dry-run").Out, "has applied 40 events", origin, "other effects repeat", "erased events come back")
+	clitest.Contains(t, c.rebuild(t, c.empty, "--dry-run").Out, "gets 40 events again", origin, "other effects repeat")
 	clitest.Contains(t, c.rebuild(t, c.empty).Errors, "add --yes")
 	c.await(t, beforeRebuild)
 
 	var writer sync.WaitGroup
 	writer.Go(func() { c.send(t, beforeRebuild, afterRebuild/2) })
-	clitest.Contains(t, c.rebuild(t, c.empty+" && false", "--yes").Errors, "running the reset", "stays paused")
+	clitest.Contains(t, c.rebuild(t, c.empty+" && false", "--yes").Errors, "running the reset", "stays held")
+	clitest.Contains(t, clitest.Program(t, c.d.Env(), append([]string{"status"}, c.scope...)...).Shown(), `The rebuild of "billing" holds the consumer`)
 	writer.Wait()
 	writer.Go(func() { c.send(t, afterRebuild/2, afterRebuild) })
 	if result := c.rebuild(t, c.empty, "--yes"); result.Code != clitest.ExitFine || !strings.Contains(result.Out, "rebuild finished") {
@@ -122,7 +124,7 @@ func (c rebuilt) checkOrder(t *testing.T, events int) {
 func behindConsume(t *testing.T) rebuilt {
 	d, in := clitest.NewPG(t), newInflow(t)
 	startConsumer(t, d.Env(), "billing", in.url, readModel(t, d))
-	c := rebuilt{d: d, in: in, empty: fmt.Sprintf("psql '%s' -qc 'TRUNCATE model'", d.URL)}
+	c := rebuilt{d: d, in: in, empty: fmt.Sprintf("psql '%s' -qc 'TRUNCATE model'", d.URL), scope: []string{"--consumer", "billing"}}
 	c.ids = func() []string { return d.Texts(t, "SELECT id FROM model ORDER BY place") }
 	c.send(t, 0, beforeRebuild)
 	c.await(t, beforeRebuild)
@@ -133,31 +135,75 @@ func TestRebuild_ReadsTheBrokerAgain(t *testing.T) {
 	t.Parallel()
 	c := behindConsume(t)
 	clitest.Contains(t, c.rebuild(t, c.empty, "--yes", "--handler", "biling").Errors, `no entry of "biling"`)
-	c.check(t, "from the broker")
-	clitest.Contains(t, clitest.Must(t, c.d.Env(), "audit", "--consumer", "billing"), `rebuild of "billing" from the beginning`)
+	c.check(t, "40 from the broker")
+	clitest.Contains(t, clitest.Must(t, c.d.Env(), "audit", "--consumer", "billing"), `rebuild of "billing" requested`)
 }
 
-func TestRebuild_CanBeRepeatedBeforeItsFirstEventIsApplied(t *testing.T) {
+func TestRebuild_TakesFromTheHistoryWhatTheBrokerLacks(t *testing.T) {
 	t.Parallel()
-	c := behindHistory(t)
-	lock := c.d.Begin(t, "LOCK model") // it holds every call of the handler
-	ctx, interrupt := context.WithCancel(t.Context())
-	var first sync.WaitGroup
-	first.Go(func() {
-		clitest.ProgramUntil(ctx, t, "", append(c.d.Env(), "PATH=/usr/bin:/bin"), "rebuild", "--consumer", "billing", "--from", c.in.url, "--reset", "true", "--yes")
+	c := behindConsume(t)
+	c.purge(t)
+	c.check(t, "40 from the consumer's history")
+}
+
+func (c rebuilt) purge(t *testing.T) {
+	stream, err := c.in.js.Stream(t.Context(), c.in.stream)
+	testutil.Must(t, err)
+	testutil.Must(t, stream.Purge(t.Context()))
+	clitest.Eventually(t, func() bool { return len(c.d.Texts(t, "SELECT id FROM consume_billing")) == 0 }, func() string { return "events wait" })
+}
+
+func TestRebuild_ChangesNothingUnlessItHasEveryEvent(t *testing.T) {
+	t.Parallel()
+	c := behindConsume(t)
+	c.purge(t)
+	clitest.Contains(t, c.rebuild(t, c.empty, "--yes", "--since", "1h").Errors, "--since is not possible", "inbox forget")
+	c.d.Exec(t, "DELETE FROM consume_billing_delivered WHERE headers ->> 'ce-id' = '0'")
+	clitest.Contains(t, c.rebuild(t, c.empty, "--yes").Errors, "1 of the 40 events", "nothing was changed", "--accept-missing")
+	c.d.Exec(t, "UPDATE inbox SET applied_at = applied_at - interval '9 days' WHERE consumer = 'billing' AND identity = 'urn:shop 0'")
+	clitest.Must(t, c.d.Env(), "inbox", "prune", "--consumer", "billing", "--redelivery", "24h")
+	clitest.Contains(t, c.rebuild(t, c.empty, "--yes").Errors, "was pruned")
+	c.checkOrder(t, beforeRebuild)
+	clitest.Contains(t, c.rebuild(t, c.empty, "--yes", "--accept-missing").Out, "rebuild finished")
+	c.await(t, beforeRebuild-1)
+}
+
+// Two handlers share a consumer, and the history has expired. One event is erased, and the handler now refuses another.
+func TestRebuild_RepeatsOnlyTheInboxOfOneHandler(t *testing.T) {
+	t.Parallel()
+	d, in, mail := clitest.NewPG(t), newInflow(t), newRecordingHandler(t, acceptAll)
+	file := clitest.PutFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf(
+		"consumers: [{name: shop, from: {url: %q}, branches: [{name: billing, to: {url: %q}}, {name: mail, to: {url: %q}}]}]", in.url, readModel(t, d), mail.url))
+	running := clitest.StartCommand(t, d.Env(), "consume", "--migrate", "--config", file)
+	running.WaitFor(t, "consumer started")
+	shop := func(args ...string) clitest.Result {
+		return clitest.Program(t, d.Env(), append(args, "--config", file, "--consumer", "shop")...)
+	}
+	c := rebuilt{d: d, in: in, ids: func() []string { return d.Texts(t, "SELECT id FROM model ORDER BY place") }}
+	order := []string{"5", "4", "3", "2", "1"}
+	for i, id := range order {
+		in.send(t, id, "k"+id, "{}")
+		c.await(t, i+1)
+	}
+	clitest.AwaitRows(t, d, running, "consume_shop_delivered", 2*len(order))
+	d.Exec(t, "DELETE FROM consume_shop_delivered; ALTER TABLE model ADD CHECK (id <> 2) NOT VALID")
+	clitest.Contains(t, shop("erase", in.stream+".4", "k4", "--yes").Out, "nothing is left")
+
+	clitest.Contains(t, shop("rebuild", "--dry-run").Errors, "--branch: billing, mail")
+	var command sync.WaitGroup
+	command.Go(func() {
+		said := shop("rebuild", "--handler", "billing", "--reset-sql", "DELETE FROM model", "--yes").Shown()
+		clitest.Contains(t, said, "gets 4 events again", "1 erased", "lacks 1 of the events", "rebuild finished")
 	})
-	clitest.Eventually(t, func() bool {
-		return len(c.d.Texts(t, "SELECT id FROM consume_billing")) == beforeRebuild && len(c.d.Texts(t, "SELECT key FROM inbox_version WHERE key LIKE '%stopped' AND version > 0")) == 0
-	}, func() string { return "the first rebuild has not resumed" })
-	interrupt()
-	first.Wait()
-	clitest.Contains(t, c.rebuild(t, "true", "--dry-run").Shown(), "dry run")
-	testutil.Must(t, lock.Rollback())
-}
-
-func TestRebuild_TakesTheHistoryIfTheBrokerLacksThePeriod(t *testing.T) {
-	t.Parallel()
-	behindHistory(t).check(t, "from the consumer's history")
+	clitest.Eventually(t, func() bool { return strings.Contains(shop("status").Out, `fails on the event "urn:shop 2"`) }, func() string { return shop("status").Shown() })
+	clitest.Contains(t, shop("rebuild", "--handler", "billing", "--skip", "urn:shop 2", "--yes").Shown(), "the rebuild goes on")
+	command.Wait()
+	if got := c.ids(); !slices.Equal(got, []string{"5", "3", "1"}) {
+		t.Errorf("the read model has %v", got)
+	}
+	if calls, rows := len(mail.await(t, running, len(order))), d.Texts(t, "SELECT id FROM consume_shop_delivered"); calls != len(order) || len(rows) > 0 {
+		t.Errorf("the other handler had %d calls, and the history has the rows %v", calls, rows)
+	}
 }
 
 // The model is a file, so that one handler and one reset serve each database. No transaction fails after its call.
@@ -189,7 +235,7 @@ func TestRebuild_ServesAGoConsumer(t *testing.T) {
 				t.Error(err)
 			}
 		})
-		c := rebuilt{d: d, in: in, empty: ": >" + model, flags: []string{"--call-timeout", "2s"}}
+		c := rebuilt{d: d, in: in, empty: ": >" + model}
 		if d.PG != nil {
 			operator := d.PG.Role(t, "")
 			d.Exec(t, clitest.Must(t, d.Env(), "grants", "--handler", d.PG.Role(t, ""), "--relay", operator))
@@ -202,18 +248,12 @@ func TestRebuild_ServesAGoConsumer(t *testing.T) {
 		}
 		c.send(t, 0, beforeRebuild)
 		c.await(t, beforeRebuild)
-		clitest.Eventually(t, func() bool { return strings.Contains(c.rebuild(t, c.empty, "--dry-run").Out, "applied 40") }, func() string { return c.rebuild(t, c.empty, "--dry-run").Shown() })
-		c.check(t, "from the broker")
-		clitest.Contains(t, clitest.Must(t, d.Env(), "audit"), `rebuild of "billing" from the beginning`)
+		clitest.Eventually(t, func() bool { return strings.Contains(c.rebuild(t, c.empty, "--dry-run").Out, "gets 40") }, func() string { return c.rebuild(t, c.empty, "--dry-run").Shown() })
+		c.check(t, "40 from the broker")
+		clitest.Contains(t, clitest.Must(t, d.Env(), "audit"), `rebuild of "billing" requested`)
 	}
 	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
-		dialect := outbox.SQLite
-		if d.PG != nil {
-			dialect = outbox.Postgres
-		} else if d.MySQL != nil {
-			dialect = outbox.MySQL
-		}
-		test(t, d, dialect, func(apply func(consumer.Event) error) consumer.Handler {
+		test(t, d, dialectOf(d), func(apply func(consumer.Event) error) consumer.Handler {
 			return consumer.SQL(d.Connect(t), func(_ context.Context, _ *sql.Tx, e consumer.Event) error { return apply(e) })
 		})
 	})
@@ -237,16 +277,4 @@ func TestRebuild_RefusesAHandlerOfItsOwnOutbox(t *testing.T) {
 	t.Parallel()
 	said := clitest.Program(t, clitest.NewFileDB(t).Migrated(t).Env(), "rebuild", "--consumer", "billing", "--reset", "true", "--yes")
 	clitest.Contains(t, said.Errors, "reads its own outbox cannot be rebuilt")
-}
-
-func TestRebuild_ChangesNothingUnlessThePeriodIsKept(t *testing.T) {
-	t.Parallel()
-	d, s := clitest.NewFileDB(t), jetStreamLog(t)
-	storeLog(t, d, openIntake(t, d), s, 2, 4)
-	s.trim(1)
-	said := clitest.Fails(t, d.Env(), "rebuild", "--consumer", "billing", "--from", s.url, "--reset", "false", "--yes")
-	clitest.Contains(t, said, "no longer has all events", "the log begins at", "the history may lack those before")
-	if paused := d.Texts(t, "SELECT name FROM consume_billing_control"); len(paused) > 0 {
-		t.Errorf("%v is paused", paused)
-	}
 }

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package consumercmd
+package rebuild
 
 import "os/exec"
 

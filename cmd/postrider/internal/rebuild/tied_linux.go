@@ -1,4 +1,4 @@
-package consumercmd
+package rebuild
 
 import (
 	"os/exec"

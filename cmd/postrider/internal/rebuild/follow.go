@@ -1,0 +1,115 @@
+package rebuild
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
+)
+
+const (
+	progressInterval = 5 * time.Second
+	// patience is how long the command waits for a list that does not move.
+	patience = 2 * time.Minute
+)
+
+const goesOn = "the rebuild goes on by itself whenever the consumer runs"
+
+// Follow waits until the consumer has applied the list of a record.
+func (j *Job) Follow(ctx context.Context, last rebuilding.Record) error {
+	j.OnStep("applying the events")
+	for moved, shown := time.Now(), time.Now(); xtime.Sleep(ctx, rebuilding.Poll); {
+		r, err := j.Tables.Record(ctx, j.Consumer)
+		switch {
+		case err != nil:
+			return errclass.Hint(err, goesOn)
+		case r.Started != last.Started:
+			return nil
+		case r.Done != last.Done:
+			moved = time.Now()
+		case time.Since(moved) > patience && r.Stuck != "":
+			return errclass.Hint(fmt.Errorf("event %q keeps failing: %s", r.Stuck, r.Cause), "fix the handler, or give the event up with --skip; "+goesOn)
+		case time.Since(moved) > patience:
+			return errclass.Hint(fmt.Errorf("the consumer has applied nothing for %v, and %d events are left", patience, r.Total-r.Done), goesOn)
+		}
+		if r.Stuck != last.Stuck || time.Since(shown) >= progressInterval {
+			j.OnProgress(r)
+			shown = time.Now()
+		}
+		last = r
+	}
+	return errclass.Hint(ctx.Err(), goesOn)
+}
+
+// Result is what the inbox shows after a rebuild. It is zero if another command has made the list.
+type Result struct {
+	// Absent counts the listed events that the inbox lacks: they were skipped or erased, or the handler ignores them now.
+	Absent int
+}
+
+// ErrOvertaken says that a process has ignored the hold, or that a call has outlived its process and the reset.
+var ErrOvertaken = errors.New("the handler has applied a newer event before the end of the list")
+
+// verify looks for evidence that the list has reached this handler, and that nothing else has.
+func (r *run) verify(ctx context.Context) (Result, error) {
+	var lastListed, firstNew time.Time
+	applied, total := 0, 0
+	err := r.eachPage(ctx, false, func(page []dbapi.InboxEntry) error {
+		for _, e := range page {
+			switch fate, known := r.fates[digestOf(e.Identity)]; {
+			case known && fate == listed:
+				if applied++; e.At.After(lastListed) {
+					lastListed = e.At
+				}
+			case !known && (firstNew.IsZero() || e.At.Before(firstNew)):
+				firstNew = e.At
+			}
+		}
+		return nil
+	})
+	for _, fate := range r.fates {
+		if fate == listed {
+			total++
+		}
+	}
+	switch {
+	case err != nil:
+		return Result{}, fmt.Errorf("the list is applied, but the inbox cannot be checked: %w", err)
+	case !firstNew.IsZero() && firstNew.Before(lastListed):
+		return Result{}, errclass.Hint(ErrOvertaken, "make sure that only upgraded processes call the handler, and run the command again")
+	}
+	return Result{Absent: total - applied}, nil
+}
+
+var errFound = errors.New("found")
+
+// Skip removes an event from the list that is being applied.
+func (j *Job) Skip(ctx context.Context, id string) error {
+	r, err := j.Unfinished(ctx)
+	if err != nil {
+		return err
+	}
+	if r.Phase != rebuilding.Applying {
+		return operate.Refuse(`"postrider status" shows a rebuild, and the event that fails`, "no rebuild of %q is applying events", j.Handler)
+	}
+	var place int64
+	err = rebuilding.Each(ctx, j.Tables, j.Consumer, func(it rebuilding.Item) error {
+		if place = it.Place; it.ID == id {
+			return errFound
+		}
+		return nil
+	})
+	switch {
+	case errors.Is(err, errFound):
+		return j.Tables.Remove(ctx, j.Consumer, place, place)
+	case err != nil:
+		return err
+	}
+	return operate.Refuse(`"postrider status" shows the event that fails`, "the rebuild has no event %q left", id)
+}

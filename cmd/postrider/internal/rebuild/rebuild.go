@@ -1,0 +1,370 @@
+// Package rebuild makes a handler apply the events of its inbox again. The inbox says which events
+// those are, and in which order. Package rebuilding has the stored state and the consumer's part.
+//
+// A rebuild keeps five invariants:
+//
+//  1. Same events. The handler gets the events of its inbox, except erased ones. No other handler gets any.
+//  2. Same order. The inbox's times order different keys, and the origin orders the events of one key.
+//  3. Copy first. Nothing is deleted until the list has every event.
+//  4. One state. While the record exists, the consumer delivers only the list.
+//  5. Nothing else moves: no position, dead letter or row of the history.
+//
+// Each step can be repeated, so an interrupted rebuild is simply run again.
+package rebuild
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/contract/xtime"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
+	"github.com/postrider/postrider/outbox/inbox"
+)
+
+// Inbox is the database of the handler.
+type Inbox interface {
+	InboxEntries(ctx context.Context, p dbapi.InboxPage) ([]dbapi.InboxEntry, error)
+	ForgetInInbox(ctx context.Context, consumer string, ids []string) (int64, error)
+	dbapi.InboxEraser
+}
+
+// Job is the rebuild of one handler.
+type Job struct {
+	// Consumer names the record, Handler the inbox's entries, and Branch the destination.
+	Consumer, Handler, Branch string
+	// Concurrency is how many keys are applied at once, at least 1.
+	Concurrency int
+	// AcceptMissing goes on without the events that cannot be found, and forgets their entries.
+	AcceptMissing bool
+	// Quiet is how long no process must have reported a running call. It is at least [rebuilding.Quiet].
+	Quiet time.Duration
+
+	Tables rebuilding.Tables
+	Inbox  Inbox
+	Origin Origin
+	// Reset empties the read model. It may run more than once.
+	Reset func(context.Context) error
+
+	// OnStep is told of each step as it begins, and OnProgress of the record while the consumer applies the list.
+	OnStep     func(name string)
+	OnProgress func(rebuilding.Record)
+}
+
+const (
+	// answerTimeout is how long a running consumer may take to see the record.
+	answerTimeout = 10 * time.Second
+	// maxResets ends the repetition for a consumer that ignores the record.
+	maxResets = 5
+	// pageEntries bounds a query or a transaction of the inbox.
+	pageEntries = 500
+	// batchBytes keeps a statement within the smallest packet of MySQL, unless one event is larger.
+	batchBytes = 256 << 10
+)
+
+const accessHint = `run "postrider migrate up", and apply the statements of "postrider grants"`
+
+// Unfinished returns the record of an earlier rebuild of the handler, or the zero value.
+func (j *Job) Unfinished(ctx context.Context) (rebuilding.Record, error) {
+	r, err := j.Tables.Record(ctx, j.Consumer)
+	switch {
+	case errors.Is(err, rebuilding.ErrNoAccess):
+		return r, errclass.Hint(err, accessHint)
+	case r.Exists() && (r.Handler != j.Handler || r.Branch != j.Branch):
+		flags := "--handler " + r.Handler
+		if r.Branch != "" {
+			flags += " --branch " + r.Branch
+		}
+		return r, operate.Refuse("finish it first: run the command with "+flags, "the consumer has an unfinished rebuild of %q", r.Handler)
+	}
+	return r, err
+}
+
+// Run begins or continues the rebuild, and returns when the consumer has applied the list.
+func (j *Job) Run(ctx context.Context) (Result, error) {
+	r := &run{Job: j, lease: rebuilding.NewLease(j.Tables), fates: map[digest]fate{}}
+	switch applying, err := r.acquire(ctx); {
+	case err != nil:
+		return Result{}, err
+	case applying.Exists():
+		return Result{}, j.Follow(ctx, applying)
+	}
+	if err := r.whileRenewing(ctx, r.prepare); err != nil {
+		return Result{}, r.giveUp(ctx, err)
+	}
+	if err := r.lease.Save(ctx, func(r *rebuilding.Record) { r.Phase, r.Holder = rebuilding.Applying, "" }); err != nil {
+		return Result{}, r.giveUp(ctx, err)
+	}
+	if err := j.Follow(ctx, r.lease.Record()); err != nil {
+		return Result{}, err
+	}
+	return r.verify(ctx)
+}
+
+// run is one attempt of a command.
+type run struct {
+	*Job
+	lease *rebuilding.Lease
+	// fates has the entries that are dealt with.
+	fates map[digest]fate
+}
+
+// acquire takes the lease, or returns the record of a rebuild that needs the command no more.
+func (r *run) acquire(ctx context.Context) (applying rebuilding.Record, _ error) {
+	announce := sync.OnceFunc(func() { r.OnStep("waiting for an earlier run of the command") })
+	for {
+		record, err := r.Unfinished(ctx)
+		owned := false
+		switch {
+		case err != nil || record.Phase == rebuilding.Applying:
+			return record, err
+		case record.Exists():
+			owned, err = r.lease.Take(ctx, record)
+		default:
+			owned, err = r.lease.Create(ctx, r.Tables, rebuilding.Record{Consumer: r.Consumer, Handler: r.Handler, Branch: r.Branch, Concurrency: int64(r.Concurrency)})
+		}
+		if err != nil || owned {
+			return applying, err
+		}
+		if announce(); !xtime.Sleep(ctx, rebuilding.Poll) {
+			return applying, ctx.Err()
+		}
+	}
+}
+
+// whileRenewing cancels work only if the lease is known to be lost. A renewal can fail because the
+// reset holds the database's write lock.
+func (r *run) whileRenewing(ctx context.Context, work func(context.Context) error) error {
+	var renewing sync.WaitGroup
+	defer renewing.Wait()
+	working, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	renewing.Go(func() {
+		for xtime.Sleep(working, rebuilding.RenewInterval) {
+			if err := r.lease.Renew(ctx); errors.Is(err, rebuilding.ErrLeaseLost) {
+				stop(err)
+			}
+		}
+	})
+	if err := work(working); err != nil {
+		return cmp.Or(context.Cause(working), err)
+	}
+	return nil
+}
+
+// giveUp lets the consumer go on if nothing was deleted.
+func (r *run) giveUp(ctx context.Context, err error) error {
+	outcome := "the consumer stays held, so run the command again"
+	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancel()
+	if r.lease.Record().Phase == rebuilding.Holding && r.lease.Delete(ending) == nil {
+		outcome = nothingChanged
+	} else {
+		r.lease.Release(ctx)
+	}
+	return withOutcome(err, outcome)
+}
+
+const nothingChanged = "nothing was changed"
+
+func withOutcome(err error, outcome string) error {
+	if hint := errclass.HintOf(err); hint != "" {
+		outcome += "; " + hint
+	}
+	return errclass.Hint(err, outcome)
+}
+
+// step runs a part of the work if this command still has the lease.
+func (r *run) step(ctx context.Context, name string, do func(context.Context) error) error {
+	r.OnStep(name)
+	err := r.lease.Renew(ctx)
+	if err == nil {
+		err = do(ctx)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+// prepare returns when the list has every event, and neither the inbox nor the read model has any. An
+// entry that appears meanwhile is from a call that has outlived its process, and joins the list.
+func (r *run) prepare(ctx context.Context) error {
+	if err := r.step(ctx, "holding the consumer", r.awaitQuiet); err != nil {
+		return err
+	}
+	if r.lease.Record().Phase == rebuilding.Resetting {
+		if err := r.step(ctx, "reading the list of the earlier run", r.forgetListed); err != nil {
+			return err
+		}
+	}
+	for resets := 0; ; resets++ {
+		p, err := r.survey(ctx, r.fates, r.lease.Record().Phase == rebuilding.Holding)
+		switch {
+		case err != nil:
+			return err
+		case resets > 0 && p.Listed+p.Missing == 0:
+			return nil
+		case resets == maxResets:
+			return errclass.Hint(errors.New("the handler keeps applying events although the consumer is held"), "upgrade or stop each process that still calls it")
+		}
+		if err := r.step(ctx, "copying the events", func(ctx context.Context) error { return r.copy(ctx, p) }); err != nil {
+			return err
+		}
+		if err := r.step(ctx, "emptying the inbox", func(ctx context.Context) error { return r.forget(ctx, p) }); err != nil {
+			return err
+		}
+		if err := r.step(ctx, "running the reset", r.Reset); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitQuiet returns when a process of the consumer has answered, and none reports a running call.
+func (r *run) awaitQuiet(ctx context.Context) error {
+	for signals, since := int64(0), time.Now(); xtime.Sleep(ctx, rebuilding.Poll); {
+		asked := time.Now()
+		record, err := r.Tables.Record(ctx, r.Consumer)
+		switch {
+		case err != nil:
+			return err
+		case record.Signals != signals:
+			signals, since = record.Signals, time.Now()
+		case signals > 0 && asked.Sub(since) >= max(r.Quiet, rebuilding.Quiet):
+			return nil
+		case signals == 0 && asked.Sub(since) >= answerTimeout:
+			return operate.Refuse(`start it; if it runs, upgrade it, and give its role the statements of "postrider grants"`, "the consumer does not answer")
+		}
+	}
+	return ctx.Err()
+}
+
+// copy appends the events of a plan to the list. They count only once the record's Total includes them.
+func (r *run) copy(ctx context.Context, p *plan) error {
+	before := r.lease.Record().Total
+	if err := r.Tables.Remove(ctx, r.Consumer, before+1, rebuilding.End); err != nil {
+		return err
+	}
+	var batch []rebuilding.Item
+	copied, size := 0, 0
+	flush := func() (err error) {
+		if len(batch) > 0 {
+			err = r.Tables.Add(ctx, r.Consumer, batch)
+		}
+		batch, size = nil, 0
+		return err
+	}
+	err := r.Origin.Scan(ctx, func(event Event) error {
+		item, e := p.match(event)
+		if e == nil || e.fate != listed || e.copied {
+			return nil
+		}
+		bytes := len(item.Message.Payload) + len(item.Envelope())
+		if len(batch) == rebuilding.BatchItems || size+bytes > batchBytes {
+			if err := flush(); err != nil {
+				return err
+			}
+		}
+		e.copied, item.Place = true, before+e.place
+		batch, size, copied = append(batch, item), size+bytes, copied+1
+		return nil
+	})
+	if err == nil {
+		err = flush()
+	}
+	if err != nil {
+		return err
+	}
+	if copied < p.Listed {
+		return fmt.Errorf("%d events were removed from their origin meanwhile", p.Listed-copied)
+	}
+	if err := r.sweepErasedSince(ctx, p.erasures); err != nil {
+		return err
+	}
+	return r.lease.Save(ctx, func(r *rebuilding.Record) { r.Phase, r.Total = rebuilding.Resetting, before+int64(copied) })
+}
+
+// sweepErasedSince is for an erasure that has looked at the list before its events were copied.
+func (r *run) sweepErasedSince(ctx context.Context, known rebuilding.Erasures) error {
+	all, err := r.Tables.Erasures(ctx)
+	added := rebuilding.Erasures{}
+	for hash, ofKey := range all {
+		for _, e := range ofKey {
+			if !slices.Contains(known[hash], e) {
+				added.Add(e)
+			}
+		}
+	}
+	if err != nil || len(added) == 0 {
+		return err
+	}
+	return added.Sweep(ctx, r.Tables, r.Consumer)
+}
+
+// forgetListed completes what an interrupted run has begun, so that the inbox has only unlisted entries.
+func (r *run) forgetListed(ctx context.Context) error {
+	if err := r.Tables.Remove(ctx, r.Consumer, r.lease.Record().Total+1, rebuilding.End); err != nil {
+		return err
+	}
+	err := rebuilding.Each(ctx, r.Tables, r.Consumer, func(it rebuilding.Item) error {
+		r.fates[digestOf(it.ID)] = listed
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return r.forgetEntries(ctx)
+}
+
+// forget also removes the handler's versions, or it would skip the events as stale.
+func (r *run) forget(ctx context.Context, p *plan) error {
+	for id, e := range p.entries {
+		r.fates[id] = e.fate
+	}
+	if err := r.forgetEntries(ctx); err != nil {
+		return err
+	}
+	if r.AcceptMissing { // the inbox will again be all that the read model has
+		if _, err := r.Inbox.ForgetInInbox(ctx, inbox.PrunedEarly, []string{r.Handler + inbox.LostEntries}); err != nil {
+			return err
+		}
+	}
+	_, err := r.Inbox.EraseInInbox(ctx, dbapi.InboxKeys{Consumer: r.Handler})
+	return err
+}
+
+func (r *run) forgetEntries(ctx context.Context) error {
+	return r.eachPage(ctx, false, func(page []dbapi.InboxEntry) (err error) {
+		var ids []string
+		for _, e := range page {
+			if fate, known := r.fates[digestOf(e.Identity)]; known && !fate.keepsEntry() {
+				ids = append(ids, e.Identity)
+			}
+		}
+		if len(ids) > 0 {
+			_, err = r.Inbox.ForgetInInbox(ctx, r.Handler, ids)
+		}
+		return err
+	})
+}
+
+// eachPage visits the handler's entries, or its dead letters.
+func (j *Job) eachPage(ctx context.Context, dead bool, visit func([]dbapi.InboxEntry) error) error {
+	for p := (dbapi.InboxPage{Consumer: j.Handler, Dead: dead, Limit: pageEntries}); ; {
+		page, err := j.Inbox.InboxEntries(ctx, p)
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		if err := visit(page); err != nil {
+			return err
+		}
+		p.After = page[len(page)-1].Identity
+	}
+}

@@ -1,0 +1,283 @@
+//go:build unix
+
+package consumetest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/rebuild"
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/outbox"
+)
+
+// The command's logic, the gate, the list's loop and the tables are real, and run in simulated time. The
+// broker, the history and the handler with its inbox are a [modelWorld]. A seed draws a past with
+// operators' repairs and losses, and then rebuilds that are killed at any statement, beside a consumer
+// that is killed too, slow calls and new events.
+func TestRebuild_KeepsItsInvariantsInRandomHistories(t *testing.T) {
+	t.Parallel()
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+		d.Migrated(t)
+		seeds := 20
+		switch {
+		case !tier.InFull():
+			seeds = 8
+		case dialectOf(d) == outbox.SQLite:
+			seeds = 200
+		}
+		for seed := range seeds {
+			passed := t.Run(strconv.Itoa(seed), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					db := d.Connect(t)
+					db.SetMaxOpenConns(1)
+					tables := rebuilding.NewSQLTables(db, sqldialect.For(dialectOf(d)), outbox.Names{})
+					playHistory(newModelWorld(t, seed, tables))
+				})
+			})
+			if !passed {
+				return
+			}
+		}
+	})
+}
+
+func dialectOf(d clitest.Database) outbox.Dialect {
+	switch {
+	case d.PG != nil:
+		return outbox.Postgres
+	case d.MySQL != nil:
+		return outbox.MySQL
+	}
+	return outbox.SQLite
+}
+
+func playHistory(w *modelWorld) {
+	t := w.t
+	w.drawPast()
+	before := slices.Clone(w.model)
+
+	ctx, stop := context.WithCancel(t.Context())
+	var background, commands sync.WaitGroup
+	background.Go(func() { w.runConsumer(ctx) })
+	background.Go(func() { w.standBy(ctx) })
+	background.Go(func() { w.skipPoison(ctx) })
+	commands.Go(w.keepWriting)
+	results := make([]error, 1+w.draw(2))
+	for i := range results {
+		commands.Go(func() { results[i] = w.repeatCommand(len(results) == 1) })
+	}
+	commands.Wait()
+	for deadline := time.Now().Add(time.Hour); !w.isDrained() && time.Now().Before(deadline); {
+		time.Sleep(time.Second)
+	}
+	stop()
+	background.Wait()
+	w.lateCalls.Wait()
+
+	if !w.isDrained() {
+		t.Fatalf("the consumer does not go on after %v", results)
+	}
+	w.checkTablesAreEmpty()
+	for _, err := range results {
+		_, refused := errors.AsType[operate.Refusal](err)
+		switch {
+		case w.hasLosses && !w.acceptMissing:
+			if !refused || w.resets > 0 || !slices.Equal(w.model[:len(before)], before) {
+				t.Fatalf("with events missing: %v, after %d resets", err, w.resets)
+			}
+		case err != nil || w.resets == 0:
+			t.Fatalf("%v, after %d resets", err, w.resets)
+		}
+	}
+	if w.resets > 0 {
+		w.checkEvents()
+		w.checkOrder()
+	}
+}
+
+// repeatCommand runs the command until it is not killed.
+func (w *modelWorld) repeatCommand(alone bool) error {
+	time.Sleep(w.drawDuration(8 * time.Second))
+	for kills := w.draw(4); ; kills-- {
+		p := w.newProcess(w.t.Context(), kills > 0, 60)
+		job := rebuild.Job{
+			Consumer: w.name, Handler: "billing", Branch: "billing", Concurrency: w.concurrency, AcceptMissing: w.acceptMissing,
+			Tables: p, Inbox: p, Origin: p, Reset: p.reset, OnStep: func(string) {}, OnProgress: func(rebuilding.Record) {},
+		}
+		_, err := job.Run(p.ctx)
+		if p.ctx.Err() == nil && (err == nil || !w.wasUnanswered(err)) {
+			return err
+		}
+		r, err := w.tables.Record(w.t.Context(), w.name)
+		testutil.Must(w.t, err)
+		if alone && r.Phase == rebuilding.Resetting && w.chance(2) {
+			w.erase()
+		}
+	}
+}
+
+// wasUnanswered is for a command that began while every process of the consumer was down.
+func (w *modelWorld) wasUnanswered(err error) bool {
+	return err.Error() == "holding the consumer: the consumer does not answer"
+}
+
+// skipPoison is the operator who gives up an event that the handler no longer takes.
+func (w *modelWorld) skipPoison(ctx context.Context) {
+	job := rebuild.Job{Consumer: w.name, Handler: "billing", Branch: "billing", Tables: w.tables}
+	for ; w.poison != nil && ctx.Err() == nil; time.Sleep(7 * time.Second) {
+		if r, err := job.Unfinished(w.t.Context()); err == nil && r.Stuck == w.poison.id {
+			_ = job.Skip(w.t.Context(), r.Stuck) // it may have been skipped before
+		}
+	}
+}
+
+func (w *modelWorld) checkTablesAreEmpty() {
+	r, err := w.tables.Record(w.t.Context(), w.name)
+	testutil.Must(w.t, err)
+	item, err := w.tables.Next(w.t.Context(), w.name, 0)
+	testutil.Must(w.t, err)
+	if r.Exists() || item.Place != 0 {
+		w.t.Fatalf("left behind: %+v and %+v", r, item)
+	}
+}
+
+// checkEvents compares the read model with what the handler has ever applied.
+func (w *modelWorld) checkEvents() {
+	times := map[*modelEvent]int{}
+	for _, e := range w.model {
+		times[e]++
+	}
+	for _, e := range w.events {
+		want := 1
+		if e.turn == 0 || e.erased || e.isLost() || e.pruned || e == w.poison {
+			want = 0
+		}
+		if times[e] != want {
+			w.t.Fatalf("the read model has %+v %d times, want %d", e, times[e], want)
+		}
+	}
+}
+
+// checkOrder allows an event to move only if it, or an event of its key, was renewed or rejected.
+func (w *modelWorld) checkOrder() {
+	unsettled := map[string]bool{}
+	for _, e := range w.events {
+		unsettled[e.key] = unsettled[e.key] || e.wasRejected
+	}
+	lastOfKey, last := map[string]*modelEvent{}, &modelEvent{}
+	for _, e := range w.model {
+		if e.renewed && !e.inLog && !e.inHistory { // only a replay is left, which has no place
+			continue
+		}
+		if before := lastOfKey[e.key]; before != nil && before.number > e.number {
+			w.t.Fatalf("%+v came before %+v of its key", before, e)
+		}
+		if lastOfKey[e.key] = e; e.renewed || unsettled[e.key] || w.concurrency > 1 {
+			continue
+		}
+		if last.turn > e.turn {
+			w.t.Fatalf("%+v came before %+v", last, e)
+		}
+		last = e
+	}
+}
+
+// drawPast lets the handler apply events, in an order across keys that differs from the origin's.
+func (w *modelWorld) drawPast() {
+	for range 10 + w.draw(30) {
+		w.write()
+	}
+	for pending := slices.Clone(w.events); len(pending) > 0; {
+		key := pending[w.draw(min(len(pending), 5))].key
+		i := slices.IndexFunc(pending, func(e *modelEvent) bool { return e.key == key })
+		e := pending[i]
+		if pending, e.settled = slices.Delete(pending, i, i+1), true; e.number <= 3 || !w.chance(8) { // or an operator skips it
+			w.apply(e)
+		}
+	}
+	for _, e := range w.events {
+		switch {
+		case e.turn == 0 && w.chance(2): // a dead letter is retried
+			e.renewed = true
+			w.apply(e)
+		case e.turn > 0 && w.chance(12): // it is forgotten, and replayed by the producer
+			delete(w.inbox, e.id)
+			w.model = slices.DeleteFunc(w.model, func(other *modelEvent) bool { return other == e })
+			e.renewed, e.replayed = true, true
+			w.apply(e)
+		case w.chance(10):
+			e.replayed = true
+		case w.chance(15):
+			e.rejections = 1 + w.draw(6)
+		}
+	}
+	w.drawLosses()
+	time.Sleep(time.Second)
+	if w.chance(3) {
+		w.erase()
+	}
+	if candidate := w.model[w.draw(len(w.model))]; w.chance(5) {
+		w.poison = candidate
+	}
+	time.Sleep(time.Second)
+}
+
+// drawLosses expires the history, compacts the log and prunes the inbox.
+func (w *modelWorld) drawLosses() {
+	if w.chance(2) {
+		for _, e := range w.events[:w.draw(len(w.events))] {
+			e.inHistory = false
+		}
+	}
+	if w.chance(3) {
+		newest := map[string]*modelEvent{}
+		for _, e := range w.events {
+			e.inLog, newest[e.key] = false, e
+		}
+		for _, e := range newest {
+			e.inLog = true
+		}
+	}
+	if w.chance(8) {
+		oldest := slices.MinFunc(slices.Collect(maps.Keys(w.inbox)), func(a, b string) int { return cmp.Compare(w.byID[a].turn, w.byID[b].turn) })
+		delete(w.inbox, oldest)
+		w.byID[oldest].pruned, w.pruneMark, w.hasLosses = true, true, true
+	}
+	for id := range w.inbox {
+		w.hasLosses = w.hasLosses || w.byID[id].isLost()
+	}
+	w.acceptMissing = w.hasLosses && w.chance(2)
+}
+
+// erase removes a key as "erase --waiting" does, and checks that the list keeps nothing of it.
+func (w *modelWorld) erase() {
+	key := w.keyOf(w.draw(modelKeys))
+	testutil.Must(w.t, rebuilding.Erase(w.t.Context(), w.tables, []rebuilding.Erasure{rebuilding.NewErasure("orders", key, time.Now())}))
+	w.mu.Lock()
+	for _, e := range w.events {
+		e.erased = e.erased || e.key == key && e.topic == "shop.orders" && e.turn > 0
+		e.settled = e.settled || e.erased // it may still wait, because its call has outlived a process
+	}
+	w.mu.Unlock()
+	testutil.Must(w.t, rebuilding.Each(w.t.Context(), w.tables, w.name, func(it rebuilding.Item) error {
+		if it.Key == key && it.Message.Topic == "shop.orders" {
+			return fmt.Errorf("the list keeps the erased event %s", it.ID)
+		}
+		return nil
+	}))
+}

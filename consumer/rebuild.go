@@ -1,0 +1,81 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+
+	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/receive/attempt"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
+	"github.com/postrider/postrider/internal/receive/sourcelog"
+)
+
+// During "postrider rebuild", the inbox lacks events that are neither new nor lost. So deliveries and
+// checkpoints wait at a [rebuilding.Gate], and then find the inbox as they have left it.
+
+// newRebuildGate returns nil for a consumer that cannot be rebuilt, because its events are kept nowhere.
+func newRebuildGate(cfg Config, attempts *attempt.Attempts) *rebuilding.Gate {
+	if _, hasLog := cfg.Client.(sourcelog.Source); !hasLog || cfg.IgnorePositions {
+		return nil
+	}
+	switch db := attempts.DB.(type) {
+	case *sqlInbox:
+		return rebuilding.NewGate(rebuilding.NewSQLStore(sqlConn{attempts}, db.dialect, cfg.Inbox.Names), cfg.Name)
+	case interface{ Rebuilds() rebuilding.Store }:
+		return rebuilding.NewGate(db.Rebuilds(), cfg.Name)
+	}
+	return nil
+}
+
+// applyListed is a [rebuilding.Apply].
+func (c *Consumer) applyListed(ctx context.Context, _ string, it rebuilding.Item) error {
+	c.admitting.Lock()
+	e, _, err := c.attempts.Decode(&it.Message)
+	c.admitting.Unlock()
+	isOwn := err != nil
+	if err == nil {
+		e.Attempt = 1
+		_, err = c.attempts.Apply(ctx, e, attempt.PlainClaim, &attempt.Past{})
+		_, isOwn = errors.AsType[*attempt.Refusal](err)
+	}
+	switch {
+	case err == nil:
+		return nil
+	case isOwn:
+		return errclass.Rejected(errors.New(attempt.Conceal(err, &e)))
+	}
+	return errclass.RetryAfter(errors.New(attempt.Conceal(err, &e)), errclass.RetryDelay(err))
+}
+
+// sqlConn implements [rebuilding.Conn] with a transaction for each statement, which is all that a
+// handler's driver offers.
+type sqlConn struct{ attempts *attempt.Attempts }
+
+func (c sqlConn) transact(ctx context.Context, do func(context.Context, *sqlTx) error) error {
+	return attempt.Cause(c.attempts.InTransaction(ctx, func(ctx context.Context, tx transaction) error {
+		t, _ := tx.(*sqlTx) // a sqlInbox begins no other
+		return do(ctx, t)
+	}))
+}
+
+func (c sqlConn) Exec(ctx context.Context, text string, args ...any) (rows int64, err error) {
+	err = c.transact(ctx, func(ctx context.Context, t *sqlTx) error {
+		result, err := t.tx.ExecContext(ctx, text, args...)
+		if err == nil {
+			rows, err = result.RowsAffected()
+		}
+		return err
+	})
+	return rows, err
+}
+
+func (c sqlConn) Row(ctx context.Context, text string, args []any, into ...any) error {
+	return c.transact(ctx, func(ctx context.Context, t *sqlTx) error {
+		if t.db.pool == nil { // a query does not begin a transaction of package pgxinbox
+			if _, err := t.tx.ExecContext(ctx, "SELECT 1"); err != nil {
+				return err
+			}
+		}
+		return t.row(ctx, text, args...).Scan(into...)
+	})
+}

@@ -1,0 +1,87 @@
+package rebuilding
+
+import (
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/postrider/postrider/internal/receive/received"
+)
+
+// Item is one event of a list.
+type Item struct {
+	Place int64
+	// ID is the event's entry in the handler's inbox.
+	ID string
+	// Key orders the event. An erasure names it or the Subject, together with the message's topic.
+	Key, Subject, Type string
+	// Message is what the broker gave to a Go consumer, or the row that "postrider consume" made of it.
+	Message received.Delivery
+}
+
+func (it *Item) texts() map[string]*string {
+	m := &it.Message
+	return map[string]*string{
+		"id": &it.ID, "key": &it.Key, "subject": &it.Subject, "type": &it.Type,
+		"topic": &m.Topic, "content_type": &m.ContentType, "message_key": &m.Key, "message_id": &m.ID, "position": &m.Position,
+	}
+}
+
+// Envelope returns all of an item but its place and its payload. It is a URL's query, which keeps
+// every byte in a text that any database can store.
+func (it Item) Envelope() string {
+	fields := url.Values{"headers": {encodeMap(it.Message.Headers)}, "properties": {encodeMap(it.Message.Properties)}}
+	for name, text := range it.texts() {
+		fields.Set(name, *text)
+	}
+	if !it.Message.Time.IsZero() {
+		fields.Set("time", it.Message.Time.Format(time.RFC3339Nano))
+	}
+	if it.Message.Payload == nil { // some drivers read NULL and 0 bytes alike
+		fields.Set("tombstone", "yes")
+	}
+	return fields.Encode()
+}
+
+// OpenEnvelope returns the item that was stored.
+func OpenEnvelope(place int64, envelope string, payload []byte) (Item, error) {
+	it := Item{Place: place}
+	fields, err := url.ParseQuery(envelope)
+	if err == nil {
+		it.Message.Headers, err = decodeMap(fields.Get("headers"))
+	}
+	if err == nil {
+		it.Message.Properties, err = decodeMap(fields.Get("properties"))
+	}
+	if err != nil {
+		return Item{}, fmt.Errorf("place %d of the rebuild's list: %w", place, err)
+	}
+	for name, text := range it.texts() {
+		*text = fields.Get(name)
+	}
+	it.Message.Time, _ = time.Parse(time.RFC3339Nano, fields.Get("time")) // zero if it has none
+	if !fields.Has("tombstone") {
+		it.Message.Payload = append([]byte{}, payload...)
+	}
+	return it, nil
+}
+
+func encodeMap(m map[string]string) string {
+	values := url.Values{}
+	for name, value := range m {
+		values.Set(name, value)
+	}
+	return values.Encode()
+}
+
+func decodeMap(text string) (map[string]string, error) {
+	values, err := url.ParseQuery(text)
+	if len(values) == 0 {
+		return nil, err
+	}
+	m := make(map[string]string, len(values))
+	for name := range values {
+		m[name] = values.Get(name)
+	}
+	return m, err
+}

@@ -1,0 +1,162 @@
+package rebuilding
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/outbox"
+)
+
+// Conn runs a statement and commits it. An application's driver need only read single rows.
+type Conn interface {
+	Exec(ctx context.Context, text string, args ...any) (rows int64, err error)
+	// Row returns sql.ErrNoRows if the query has none.
+	Row(ctx context.Context, text string, args []any, into ...any) error
+}
+
+// sqlStore implements [Store]. Each statement goes by a primary key.
+type sqlStore struct {
+	conn    Conn
+	dialect *sqldialect.Dialect
+	names   outbox.Names
+}
+
+// NewSQLStore returns the store of an outbox.
+func NewSQLStore(conn Conn, d *sqldialect.Dialect, names outbox.Names) Store {
+	return sqlStore{conn, d, names}
+}
+
+func (s sqlStore) render(text string) string { return s.dialect.Static(s.names, text) }
+
+func (s sqlStore) explain(err error) error {
+	if err != nil && (sqldialect.IsMissing(err) || s.dialect.IsDenied(err)) {
+		return fmt.Errorf("%w: %w", ErrNoAccess, err)
+	}
+	return err
+}
+
+func (s sqlStore) exec(ctx context.Context, text string, args ...any) (changed bool, _ error) {
+	rows, err := s.conn.Exec(ctx, s.render(text), args...)
+	return rows > 0, s.explain(err)
+}
+
+const recordColumns = "consumer, handler, branch, concurrency, started_at, phase, total, done, stuck, cause, holder, revision, signals"
+
+func (r *Record) columns() []any {
+	return []any{
+		&r.Consumer, &r.Handler, &r.Branch, &r.Concurrency, &r.Started, (*string)(&r.Phase), &r.Total, &r.Done,
+		&r.Stuck, &r.Cause, &r.Holder, &r.Revision, &r.Signals,
+	}
+}
+
+func (s sqlStore) Record(ctx context.Context, consumer string) (r Record, _ error) {
+	err := s.conn.Row(ctx, s.render("SELECT "+recordColumns+" FROM {{outbox_rebuild}} WHERE consumer = $1::text"), []any{consumer}, r.columns()...)
+	if errors.Is(err, sql.ErrNoRows) {
+		return Record{}, nil
+	}
+	return r, s.explain(err)
+}
+
+func (s sqlStore) Update(ctx context.Context, holder string, r Record) (bool, error) {
+	return s.exec(ctx, `UPDATE {{outbox_rebuild}} SET revision = revision + 1, phase = $1::text, total = $2::bigint, done = $3::bigint,
+stuck = $4::text, cause = $5::text, holder = $6::text WHERE consumer = $7::text AND (holder = $8::text OR revision = $9::bigint)`,
+		string(r.Phase), r.Total, r.Done, r.Stuck, r.Cause, r.Holder, r.Consumer, holder, r.Revision)
+}
+
+func (s sqlStore) Delete(ctx context.Context, consumer, holder string) error {
+	_, err := s.exec(ctx, "DELETE FROM {{outbox_rebuild}} WHERE consumer = $1::text AND holder = $2::text", consumer, holder)
+	return err
+}
+
+func (s sqlStore) Signal(ctx context.Context, consumer string) error {
+	_, err := s.exec(ctx, "UPDATE {{outbox_rebuild}} SET signals = signals + 1 WHERE consumer = $1::text", consumer)
+	return err
+}
+
+func (s sqlStore) Next(ctx context.Context, consumer string, after int64) (Item, error) {
+	const query = "SELECT place, envelope, payload FROM {{outbox_rebuild_item}} WHERE consumer = $1::text AND place > $2::bigint ORDER BY place LIMIT 1"
+	var place int64
+	var envelope string
+	var payload []byte
+	switch err := s.conn.Row(ctx, s.render(query), []any{consumer, after}, &place, &envelope, &payload); {
+	case errors.Is(err, sql.ErrNoRows):
+		return Item{}, nil
+	case err != nil:
+		return Item{}, s.explain(err)
+	}
+	return OpenEnvelope(place, envelope, payload)
+}
+
+func (s sqlStore) Remove(ctx context.Context, consumer string, from, to int64) error {
+	_, err := s.exec(ctx, "DELETE FROM {{outbox_rebuild_item}} WHERE consumer = $1::text AND place >= $2::bigint AND place <= $3::bigint", consumer, from, to)
+	return err
+}
+
+// sqlTables implements [Tables].
+type sqlTables struct {
+	sqlStore
+	db *sql.DB
+}
+
+// NewSQLTables returns the tables of an outbox.
+func NewSQLTables(db *sql.DB, d *sqldialect.Dialect, names outbox.Names) Tables {
+	return sqlTables{sqlStore{pool{db}, d, names}, db}
+}
+
+type pool struct{ db *sql.DB }
+
+func (p pool) Exec(ctx context.Context, text string, args ...any) (int64, error) {
+	result, err := p.db.ExecContext(ctx, text, args...)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}
+
+func (p pool) Row(ctx context.Context, text string, args []any, into ...any) error {
+	return p.db.QueryRowContext(ctx, text, args...).Scan(into...)
+}
+
+func (t sqlTables) Create(ctx context.Context, r Record) (bool, error) {
+	into := "INTO {{outbox_rebuild}} (" + recordColumns + ") VALUES ($1::text, $2::text, $3::text, $4::bigint, $5::bigint, $6::text, 0, 0, '', '', $7::text, $8::bigint, 0)"
+	return t.exec(ctx, t.dialect.InsertIgnore.Of(into), r.Consumer, r.Handler, r.Branch, r.Concurrency, r.Started, string(r.Phase), r.Holder, r.Revision)
+}
+
+func (t sqlTables) Records(ctx context.Context) ([]Record, error) {
+	query := t.render("SELECT " + recordColumns + " FROM {{outbox_rebuild}} ORDER BY consumer")
+	all, err := sqldialect.Collect(ctx, t.db, query, nil, func(scan sqldialect.Scan) (r Record, err error) {
+		err = scan(r.columns()...)
+		return r, err
+	})
+	return all, t.explain(err)
+}
+
+func (t sqlTables) Add(ctx context.Context, consumer string, items []Item) error {
+	var args []any
+	for _, it := range items {
+		args = append(args, consumer, it.Place, it.Envelope(), it.Message.Payload)
+	}
+	values := t.dialect.ParamLists(0, len(items), "text", "bigint", "text", "bytea")
+	_, err := t.conn.Exec(ctx, t.render("INSERT INTO {{outbox_rebuild_item}} (consumer, place, envelope, payload) VALUES ")+values, args...)
+	return t.explain(err)
+}
+
+func (t sqlTables) AddErasure(ctx context.Context, e Erasure) error {
+	insert := t.render("INSERT INTO {{outbox_erasure}} (key_hash, topic, erased_at) VALUES ($1::text, $2::text, $3::bigint)")
+	_, err := t.conn.Exec(ctx, insert+t.dialect.Upsert([]string{"key_hash", "topic"}, []string{"erased_at"}), e.KeyHash, e.Topic, e.At)
+	return t.explain(err)
+}
+
+func (t sqlTables) Erasures(ctx context.Context) (Erasures, error) {
+	all := Erasures{}
+	err := sqldialect.Each(ctx, t.db, t.render("SELECT key_hash, topic, erased_at FROM {{outbox_erasure}}"), nil, func(scan sqldialect.Scan) error {
+		var e Erasure
+		err := scan(&e.KeyHash, &e.Topic, &e.At)
+		all.Add(e)
+		return err
+	})
+	return all, t.explain(err)
+}

@@ -1,0 +1,111 @@
+// Package rebuilding has the stored state of a rebuild, and a consumer's part in it.
+//
+// "postrider rebuild" inserts a [Record], which closes the [Gate] of each of the consumer's processes.
+// It copies the events of the handler's inbox into a list, empties the inbox and the read model, and
+// hands the record over. One process then applies the list, and deletes the record.
+//
+//	holding ──► resetting ──► applying ──► no record
+//	   └──► no record, if the command gives up
+//
+// The record has one owner at a time, who holds a [Lease]: first a command, and then a consumer's
+// process. No clocks are compared. Each party waits for a counter to stand still.
+package rebuilding
+
+import (
+	"context"
+	"errors"
+	"math"
+)
+
+// Phase says how far a rebuild is.
+type Phase string
+
+// The phases.
+const (
+	// Holding has deleted nothing yet.
+	Holding Phase = "holding"
+	// Resetting has a whole list, and the inbox and the read model may lack anything of it.
+	Resetting Phase = "resetting"
+	// Applying is the consumer's work.
+	Applying Phase = "applying"
+)
+
+// Record is the one rebuild of a consumer. Its zero value stands for none.
+type Record struct {
+	Consumer string `bson:"_id"`
+	// Handler is the name in the inbox, and Branch the one to which "postrider consume" sends the list.
+	Handler, Branch string
+	// Concurrency is how many keys are applied at once.
+	Concurrency int64
+	// Started is in microseconds since 1970. It tells a rebuild from the next.
+	Started int64 `bson:"started_at"`
+
+	Phase Phase
+	// The list has the places 1 to Total, of which those up to Done are applied.
+	Total, Done int64
+	// Stuck is the id of the first event that fails, and Cause is its error.
+	Stuck, Cause string
+
+	// Holder owns the lease, or is empty. Revision rises with each update.
+	Holder   string
+	Revision int64
+	// Signals rises when a process first sees the record, and then while its calls run.
+	Signals int64
+}
+
+// Exists reports whether there is a rebuild.
+func (r Record) Exists() bool { return r.Phase != "" }
+
+// End is beyond every place of a list.
+const End = math.MaxInt64
+
+// ErrNoAccess marks the error of a database that lacks the tables, or of a role that may not use them.
+var ErrNoAccess = errors.New("the tables of rebuilds cannot be used")
+
+// Store is what a consumer needs of the tables. It is safe for concurrent use, and each call commits.
+type Store interface {
+	// Record returns the zero value if the consumer has none.
+	Record(ctx context.Context, consumer string) (Record, error)
+	// Update stores the phase, the progress and the holder of r, and raises the revision. It reports
+	// false unless the stored record has the given holder, or the revision of r.
+	Update(ctx context.Context, holder string, r Record) (bool, error)
+	// Delete removes the record if it has that holder.
+	Delete(ctx context.Context, consumer, holder string) error
+	// Signal raises [Record].Signals.
+	Signal(ctx context.Context, consumer string) error
+	// Next returns the first item after a place. At the end of the list, its Place is 0.
+	Next(ctx context.Context, consumer string, after int64) (Item, error)
+	// Remove deletes the items from one place to another, both included.
+	Remove(ctx context.Context, consumer string, from, to int64) error
+}
+
+// Tables is what the commands need.
+type Tables interface {
+	Store
+	// Create reports false if the consumer has a record.
+	Create(ctx context.Context, r Record) (bool, error)
+	// Records returns those of all consumers.
+	Records(ctx context.Context) ([]Record, error)
+	// Add inserts up to [BatchItems] items.
+	Add(ctx context.Context, consumer string, items []Item) error
+	// AddErasure replaces an earlier erasure of the same key and topic.
+	AddErasure(ctx context.Context, e Erasure) error
+	Erasures(ctx context.Context) (Erasures, error)
+}
+
+// BatchItems bounds a call of [Tables.Add].
+const BatchItems = 200
+
+// Each visits a consumer's list in its order, until visit fails.
+func Each(ctx context.Context, s Store, consumer string, visit func(Item) error) error {
+	for after := int64(0); ; {
+		item, err := s.Next(ctx, consumer, after)
+		if err != nil || item.Place == 0 {
+			return err
+		}
+		if err := visit(item); err != nil {
+			return err
+		}
+		after = item.Place
+	}
+}
