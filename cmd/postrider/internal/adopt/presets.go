@@ -65,7 +65,7 @@ func findPreset(t *Table, name string) (preset, error) {
 
 // Alternative names a better way than adopting the table, or is empty. It precedes all questions,
 // because they are then needless.
-func (t *Table) Alternative(a Answers) string {
+func Alternative(t *Table, a Answers) string {
 	if framework, _ := findPreset(t, a.Preset); framework.name != "debezium" {
 		return ""
 	}
