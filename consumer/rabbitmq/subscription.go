@@ -154,9 +154,8 @@ func (s *subscription) watch(closed <-chan *amqp.Error, cfg Config) {
 
 // mayProbe reports whether no message has come for a while, and none would go to a probe. A shared
 // queue would give it those for which the subscription has no room, and count their deliveries.
-// Beside an exclusive subscription, the server would refuse the probe.
 func (s *subscription) mayProbe(cfg Config, quiet time.Duration) bool {
-	if s.exclusive || s.unacked.Load() >= int64(cfg.Prefetch) {
+	if s.unacked.Load() >= int64(cfg.Prefetch) {
 		return false
 	}
 	since := s.waitingSince.Load()
@@ -165,8 +164,13 @@ func (s *subscription) mayProbe(cfg Config, quiet time.Duration) bool {
 
 // probe subscribes once more, with a lower priority, and unsubscribes. A quorum queue needs its
 // majority for that, whereas a node that is cut off still answers a declaration.
+// Beside an exclusive subscription there can be no other, but a classic queue answers a declaration itself.
 func (s *subscription) probe(queue string) error {
 	return s.aside(func(ch *amqp.Channel) error {
+		if s.exclusive {
+			_, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
+			return err
+		}
 		if err := ch.Qos(1, 0, false); err != nil {
 			return err
 		}
