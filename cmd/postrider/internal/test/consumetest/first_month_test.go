@@ -52,6 +52,58 @@ func TestErase_TakesTheKeysOfTheirTopicsEverywhere(t *testing.T) {
 	})
 }
 
+func TestErase_ReadsAFileAsItWasMeantOrNamesTheLine(t *testing.T) {
+	t.Parallel()
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+		d.Migrated(t)
+		for _, key := range []string{"1", "2", "3", "4", " 5", "kept"} {
+			clitest.Must(t, d.Env(), "write", "--topic", "orders", "--key", key, "--payload", "{}")
+		}
+		clitest.Must(t, d.Env(), "write", "--topic", "invoices", "--key", "1", "--payload", "{}")
+		clitest.Must(t, d.Env(), "relay", "--once", "--broker", "stdout:")
+		erase := func(text string) []string {
+			return []string{"erase", "--yes", "--csv", clitest.PutFile(t, t.TempDir(), "keys.csv", text)}
+		}
+		var tooMany strings.Builder
+		for n := range 100_001 {
+			fmt.Fprintf(&tooMany, "orders,%d\n", n)
+		}
+		for want, text := range map[string]string{
+			"line 3: white space around cell 2": "topic, key\n\norders, 1\n",
+			"line 2: white space around cell 1": "orders,1\r\norders ,2\r\n",
+			"line 1: more than a topic":         "orders,1,2\n",
+			"line 1: a topic or a key":          "Customers\norders,1\n",
+			"line 1: longer than":               strings.Repeat(",", 1<<20),
+			"more than 100000 keys":             tooMany.String(),
+		} {
+			clitest.Complains(t, d.Env(), clitest.ExitMistake, []string{want}, erase(text)...)
+		}
+		said := clitest.Must(t, d.Env(), erase("name,Key,topic\nx,1,orders\nx,2,orders\n x,3,orders,\n,4,orders\n\"a\nb\",\" 5\",orders\nx,6,orders\n")...)
+		clitest.Contains(t, said, "removed delivered=5", `nothing matches topic "orders" and key "6"`, "nothing is left")
+		if left := d.Texts(t, "SELECT topic FROM outbox_delivered ORDER BY 1"); !slices.Equal(left, []string{"invoices", "orders"}) || strings.Count(said, "nothing matches") != 1 {
+			t.Errorf("events of %q are left after\n%s", left, said)
+		}
+	})
+}
+
+func TestErase_TakesNoOtherTopicThatEndsAlike(t *testing.T) {
+	t.Parallel()
+	d, in := clitest.NewFileDB(t).Migrated(t), newInflow(t)
+	r := startConsumer(t, d.Env(), "billing", in.url, "stdout:")
+	for _, topic := range []string{"orders", "supplier.orders"} {
+		in.publish(t, topic, "{}", "ce-specversion", "1.0", "ce-id", topic, "ce-source", "shop", "ce-type", topic, "ce-subject", "7")
+	}
+	clitest.AwaitRows(t, d, r, "consume_billing_delivered", 2)
+	erase := []string{"erase", "--consumer", "billing", "--yes", "orders", "7"}
+	clitest.Contains(t, clitest.Fails(t, d.Env(), erase...), "supplier.orders", "nothing was changed")
+	for range 2 {
+		clitest.Must(t, d.Env(), append(erase, in.stream+".orders", "7")...)
+	}
+	if left := d.Texts(t, "SELECT type FROM consume_billing_delivered"); !slices.Equal(left, []string{"supplier.orders"}) {
+		t.Errorf("the events %q are left", left)
+	}
+}
+
 func TestErase_FailsWhileAQueueHidesTheTopic(t *testing.T) {
 	t.Parallel()
 	d, queue, url := clitest.NewFileDB(t).Migrated(t), rand.Text(), testenv.RabbitMQ(t).URL()

@@ -1,0 +1,211 @@
+// Package erase removes the events of some keys from outboxes, consumers and inboxes.
+//
+// An erasure counts, removes, and counts again, so that its verdict rests on what is stored. Each
+// visit reads a state once for all keys, and then runs an audited operation for each key that has
+// events. The audit log thus keeps the hash of each erased key.
+package erase
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/relay"
+)
+
+// Place is one outbox, or the tables of one consumer.
+type Place struct {
+	Label string
+	// IsConsumer says that an event's topic is in its headers. IsAdopted says that its rows may lack a time of delivery.
+	IsConsumer, IsAdopted bool
+	// WithOutbox opens the outbox for one call.
+	WithOutbox func(context.Context, func(operate.Outbox) error) error
+	// WithInbox does so for the inbox. Only the last place of a database has it, because its consumers
+	// first have to tell their names for the topics.
+	WithInbox func(context.Context, func(dbapi.InboxEraser) error) error
+	// Record stores the keys where a later rebuild looks for erasures.
+	Record func(context.Context, []Key) error
+}
+
+// Remains counts what a place has of the keys.
+type Remains struct {
+	Delivered, Dead, Waiting, Inbox int64
+	// Unsure have one of the keys, and their topic was not kept, or they came through a queue.
+	Unsure int64
+}
+
+// Total adds up all counts.
+func (r Remains) Total() int64 { return r.Delivered + r.Dead + r.Waiting + r.Inbox + r.Unsure }
+
+// Plus returns the sums of each count.
+func (r Remains) Plus(o Remains) Remains {
+	return Remains{r.Delivered + o.Delivered, r.Dead + o.Dead, r.Waiting + o.Waiting, r.Inbox + o.Inbox, r.Unsure + o.Unsure}
+}
+
+// Erasure is one request. It collects what its visits find.
+type Erasure struct {
+	keys    *Keys
+	waiting bool
+	by      func() operate.Actor
+
+	matched map[Key]bool
+	// otherTopics are those in which a consumer has one of the keys, although they were not named.
+	otherTopics map[string]bool
+	// renamed has the keys under the consumers' names for their topics, which the inbox uses too.
+	renamed map[Key]bool
+	// readings has the topic of each consumer that a pair was taken for. ambiguous reports a second one.
+	readings  map[reading]string
+	ambiguous error
+}
+
+type reading struct {
+	place string
+	pair  Key
+}
+
+// New returns an erasure. With waiting, it also removes the events that wait to be delivered.
+func New(keys *Keys, waiting bool, by func() operate.Actor) *Erasure {
+	return &Erasure{
+		keys: keys, waiting: waiting, by: by,
+		matched: map[Key]bool{}, otherTopics: map[string]bool{}, renamed: map[Key]bool{}, readings: map[reading]string{},
+	}
+}
+
+// Count returns what a place has of the keys.
+func (e *Erasure) Count(ctx context.Context, p Place) (Remains, error) { return e.visit(ctx, p, false) }
+
+// Remove returns what it has removed from a place.
+func (e *Erasure) Remove(ctx context.Context, p Place) (Remains, error) { return e.visit(ctx, p, true) }
+
+// KeepOutOfRebuilds records the erasure at a place. It counts nothing.
+func (e *Erasure) KeepOutOfRebuilds(ctx context.Context, p Place) (Remains, error) {
+	return Remains{}, p.Record(ctx, e.keys.list)
+}
+
+// Unmatched returns the pairs of which no visited place had anything.
+func (e *Erasure) Unmatched() []Key {
+	return slices.DeleteFunc(slices.Clone(e.keys.list), func(k Key) bool { return e.matched[k] })
+}
+
+// OtherTopics names the topics that keep one of the keys.
+func (e *Erasure) OtherTopics() []string { return slices.Sorted(maps.Keys(e.otherTopics)) }
+
+// Ambiguous returns an error if a pair could mean several topics of a consumer. Nothing may be removed then.
+func (e *Erasure) Ambiguous() error { return e.ambiguous }
+
+// visit goes in the order in which events move, so that it misses none. A cancelled event becomes a dead letter.
+func (e *Erasure) visit(ctx context.Context, p Place, remove bool) (r Remains, _ error) {
+	err := p.WithOutbox(ctx, func(o operate.Outbox) error {
+		for _, step := range []struct {
+			state  operate.State
+			action operate.Action
+			count  *int64
+		}{
+			{operate.Scheduled, operate.Cancel, &r.Waiting},
+			{operate.Pending, operate.Cancel, &r.Waiting},
+			{operate.Delivered, operate.Prune, &r.Delivered},
+			{operate.Dead, operate.Discard, &r.Dead},
+		} {
+			if remove && step.action == operate.Cancel && !e.waiting {
+				continue
+			}
+			s := &search{Erasure: e, place: p, outbox: o, state: step.state, matches: map[Key][]match{}}
+			if err := s.run(ctx); err != nil {
+				return err
+			}
+			if !remove {
+				*step.count, r.Unsure = *step.count+s.found, r.Unsure+s.unsure
+				continue
+			}
+			for _, f := range s.filters() {
+				done, err := e.act(ctx, o, step.action, f)
+				if *step.count += done; err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+	if remove {
+		r.Dead = max(r.Dead-r.Waiting, 0)
+	}
+	if err == nil && p.WithInbox != nil {
+		err = p.WithInbox(ctx, func(inbox dbapi.InboxEraser) (err error) {
+			r.Inbox, err = e.visitInbox(ctx, p, inbox, remove)
+			return err
+		})
+	}
+	return r, err
+}
+
+// act runs one audited operation.
+func (e *Erasure) act(ctx context.Context, o operate.Outbox, action operate.Action, f operate.Filter) (done int64, err error) {
+	if action == operate.Prune {
+		now, err := o.Now(ctx)
+		if err != nil {
+			return 0, err
+		}
+		if f.Until.IsZero() || f.Until.After(now) {
+			f.Until = now
+		}
+	}
+	plan, err := o.Plan(ctx, action, f)
+	if err != nil || plan.Total == 0 {
+		return 0, err
+	}
+	op, err := o.Start(ctx, plan, e.by())
+	if err == nil {
+		op, err = o.Run(ctx, op.ID, e.by(), operate.Pace{Turn: op.Turn})
+	}
+	if err == nil {
+		_, err = o.CancelCopies(ctx, op, e.by(), operate.Pace{})
+	}
+	return op.Done, err
+}
+
+func (e *Erasure) visitInbox(ctx context.Context, p Place, inbox dbapi.InboxEraser, remove bool) (rows int64, _ error) {
+	if e.keys.Len() > fewKeys { // most inboxes keep no key at all
+		if all, err := eraseInInbox(ctx, inbox, Key{}, false); err != nil || all == 0 {
+			return 0, err
+		}
+	}
+	named := maps.Clone(e.renamed)
+	maps.Copy(named, e.keys.has)
+	for key := range named {
+		n, err := eraseInInbox(ctx, inbox, key, remove)
+		if rows += n; err != nil {
+			return rows, err
+		}
+		if n > 0 {
+			e.matched[key] = true
+		}
+	}
+	if remove {
+		return rows, nil
+	}
+	var anywhere int64
+	for key := range e.keys.topics {
+		n, err := eraseInInbox(ctx, inbox, Key{Key: key}, false)
+		if anywhere += n; err != nil {
+			return rows, err
+		}
+	}
+	if anywhere > rows {
+		e.otherTopics[p.Label+": another topic in the inbox"] = true
+	}
+	return rows, nil
+}
+
+func eraseInInbox(ctx context.Context, inbox dbapi.InboxEraser, key Key, remove bool) (rows int64, _ error) {
+	for _, dead := range []bool{true, false} {
+		n, err := inbox.EraseInInbox(ctx, dbapi.InboxKeys{Topic: key.Topic, Key: key.Key, Dead: dead, DryRun: !remove})
+		if err != nil {
+			return rows, relay.Hint(fmt.Errorf("inbox: %w", err), "run the command as the owner of the tables")
+		}
+		rows += n
+	}
+	return rows, nil
+}
