@@ -3,7 +3,8 @@
 //
 // A destination is checked before its first event, once a minute while it gets events, and after a
 // failure. While it would drop events, it is checked for each batch. A check that is not permitted,
-// or gets no answer, finds nothing.
+// or gets no answer, finds nothing. All checks of a batch share one budget, and an event whose check does
+// not fit goes by the last result, or is sent unchecked.
 package dropguard
 
 import (
@@ -21,7 +22,7 @@ import (
 const (
 	// lifetime is how long the result of a check is trusted.
 	lifetime = time.Minute
-	// A check may take checkTime, but only a part of the time that its batch has.
+	// The checks of a batch may take checkTime, but only a part of the time that the batch has.
 	checkTime  = 2 * time.Second
 	checkShare = 3
 	// keptVerdicts is how many results are kept before the expired ones are removed.
@@ -33,7 +34,7 @@ type Rule func(e *relay.Event) error
 
 // Outage is the result of an event that is not sent because of a finding.
 func Outage(f relay.Finding) error {
-	return relay.Unavailable(relay.Hint(errors.New(f.Problem), f.Hint+"; if these events may be lost, set the broker's option accept_drops"))
+	return relay.Unavailable(relay.Hint(errors.New(f.Problem), f.Hint+"; if a rule or a bridge of the server takes these events, or they may be lost, set the broker's option accept_drops"))
 }
 
 // All returns the rule for a destination that drops every event.
@@ -105,13 +106,15 @@ func (g *Guard) Publish(ctx context.Context, events []relay.Event, send func([]r
 func (g *Guard) screen(ctx context.Context, events []relay.Event) (errs []error) {
 	var rule Rule
 	var checked map[string]bool // for this batch
+	checksEnd := time.Now().Add(checkBudget(ctx))
 	for i := range events {
 		e := &events[i]
 		if i == 0 || e.Destination != events[i-1].Destination {
 			name := g.name(e)
 			v := g.verdict(name)
-			if due := !time.Now().Before(v.expires) || v.rule != nil && v.rule(e) != nil; due && !checked[name] {
-				v = g.renew(ctx, name, e, v)
+			due := !time.Now().Before(v.expires) || v.rule != nil && v.rule(e) != nil
+			if due && !checked[name] && time.Now().Before(checksEnd) {
+				v = g.renew(ctx, checksEnd, name, e, v)
 				if checked == nil {
 					checked = map[string]bool{}
 				}
@@ -138,13 +141,16 @@ func (g *Guard) verdict(name string) verdict {
 	return g.verdicts[name]
 }
 
-// renew keeps the rule of the last check if this one fails.
-func (g *Guard) renew(ctx context.Context, name string, e *relay.Event, v verdict) verdict {
-	limit := checkTime
+func checkBudget(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
-		limit = min(limit, time.Until(deadline)/checkShare)
+		return min(checkTime, time.Until(deadline)/checkShare)
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	return checkTime
+}
+
+// renew keeps the rule of the last check if this one fails.
+func (g *Guard) renew(ctx context.Context, end time.Time, name string, e *relay.Event, v verdict) verdict {
+	ctx, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
 	if rule, err := g.check(ctx, e); err == nil {
 		v = verdict{rule: rule, expires: time.Now().Add(lifetime)}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -87,6 +88,28 @@ func TestGuard_AFailedCheckChangesNothing(t *testing.T) {
 		for _, s.checkErr = range []error{nil, errors.New("no answer")} {
 			if err := s.publish(t, g, e)[0]; err == nil {
 				t.Errorf("an event is sent after a check with the error %v", s.checkErr)
+			}
+		}
+	})
+}
+
+func TestGuard_TheChecksOfABatchShareOneBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := New(false, ByDestination, func(_ context.Context, e *relay.Event) (rule Rule, _ error) {
+			if time.Sleep(100 * time.Millisecond); e.Destination == "99" {
+				rule = All(relay.Finding{Problem: "not durable"})
+			}
+			return rule, nil
+		})
+		events := make([]relay.Event, 100)
+		for i := range events {
+			events[i].Destination = strconv.Itoa(i)
+		}
+		for batch := range 6 {
+			began := time.Now()
+			errs := new(server).publish(t, g, events...)
+			if took, checked := time.Since(began), batch >= 4; took > checkTime || (errs[99] != nil) != checked {
+				t.Errorf("batch %d has taken %v, and its last event has the result %v", batch, took, errs[99])
 			}
 		}
 	})
