@@ -9,7 +9,6 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 	"github.com/eclipse/paho.golang/paho/session"
 
-	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/broker/internal/keychain"
 	"github.com/postrider/postrider/relay"
 )
@@ -84,9 +83,7 @@ func notSent(err error) error { return keychain.Untried(fmt.Errorf("not sent: %w
 func (b *Broker) answer(e *relay.Event, ack *paho.PublishResponse) error {
 	code := ack.ReasonCode
 	if code == codeNoSubscribers && b.cfg.needsSubscriber() {
-		return topicError(e, dropguard.Outage(relay.Finding{
-			Problem: "no session is subscribed", Hint: "start its consumer with a session that outlives the connection",
-		}))
+		return relay.Unavailable(errUnheard)
 	}
 	if code < 0x80 {
 		return nil

@@ -28,6 +28,7 @@ type Broker struct {
 
 	// suspicious is set while a server ends connections because of some event.
 	suspicious atomic.Bool
+	audience   audience
 }
 
 type told = place.Told
@@ -64,7 +65,7 @@ func (b *Broker) Publish(ctx context.Context, events []relay.Event) []error {
 	defer l.socket.cutAfter(ctx)()
 
 	chains, heads := keychain.New(events)
-	chains.Send(heads, l.workers(events), errs, func(i int32) error { return b.send(ctx, l, &events[i]) })
+	chains.Send(heads, l.workers(events), errs, func(i int32) error { return b.deliver(ctx, l, &events[i]) })
 	return keychain.Postpone(errs)
 }
 

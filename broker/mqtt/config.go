@@ -39,7 +39,7 @@ type Config struct {
 	// MessageExpiry is how long, in whole seconds, the server keeps a message that a
 	// subscriber has not received. Default 0: without limit.
 	MessageExpiry time.Duration
-	// RequireSubscriber makes an event wait for a subscriber also with retain. Default false.
+	// RequireSubscriber makes an event wait for a subscriber also with retain, or if only other types have one. Default false.
 	RequireSubscriber bool
 	// AcceptDrops counts events as delivered although no session is subscribed.
 	// Default false: they wait in the outbox.

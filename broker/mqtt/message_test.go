@@ -69,6 +69,29 @@ func TestNoSubscriber_DelaysNoOtherDestinationOfTheTopic(t *testing.T) {
 	}
 }
 
+func TestNoSubscriber_AnUnwantedTypeHoldsNoOther(t *testing.T) {
+	t.Parallel()
+	server, name, db := testenv.Mosquitto(t), newTargetName(), memory.New(memory.Config{})
+	r := subscribe(t, server.URL(), name+"/heard/paid")
+	for _, key := range []string{"absent", "heard"} {
+		for i, eventType := range []string{"placed", "placed", "packed", "paid", "shipped", "paid"} {
+			db.Insert(relay.Row{Key: relay.Key{Topic: "orders", Key: key}, Type: eventType, Payload: []byte{'0' + byte(i)}})
+		}
+	}
+	running := adaptertest.RunRelay(t, db, newBroker(t, mqtt.Config{URL: server.URL()}), adaptertest.PatientConfig(relay.Route{Destination: name + "/{key}/{type}"}))
+	adaptertest.WaitFor(t, "the key with a subscriber", func() bool { return len(db.Pending()) <= 6 })
+	var got string
+	for _, m := range r.messages(t) {
+		got += string(m.Payload)
+	}
+	if left := db.Pending(); got != "35" || len(left) != 6 || left[5].Key.Key != "absent" {
+		t.Errorf("the subscriber has got %q, and %d events are left", got, len(left))
+	}
+	if down := running.Status(t.Context()).Databases[0].Destinations; len(down) != 1 || !strings.Contains(down[0].Cause, name+"/*/placed") {
+		t.Errorf("the outages are %+v", down)
+	}
+}
+
 // TestRetain: who subscribes later gets the last event of each name; a tombstone
 // removes it.
 func TestRetain(t *testing.T) {

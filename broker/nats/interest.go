@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/postrider/postrider/broker/internal/dropguard"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -61,7 +63,8 @@ func anyFilterTakes(filters []string, subject string) bool {
 	return slices.ContainsFunc(filters, func(filter string) bool { return filterTakes(filter, subject) })
 }
 
-// checkInterest finds the subjects that the event's stream drops for lack of a consumer.
+// checkInterest finds the routes whose events the stream drops for lack of a consumer. A consumer that
+// takes only some subjects of a route does not want the others, and they must not hold their keys.
 func (b *Broker) checkInterest(ctx context.Context, e *relay.Event) (rule dropguard.Rule, err error) {
 	l, err := b.connect(ctx)
 	if err != nil || checkSubject(e.Destination, 0) != nil {
@@ -118,15 +121,33 @@ func interestRule(ctx context.Context, stream jetstream.Stream) (dropguard.Rule,
 	if err := consumers.Err(); err != nil || !known {
 		return nil, err
 	}
-	return func(e *relay.Event) error {
+	return func(ctx context.Context, e *relay.Event) error {
 		if anyFilterTakes(filters, e.Destination) {
 			return nil
 		}
+		route := brokerapi.CallOf(ctx).PatternOf(e.Identity, e.Destination, brokerapi.TypeParts|brokerapi.KeyParts)
+		if slices.ContainsFunc(filters, func(filter string) bool { return mayTake(strings.Split(filter, "."), strings.Split(route, ".")) }) {
+			return nil
+		}
 		return dropguard.Outage(relay.Finding{
-			Problem: fmt.Sprintf("stream %q drops accepted events of topic %q, because no consumer's filter takes their subject", info.Config.Name, e.Topic),
+			Problem: fmt.Sprintf("stream %q drops accepted events of topic %q, because no consumer's filter takes a subject %q", info.Config.Name, e.Topic, route),
 			Hint:    interestHint,
 		})
 	}, nil
+}
+
+// mayTake reports whether a filter can match some subject of a route's pattern. A client cannot see the server's
+// mappings, which put a partition beside a key. So a token of the pattern that varies stands for one or more.
+func mayTake(filter, pattern []string) bool {
+	switch {
+	case len(filter) == 0 || len(pattern) == 0:
+		return len(filter) == len(pattern)
+	case filter[0] == ">":
+		return true
+	case strings.Contains(pattern[0], brokerapi.Wildcard):
+		return mayTake(filter[1:], pattern[1:]) || mayTake(filter[1:], pattern)
+	}
+	return (filter[0] == "*" || filter[0] == pattern[0]) && mayTake(filter[1:], pattern[1:])
 }
 
 const interestHint = "add its consumers first, or use limits retention"

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
 )
 
 // newDropping has a stream with interest retention and no consumer.
@@ -38,6 +39,27 @@ func TestInterest_ASubjectThatNoConsumerTakesWaits(t *testing.T) {
 	})
 	if errs[0] != nil || !relay.IsUnavailable(errs[1]) || errs[2] != nil {
 		t.Errorf("%v, want only the second event to wait", errs)
+	}
+}
+
+func TestInterest_OnlyARouteThatNoConsumerTakesWaits(t *testing.T) {
+	t.Parallel()
+	url, name, db := testenv.NATS(t).URL(), fmt.Sprint("I", streamNumber.Add(1)), memory.New(memory.Config{})
+	js := connect(t, url)
+	makeStream(t, js, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".>"}, Retention: jetstream.InterestPolicy})
+	_, err := js.CreateConsumer(t.Context(), name, jetstream.ConsumerConfig{
+		Durable: "billing", FilterSubjects: []string{name + ".orders.paid", name + ".mapped.0.*"},
+	})
+	testutil.Must(t, err)
+	for _, event := range [][2]string{{"unread", "paid"}, {"orders", "placed"}, {"orders", "paid"}, {"mapped", "paid"}} {
+		db.Insert(relay.Row{Key: relay.Key{Topic: event[0], Key: "order-17"}, Type: event[1], Payload: []byte("1")})
+	}
+	running := adaptertest.RunRelay(t, db, newBroker(t, nats.Config{URL: url}), adaptertest.PatientConfig(relay.Route{Destination: name + ".{topic}.{type}"}))
+	adaptertest.WaitFor(t, "the outage of one route", func() bool {
+		return len(db.Pending()) <= 1 && len(running.Status(t.Context()).Databases[0].Destinations) == 1
+	})
+	if left := db.Pending(); len(left) != 1 || left[0].Topic != "unread" || len(readAll(t, js, name)) != 1 {
+		t.Errorf("%v is left, and the stream has %v", left, readAll(t, js, name))
 	}
 }
 

@@ -30,7 +30,7 @@ const (
 )
 
 // Rule returns the [Outage] of an event that would be dropped, or nil. A nil Rule drops nothing.
-type Rule func(e *relay.Event) error
+type Rule func(ctx context.Context, e *relay.Event) error
 
 // Outage is the result of an event that is not sent because of a finding.
 func Outage(f relay.Finding) error {
@@ -40,7 +40,7 @@ func Outage(f relay.Finding) error {
 // All returns the rule for a destination that drops every event.
 func All(f relay.Finding) Rule {
 	err := Outage(f)
-	return func(*relay.Event) error { return err }
+	return func(context.Context, *relay.Event) error { return err }
 }
 
 // Guard remembers what the checks of one broker have found. A nil Guard lets every event pass.
@@ -112,7 +112,7 @@ func (g *Guard) screen(ctx context.Context, events []relay.Event) (errs []error)
 		if i == 0 || e.Destination != events[i-1].Destination {
 			name := g.name(e)
 			v := g.verdict(name)
-			due := !time.Now().Before(v.expires) || v.rule != nil && v.rule(e) != nil
+			due := !time.Now().Before(v.expires) || v.rule != nil && v.rule(ctx, e) != nil
 			if due && !checked[name] && time.Now().Before(checksEnd) {
 				v = g.renew(ctx, checksEnd, name, e, v)
 				if checked == nil {
@@ -125,7 +125,7 @@ func (g *Guard) screen(ctx context.Context, events []relay.Event) (errs []error)
 		if rule == nil {
 			continue
 		}
-		if err := rule(e); err != nil {
+		if err := rule(ctx, e); err != nil {
 			if errs == nil {
 				errs = make([]error, len(events))
 			}

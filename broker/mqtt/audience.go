@@ -1,0 +1,140 @@
+package mqtt
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/postrider/postrider/broker/internal/dropguard"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/relay"
+)
+
+// # Events that nobody hears
+//
+// An event without a subscriber waits. But a subscriber may want only some types, and the others must not
+// hold their keys. So once one MQTT topic of a family has been heard, its unheard ones count as delivered. A family
+// has the names that differ only in the route's {type}, so a name for each key still waits by itself.
+//
+// If a name that was heard is not any more, its subscriber has gone, and the family must be heard anew.
+//
+// The wanted type may come only behind an unheard one. An unheard event has reached nobody, so
+// a probe goes on with the key's next types. The one that is heard is not sent again in its turn.
+
+// errUnheard is the server's answer "no matching subscribers".
+var errUnheard = errors.New("no matching subscribers")
+
+// audience remembers what has been heard. It is safe for concurrent use.
+type audience struct {
+	mu sync.Mutex
+	// heard has the names that were heard, by their family.
+	heard map[string]map[string]bool
+	// ahead has the dedup ids of the events that a probe has sent before their turn.
+	ahead map[string]bool
+}
+
+// mostRemembered bounds the families, the names of each, and the events ahead. Forgetting costs probes or a duplicate.
+const mostRemembered = 10_000
+
+func (a *audience) noteHeard(family, name string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.heard[family] == nil {
+		if a.heard == nil || len(a.heard) >= mostRemembered {
+			a.heard = map[string]map[string]bool{}
+		}
+		a.heard[family] = map[string]bool{}
+	}
+	if names := a.heard[family]; len(names) < mostRemembered {
+		names[name] = true
+	}
+}
+
+// noteUnheard reports whether a subscriber wants other names of the family.
+func (a *audience) noteUnheard(family, name string) (unwanted bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.heard[family][name] {
+		delete(a.heard, family)
+	}
+	return a.heard[family] != nil
+}
+
+func (a *audience) noteAhead(id string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.ahead == nil || len(a.ahead) >= mostRemembered {
+		a.ahead = map[string]bool{}
+	}
+	a.ahead[id] = true
+}
+
+// takeAhead reports, once, that a probe has sent an event.
+func (a *audience) takeAhead(id string) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	sent := a.ahead[id]
+	delete(a.ahead, id)
+	return sent
+}
+
+// deliver sends an event, and decides what it means if nobody hears it.
+func (b *Broker) deliver(ctx context.Context, l *link, e *relay.Event) error {
+	if b.audience.takeAhead(e.DedupID) {
+		return nil
+	}
+	err := b.send(ctx, l, e)
+	unheard := errors.Is(err, errUnheard)
+	if err != nil && !unheard || !b.cfg.needsSubscriber() {
+		return err
+	}
+	call := brokerapi.CallOf(ctx)
+	family := call.PatternOf(e.Identity, e.Destination, brokerapi.TypeParts)
+	switch alone := family == e.Destination || b.cfg.RequireSubscriber; {
+	case alone && unheard:
+		return noSubscriber(call, e)
+	case alone:
+		return nil
+	case !unheard:
+		b.audience.noteHeard(family, e.Destination)
+		return nil
+	case b.audience.noteUnheard(family, e.Destination):
+		return nil
+	}
+	return b.tryNextTypes(ctx, l, e, family)
+}
+
+// tryNextTypes returns the result of an unheard event whose family has not been heard.
+func (b *Broker) tryNextTypes(ctx context.Context, l *link, e *relay.Event, family string) error {
+	call := brokerapi.CallOf(ctx)
+	if call.NextTypes == nil {
+		return noSubscriber(call, e)
+	}
+	for _, next := range call.NextTypes() {
+		err := b.send(ctx, l, &next)
+		if errors.Is(err, errUnheard) {
+			continue
+		} else if err != nil {
+			break
+		}
+		b.audience.noteHeard(family, next.Destination)
+		// The subscriber may have come just now, and want the earlier types too. It then gets next again, behind them.
+		if err := b.send(ctx, l, e); !errors.Is(err, errUnheard) {
+			return err
+		}
+		b.audience.noteAhead(next.DedupID)
+		return nil
+	}
+	return noSubscriber(call, e)
+}
+
+func noSubscriber(call brokerapi.Call, e *relay.Event) error {
+	problem := "no session is subscribed"
+	if call.Pattern != nil { // only a relay knows which parts of the name are private
+		problem += fmt.Sprintf(" to %q", call.Pattern(e.Identity, brokerapi.KeyParts))
+	}
+	return topicError(e, &brokerapi.UnheardError{Err: dropguard.Outage(relay.Finding{
+		Problem: problem, Hint: "start its consumer with a session that outlives the connection",
+	})})
+}
