@@ -25,6 +25,8 @@ const (
 	// The checks of a batch may take checkTime, but only a part of the time that the batch has.
 	checkTime  = 2 * time.Second
 	checkShare = 3
+	// checksAtOnce keeps a destination for each key from making the batches slow, and therefore small.
+	checksAtOnce = 16
 	// keptVerdicts is how many results are kept before the expired ones are removed.
 	keptVerdicts = 1000
 )
@@ -104,23 +106,12 @@ func (g *Guard) Publish(ctx context.Context, events []relay.Event, send func([]r
 
 // screen returns nil if no event would be dropped.
 func (g *Guard) screen(ctx context.Context, events []relay.Event) (errs []error) {
+	names := g.renewDue(ctx, events)
 	var rule Rule
-	var checked map[string]bool // for this batch
-	checksEnd := time.Now().Add(checkBudget(ctx))
 	for i := range events {
 		e := &events[i]
-		if i == 0 || e.Destination != events[i-1].Destination {
-			name := g.name(e)
-			v := g.verdict(name)
-			due := !time.Now().Before(v.expires) || v.rule != nil && v.rule(ctx, e) != nil
-			if due && !checked[name] && time.Now().Before(checksEnd) {
-				v = g.renew(ctx, checksEnd, name, e, v)
-				if checked == nil {
-					checked = map[string]bool{}
-				}
-				checked[name] = true
-			}
-			rule = v.rule
+		if name, begins := names[i]; begins {
+			rule = g.verdict(name).rule
 		}
 		if rule == nil {
 			continue
@@ -133,6 +124,49 @@ func (g *Guard) screen(ctx context.Context, events []relay.Event) (errs []error)
 		}
 	}
 	return errs
+}
+
+// renewDue makes the checks that a batch needs. The first runs alone, because it may show that the other
+// destinations share one name. It returns the names as [Guard.listDue] does.
+func (g *Guard) renewDue(ctx context.Context, events []relay.Event) map[int]string {
+	names, due := g.listDue(ctx, events)
+	if len(due) == 0 {
+		return names
+	}
+	end, first := time.Now().Add(checkBudget(ctx)), names[due[0]]
+	g.renew(ctx, end, first, &events[due[0]])
+	if len(due) == 1 {
+		return names
+	}
+	names, due = g.listDue(ctx, events)
+	keychain.Each(due, checksAtOnce, func(i int) {
+		if names[i] != first && time.Now().Before(end) {
+			g.renew(ctx, end, names[i], &events[i])
+		}
+	})
+	return names
+}
+
+// listDue returns the name of each event that begins a run with one destination, by its index, and
+// one such index for each name that needs a check.
+func (g *Guard) listDue(ctx context.Context, events []relay.Event) (names map[int]string, due []int) {
+	names, listed := map[int]string{}, map[string]bool{}
+	for i := range events {
+		e := &events[i]
+		if i > 0 && e.Destination == events[i-1].Destination {
+			continue
+		}
+		names[i] = g.name(e)
+		if !listed[names[i]] && g.isDue(ctx, names[i], e) {
+			listed[names[i]], due = true, append(due, i)
+		}
+	}
+	return names, due
+}
+
+func (g *Guard) isDue(ctx context.Context, name string, e *relay.Event) bool {
+	v := g.verdict(name)
+	return !time.Now().Before(v.expires) || v.rule != nil && v.rule(ctx, e) != nil
 }
 
 func (g *Guard) verdict(name string) verdict {
@@ -149,7 +183,8 @@ func checkBudget(ctx context.Context) time.Duration {
 }
 
 // renew keeps the rule of the last check if this one fails.
-func (g *Guard) renew(ctx context.Context, end time.Time, name string, e *relay.Event, v verdict) verdict {
+func (g *Guard) renew(ctx context.Context, end time.Time, name string, e *relay.Event) {
+	v := g.verdict(name)
 	ctx, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
 	if rule, err := g.check(ctx, e); err == nil {
@@ -164,7 +199,6 @@ func (g *Guard) renew(ctx context.Context, end time.Time, name string, e *relay.
 		g.pruneAt = 2*len(g.verdicts) + keptVerdicts
 	}
 	g.verdicts[name] = v
-	return v
 }
 
 // doubtFailed has destinations checked again after a failure, because they may come back changed.

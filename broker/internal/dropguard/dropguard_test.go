@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 // server drops the events of some destinations.
 type server struct {
+	mu                sync.Mutex
 	drops             map[string]bool
 	checkErr, sendErr error
 	checks            int
@@ -22,6 +24,8 @@ type server struct {
 
 func (s *server) guard() *Guard {
 	return New(false, ByDestination, func(_ context.Context, e *relay.Event) (rule Rule, _ error) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
 		if s.checks++; s.drops[e.Destination] {
 			rule = All(relay.Finding{Problem: "no subscriber", Hint: "subscribe"})
 		}
@@ -96,7 +100,7 @@ func TestGuard_AFailedCheckChangesNothing(t *testing.T) {
 func TestGuard_TheChecksOfABatchShareOneBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := New(false, ByDestination, func(_ context.Context, e *relay.Event) (rule Rule, _ error) {
-			if time.Sleep(100 * time.Millisecond); e.Destination == "99" {
+			if time.Sleep(time.Second); e.Destination == "99" {
 				rule = All(relay.Finding{Problem: "not durable"})
 			}
 			return rule, nil
@@ -108,7 +112,7 @@ func TestGuard_TheChecksOfABatchShareOneBudget(t *testing.T) {
 		for batch := range 6 {
 			began := time.Now()
 			errs := new(server).publish(t, g, events...)
-			if took, checked := time.Since(began), batch >= 4; took > checkTime || (errs[99] != nil) != checked {
+			if took, checked := time.Since(began), batch == 5; took > checkTime || (errs[99] != nil) != checked {
 				t.Errorf("batch %d has taken %v, and its last event has the result %v", batch, took, errs[99])
 			}
 		}
