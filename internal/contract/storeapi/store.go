@@ -158,8 +158,8 @@ type Server struct {
 	// Identity changes when the store comes to another server or another
 	// history of the same one: system id and timeline, file identity.
 	Identity string
-	// Address is the database's host and name, without a login. It tells the database from a copy of
-	// it, and is the same in each process that has the same settings.
+	// Address has the database's host and name, and the ids that the server gives it. It tells the
+	// database from most copies of it, and is the same in each process that has the same settings.
 	Address string
 	// Describe is for people: "PostgreSQL 15.18".
 	Describe string

@@ -43,6 +43,8 @@ type run struct {
 	once, idle                bool
 	// server is the process behind all its places, and database is empty for the original.
 	server, database string
+	// unused has those of its places that get no event.
+	unused string
 	// pasted says that it has the last confirmation that was printed.
 	pasted bool
 	// needs has the places for which it is refused. partial says that it may deliver to the others.
@@ -53,34 +55,37 @@ type run struct {
 func TestRecord_RefusesOnlyAnUnknownPlaceInsteadOfAKnownOne(t *testing.T) {
 	const a, b, k = "nats=a:1", "nats=b:1", "kafka=k:1"
 	for name, runs := range map[string][]run{
-		"another kind or server":          {{routed: a}, {routed: k, needs: "k:1"}, {routed: b, needs: "b:1"}, {routed: "nats=a:2", needs: "a:2"}, {routed: a}},
-		"a terminal or a file":            {{routed: "stdout"}, {routed: "file"}, {routed: a}, {routed: "stdout", once: true, needs: "stdout"}, {routed: "file", needs: "file"}},
-		"a typing error":                  {{routed: b, idle: true}, {routed: a}, {routed: b, needs: "b:1"}},
-		"a further broker":                {{routed: a}, {routed: a + " " + k}, {routed: b + " " + k, needs: "b:1", partial: true}},
-		"a removed broker":                {{routed: a + " " + k}, {routed: a}, {routed: a + " " + b}, {routed: k}},
-		"an old broker that is kept":      {{routed: a}, {routed: "stdout", listed: a, needs: "stdout"}, {routed: k, listed: a}, {routed: k + " " + b}, {routed: a}},
-		"lists that keep a host":          {{routed: "nats=a:1,b:1"}, {routed: "nats=B:1,c:1"}, {routed: "nats=c:1,d:1"}, {routed: "nats=e:1", needs: "e:1"}},
-		"a move and its rollback":         {{routed: a}, {routed: k, confirmed: "x:1, k:1"}, {routed: k + " http=h:1"}, {routed: a}, {routed: k}},
-		"a confirmation for another":      {{routed: a}, {routed: "stdout", confirmed: "k:1", needs: "stdout"}, {routed: b, confirmed: "nats", needs: "b:1"}},
-		"a confirmation while idle":       {{routed: a}, {routed: k, confirmed: "k:1", idle: true}, {routed: k, needs: "k:1"}},
-		"a printed confirmation":          {{routed: a}, {routed: k, needs: "k:1"}, {routed: k, pasted: true}, {routed: k}},
-		"one that was printed for a copy": {{routed: a}, {routed: k, database: "copy", needs: "k:1"}, {routed: k, pasted: true, needs: "k:1"}},
-		"a copy with a known place":       {{routed: a + " " + k}, {routed: b + " " + k, database: "copy", needs: "b:1"}},
-		"another database number":         {{routed: "redis=a:1"}, {routed: "redis=a:1/0"}, {routed: "redis=a:1/1", needs: "a:1"}, {routed: "redis=a:1/1", confirmed: "a:1"}},
-		"another vhost":                   {{routed: "amqp=a:1/shop"}, {routed: "amqp=a:1", needs: "a:1"}, {routed: "amqp=a:1/shop amqp=a:1/mail"}},
-		"another path elsewhere":          {{routed: "http=a:1/in"}, {routed: "http=a:1/other"}},
-		"the same server":                 {{routed: a, server: "1"}, {routed: b, server: "1"}, {routed: b, server: "2"}, {routed: "nats=c:1", server: "2"}},
-		"a copy of the server":            {{routed: a, server: "1"}, {routed: b, server: "2", needs: "b:1"}, {routed: b, needs: "b:1"}},
-		"the same server's other space":   {{routed: "redis=a:1", server: "1"}, {routed: "redis=b:1/1", server: "1", needs: "b:1"}},
-		"a confirmed file":                {{routed: a}, {routed: "file", confirmed: "file"}, {routed: "file"}, {routed: a}, {routed: "file", needs: "file"}},
-		"two moves at once":               {{routed: a}, {routed: b + " " + k, needs: "b:1,k:1"}, {routed: b + " " + k, confirmed: "b:1,k:1"}},
-		"a handler":                       {{routed: "handler"}, {routed: "handler"}, {routed: "stdout", needs: "stdout"}, {routed: a, needs: "a:1"}},
-		"own addresses":                   {{routed: a}, {routed: "nats"}, {routed: b, needs: "b:1"}, {routed: "kafka", needs: "kafka"}},
-		"a Go program":                    {{routed: "go"}, {routed: "stdout", needs: "stdout"}, {routed: a}, {routed: k, needs: "k:1"}, {routed: "go"}},
-		"loopback after a relay":          {{routed: "http=localhost:1"}, {routed: "http=127.0.0.1:1"}, {routed: "http=[::1]:2", needs: "localhost:2"}, {routed: "http=localhost:2", after: time.Minute}},
-		"loopback after a single run":     {{routed: "http=localhost:1", once: true}, {routed: "nats=localhost:2"}},
-		"loopback and another host":       {{routed: "nats=localhost:1"}, {routed: a, after: time.Hour, needs: "a:1"}, {routed: "stdout", needs: "stdout"}},
-		"another host and loopback":       {{routed: a, once: true}, {routed: "nats=localhost:1", after: time.Hour, needs: "localhost:1"}},
+		"another kind or server":                 {{routed: a}, {routed: k, needs: "k:1"}, {routed: b, needs: "b:1"}, {routed: "nats=a:2", needs: "a:2"}, {routed: a}},
+		"a terminal or a file":                   {{routed: "stdout"}, {routed: "file"}, {routed: a}, {routed: "stdout", once: true, needs: "stdout"}, {routed: "file", needs: "file"}},
+		"a typing error":                         {{routed: b, idle: true}, {routed: a}, {routed: b, needs: "b:1"}},
+		"a further broker":                       {{routed: a}, {routed: a + " " + k}, {routed: b + " " + k, needs: "b:1", partial: true}},
+		"a removed broker":                       {{routed: a + " " + k}, {routed: a}, {routed: a + " " + b}, {routed: k}},
+		"an old broker that is kept":             {{routed: a}, {routed: "stdout", listed: a, needs: "stdout"}, {routed: k, listed: a}, {routed: k + " " + b}, {routed: a}},
+		"lists that keep a host":                 {{routed: "nats=a:1,b:1"}, {routed: "nats=B:1,c:1"}, {routed: "nats=c:1,d:1"}, {routed: "nats=e:1", needs: "e:1"}},
+		"a move and its rollback":                {{routed: a}, {routed: k, confirmed: "x:1, k:1"}, {routed: k + " http=h:1"}, {routed: a}, {routed: k}},
+		"a confirmation for another":             {{routed: a}, {routed: "stdout", confirmed: "k:1", needs: "stdout"}, {routed: b, confirmed: "nats", needs: "b:1"}},
+		"a confirmation while idle":              {{routed: a}, {routed: k, confirmed: "k:1", idle: true}, {routed: k, needs: "k:1"}},
+		"a printed confirmation":                 {{routed: a}, {routed: k, needs: "k:1"}, {routed: k, pasted: true}, {routed: k}},
+		"one that was printed for a copy":        {{routed: a}, {routed: k, database: "copy", needs: "k:1"}, {routed: k, pasted: true, needs: "k:1"}},
+		"a copy with a known place":              {{routed: a + " " + k}, {routed: b + " " + k, database: "copy", needs: "b:1"}},
+		"another database number":                {{routed: "redis=a:1"}, {routed: "redis=a:1/0"}, {routed: "redis=a:1/1", needs: "a:1"}, {routed: "redis=a:1/1", confirmed: "a:1"}},
+		"another vhost":                          {{routed: "amqp=a:1/shop"}, {routed: "amqp=a:1", needs: "a:1"}, {routed: "amqp=a:1/shop amqp=a:1/mail"}},
+		"another path elsewhere":                 {{routed: "http=a:1/in"}, {routed: "http=a:1/other"}},
+		"the same server":                        {{routed: a, server: "1"}, {routed: b, server: "1"}, {routed: b, server: "2"}, {routed: "nats=c:1", server: "2"}},
+		"a port-forward":                         {{routed: a, server: "1"}, {routed: "nats=localhost:1", server: "1", needs: "localhost:1"}},
+		"one that was printed for another space": {{routed: a}, {routed: "redis=r:1", needs: "r:1"}, {routed: "redis=r:1/1", pasted: true, needs: "r:1"}},
+		"a confirmed place without an event":     {{routed: a + " " + k}, {routed: b + " " + k, confirmed: "b:1", unused: b}, {routed: b + " " + k, needs: "b:1", partial: true}},
+		"a copy of the server":                   {{routed: a, server: "1"}, {routed: b, server: "2", needs: "b:1"}, {routed: b, needs: "b:1"}},
+		"the same server's other space":          {{routed: "redis=a:1", server: "1"}, {routed: "redis=b:1/1", server: "1", needs: "b:1"}},
+		"a confirmed file":                       {{routed: a}, {routed: "file", confirmed: "file"}, {routed: "file"}, {routed: a}, {routed: "file", needs: "file"}},
+		"two moves at once":                      {{routed: a}, {routed: b + " " + k, needs: "b:1,k:1"}, {routed: b + " " + k, confirmed: "b:1,k:1"}},
+		"a handler":                              {{routed: "handler"}, {routed: "handler"}, {routed: "stdout", needs: "stdout"}, {routed: a, needs: "a:1"}},
+		"own addresses":                          {{routed: a}, {routed: "nats"}, {routed: b, needs: "b:1"}, {routed: "kafka", needs: "kafka"}},
+		"a Go program":                           {{routed: "go"}, {routed: "stdout", needs: "stdout"}, {routed: a}, {routed: k, needs: "k:1"}, {routed: "go"}},
+		"loopback after a relay":                 {{routed: "http=localhost:1"}, {routed: "http=127.0.0.1:1"}, {routed: "http=[::1]:2", needs: "localhost:2"}, {routed: "http=localhost:2", after: time.Minute}},
+		"loopback after a single run":            {{routed: "http=localhost:1", once: true}, {routed: "nats=localhost:2"}},
+		"loopback and another host":              {{routed: "nats=localhost:1"}, {routed: a, after: time.Hour, needs: "a:1"}, {routed: "stdout", needs: "stdout"}},
+		"another host and loopback":              {{routed: a, once: true}, {routed: "nats=localhost:1", after: time.Hour, needs: "localhost:1"}},
 	} {
 		stored, printed, now := "", "", time.Unix(1_700_000_000, 0)
 		for i, r := range runs {
@@ -103,7 +108,7 @@ func TestRecord_RefusesOnlyAnUnknownPlaceInsteadOfAKnownOne(t *testing.T) {
 				t.Errorf("%s, run %d: %+v, want %q; the record is %s", name, i, refusal, r.needs, stored)
 			}
 			if !r.idle {
-				relay.Proven = relay.Routed
+				relay.Proven = placesIn(strings.Replace(r.routed, r.unused, "", 1))
 			}
 			record = record.After(relay, now)
 			if stored = record.Encode(); record.After(relay, now).Encode() != stored {

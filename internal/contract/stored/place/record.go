@@ -19,7 +19,8 @@ import (
 type Record struct {
 	// InUse are the places that have accepted an event, and that the last relays still had routes to.
 	InUse []Place `json:"in_use,omitempty"`
-	// Accepted are all that a relay had routes to when it delivered. The newest is last.
+	// Accepted are all that a relay had routes to when it delivered, except for a move that has had no
+	// event. The newest is last.
 	Accepted []Place `json:"accepted,omitempty"`
 	// Servers has the process behind each place in use that can name it, by the place's first host.
 	Servers map[string]string `json:"servers,omitempty"`
@@ -36,9 +37,9 @@ type Relay struct {
 	// Listed are those of all its brokers.
 	Routed, Proven, Listed []Place
 	// Confirmed lists the hosts, or the kinds without hosts, to which an operator lets the outbox move.
-	// An entry that ends in "@" and the hash of a database holds only there.
+	// An entry that ends in "@" and a hash holds only for one database and one space.
 	Confirmed string
-	// Database is the host and the name of the outbox's database.
+	// Database tells the outbox's database from its copies.
 	Database string
 	// Identifiers has the brokers of its routes that can name their servers.
 	Identifiers map[Place]Identifier
@@ -93,8 +94,7 @@ type Refusal struct {
 // Refusal compares a relay with the record. now is the database's time.
 func (r Record) Refusal(relay Relay, now time.Time) Refusal {
 	unknown := without(relay.Routed, func(p Place) bool {
-		onKnownServer := slices.ContainsFunc(r.InUse, func(old Place) bool { return r.sameServer(relay, p, old) })
-		return relay.confirms(p) || onKnownServer || slices.ContainsFunc(r.InUse, p.mayBe) || slices.ContainsFunc(r.Accepted, p.mayBe)
+		return r.admits(relay, p) || slices.ContainsFunc(r.InUse, p.mayBe) || slices.ContainsFunc(r.Accepted, p.mayBe)
 	})
 	lacked := without(r.InUse, func(old Place) bool {
 		return relay.has(old) || slices.ContainsFunc(relay.Routed, func(p Place) bool { return r.sameServer(relay, p, old) })
@@ -118,7 +118,7 @@ func (r Record) Refusal(relay Relay, now time.Time) Refusal {
 	}
 	names := make([]string, len(unknown))
 	for i, p := range unknown {
-		names[i] = p.name() + "@" + relay.database()
+		names[i] = p.name() + relay.mark(p)
 	}
 	refusal.Confirmation = strings.Join(names, ",")
 	return refusal
@@ -130,8 +130,17 @@ func (r Record) Knows(p Place) bool {
 	return slices.ContainsFunc(r.InUse, is) || slices.ContainsFunc(r.Accepted, is)
 }
 
-// sameServer reports whether a relay's place leads to the very process that a recorded one led to.
+// admits reports whether a relay may move to a place: by a confirmation, or because the server is a known one.
+func (r Record) admits(relay Relay, p Place) bool {
+	return relay.confirms(p) || slices.ContainsFunc(r.InUse, func(old Place) bool { return r.sameServer(relay, p, old) })
+}
+
+// sameServer reports whether a relay's place leads to the very process that a recorded one led to. A
+// port-forward does not count, because its address leads to a developer's own broker on other days.
 func (r Record) sameServer(relay Relay, p, recorded Place) bool {
+	if p.onLoopback() && !recorded.onLoopback() {
+		return false
+	}
 	return p.isLike(recorded) && relay.Servers[p] != "" && relay.Servers[p] == r.Servers[recorded.name()]
 }
 
@@ -143,9 +152,12 @@ func (r Record) After(relay Relay, now time.Time) Record {
 	}
 	var accepted []Place
 	if len(relay.Proven) > 0 {
-		accepted = relay.Routed
+		// A move is complete only when its place has accepted an event. Until then, the former place stays in use.
+		moving := func(p Place) bool { return r.admits(relay, p) && !r.Knows(p) && !slices.Contains(relay.Proven, p) }
+		accepted = without(relay.Routed, moving)
+		replaces := relay.Leads && len(accepted) == len(relay.Routed)
 		r.InUse, r.Accepted = withSpaces(r.InUse, relay.Proven), withSpaces(r.Accepted, relay.Proven)
-		r.InUse = with(without(r.InUse, func(p Place) bool { return relay.Leads && !relay.has(p) }), relay.Proven)
+		r.InUse = with(without(r.InUse, func(p Place) bool { return replaces && !relay.has(p) }), relay.Proven)
 		r.Servers = r.serversAfter(relay)
 	}
 	if slices.ContainsFunc(relay.Proven, Place.binds) && !slices.Contains(r.Databases, relay.database()) {
@@ -174,8 +186,13 @@ func (relay Relay) has(recorded Place) bool {
 }
 
 func (relay Relay) confirms(p Place) bool {
-	confirmed := New("", strings.ReplaceAll(relay.Confirmed, "@"+relay.database(), "")).Hosts
+	confirmed := New("", strings.ReplaceAll(relay.Confirmed, relay.mark(p), "")).Hosts
 	return Share(p.Hosts, confirmed) || p.Hosts == "" && Share(p.Kind, confirmed)
+}
+
+// mark ends a confirmation that holds only for the relay's database and the place's space.
+func (relay Relay) mark(p Place) string {
+	return "@" + Hash([]string{relay.Database + "\x00" + p.Space})
 }
 
 func (relay Relay) database() string { return Hash([]string{relay.Database}) }
