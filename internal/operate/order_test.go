@@ -197,9 +197,10 @@ func TestRepeats_KeepTheirPlaceThroughASplit(t *testing.T) {
 		w.write("orders", "a1 a2 a3")
 		w.deliver()
 		w.do(operate.Replay, operate.Filter{Type: "t2"}, 1)
+		w.write("orders", "a4") // it has no first delivery yet
 		w.split("orders", "mail")
 		w.deliver()
-		w.equal("a resend", w.recalled(), "[a1 a2 a3]")
+		w.equal("a resend", w.recalled(), "[a1 a2 a3 a4]")
 		if w.Dialect == outbox.SQLite {
 			var orphans int
 			w.check(w.owner.QueryRow("SELECT count(*) FROM outbox_first_delivery WHERE of_topic = 'orders'").Scan(&orphans))
