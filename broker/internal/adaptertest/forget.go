@@ -151,9 +151,7 @@ var forgetCases = map[string]func(f *forgetting){
 	"a deleted stream is a gap, and is not filled again": func(f *forgetting) {
 		f.mustDeliver(2)
 		f.Delete()
-		if err := f.deliver(f.Open(), 1); err == nil {
-			f.t.Error("the drain succeeds despite the gap")
-		}
+		f.mustDeliver(1) // the gap has none of this drain's events
 		f.want("3")
 		gaps, err := operate.Gaps(f.t.Context(), f.db.OperatorBackend())
 		if err != nil || len(gaps) != 1 || !strings.Contains(gaps[0].Hint(), "postrider replay --topic orders --since ") {
