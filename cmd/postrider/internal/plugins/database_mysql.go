@@ -132,7 +132,7 @@ func connectMySQL(read func() (string, error), follow bool, adjust func(*driver.
 func mysqlGrants(d config.Database, roles Roles, tail bool) ([]string, error) {
 	statements := mysql.Grants(NamesOf(d), mysql.Roles{Writer: roles.Writer, Relay: roles.Relay, Monitor: roles.Monitor})
 	if roles.Handler != "" {
-		statements = append(statements, sqlconsume.HandlerGrants(outbox.MySQL, NamesOf(d).WithDefaults(outbox.MySQL), mysqlAccount(roles.Handler))...)
+		statements = append(statements, sqlconsume.HandlerGrants(outbox.MySQL, NamesOf(d).WithDefaults(outbox.MySQL), mysqlAccount(roles.Handler), sqlconsume.OptionalMySQLGrant)...)
 	}
 	if d.Columns != nil && roles.Relay != "" {
 		grant, _, err := adoptedGrant(outbox.MySQL, d, roles.Relay)

@@ -243,7 +243,7 @@ func postgresGrants(d config.Database, roles Roles, tail bool) ([]string, error)
 	}
 	if roles.Handler != "" {
 		names, role := NamesOf(d).WithDefaults(outbox.Postgres), sqldialect.Postgres.Quote(roles.Handler)
-		statements = append(statements, sqlconsume.HandlerGrants(outbox.Postgres, names, role)...)
+		statements = append(statements, sqlconsume.HandlerGrants(outbox.Postgres, names, role, sqlconsume.OptionalPostgresGrant)...)
 	}
 	if roles.Relay == "" {
 		return statements, nil

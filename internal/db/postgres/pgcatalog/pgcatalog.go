@@ -14,6 +14,12 @@ func GrantSequence(table, column, role string) string {
 	return grant("SELECT", "SEQUENCE", "pg_get_serial_sequence("+literal(table)+", "+literal(column)+")", role)
 }
 
+// GrantIfExists returns a statement that grants rights on a table, and does nothing if there is no such table.
+// The table and the role are quoted.
+func GrantIfExists(rights, table, role string) string {
+	return grant(rights, "TABLE", "to_regclass("+literal(table)+")::text", role)
+}
+
 func literal(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" }
 
 // grant grants nothing if the expression for the object's name is NULL.

@@ -1,6 +1,7 @@
 package sqlconsume
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
@@ -20,8 +21,12 @@ func Grants(dialect outbox.Dialect, names outbox.Names, quotedRole string) []str
 	}
 }
 
+// OptionalGrant returns statements that grant rights on one of Postrider's tables, and do nothing in a
+// database without it. They need one session.
+type OptionalGrant func(names outbox.Names, rights, table, quotedRole string) []string
+
 // HandlerGrants returns what an application needs to apply events with the inbox, also in a Go consumer.
-func HandlerGrants(dialect outbox.Dialect, names outbox.Names, quotedRole string) (statements []string) {
+func HandlerGrants(dialect outbox.Dialect, names outbox.Names, quotedRole string, ifExists OptionalGrant) (statements []string) {
 	if sqldialect.For(dialect).SearchPath { // its schemas have privileges of their own
 		statements = []string{names.Expand(dialect, "GRANT USAGE ON SCHEMA {{schema}} TO ") + quotedRole}
 	}
@@ -31,11 +36,14 @@ func HandlerGrants(dialect outbox.Dialect, names outbox.Names, quotedRole string
 		"SELECT, INSERT, DELETE ON {{inbox_dead}}",
 		"SELECT, INSERT, UPDATE, DELETE ON {{inbox_crash}}",
 	}
-	if !strings.HasPrefix(names.Prefix, "consume_") { // a Go consumer applies its own rebuilds
-		grants = append(grants, "SELECT, UPDATE, DELETE ON {{outbox_rebuild}}", "SELECT, DELETE ON {{outbox_rebuild_item}}")
-	}
 	for _, grant := range grants {
 		statements = append(statements, names.Expand(dialect, "GRANT "+grant+" TO ")+quotedRole)
 	}
-	return statements
+	if strings.HasPrefix(names.Prefix, "consume_") {
+		return statements
+	}
+	// A Go consumer applies its own rebuilds, unless its database has only the inbox's tables.
+	return slices.Concat(statements,
+		ifExists(names, "SELECT, UPDATE, DELETE", "outbox_rebuild", quotedRole),
+		ifExists(names, "SELECT, DELETE", "outbox_rebuild_item", quotedRole))
 }
