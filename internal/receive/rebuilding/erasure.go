@@ -11,10 +11,18 @@ import (
 // Erasure says that the events which a key had until a time must not come again.
 type Erasure struct {
 	KeyHash string
-	// Topic is empty for every topic.
+	// Topic is empty for every topic. As for "postrider erase", it also selects those to which a route
+	// has added a prefix, unless it comes from [Exactly].
 	Topic string
 	// At is in microseconds since 1970.
 	At int64
+}
+
+// Exactly returns the [Erasure].Topic that selects one topic and no other.
+func Exactly(topic string) string { return "=" + topic }
+
+func (e Erasure) selects(topic string) bool {
+	return e.Topic == "" || e.Topic == topic || e.Topic == Exactly(topic) || strings.HasSuffix(topic, "."+e.Topic)
 }
 
 // NewErasure returns the erasure of a key at a time.
@@ -33,16 +41,14 @@ type Erasures map[string][]Erasure
 // Add adds an erasure.
 func (all Erasures) Add(e Erasure) { all[e.KeyHash] = append(all[e.KeyHash], e) }
 
-// Cover reports whether an event that was applied at a time has been erased since. As for "postrider
-// erase", a topic also selects those to which a route has added a prefix.
+// Cover reports whether an event that was applied at a time has been erased since.
 func (all Erasures) Cover(it Item, applied time.Time) bool {
 	if len(all) == 0 {
 		return false
 	}
 	for _, key := range []string{it.Key, it.Subject} {
 		for _, e := range all[hashKey(key)] {
-			ofTopic := e.Topic == "" || it.Message.Topic == e.Topic || strings.HasSuffix(it.Message.Topic, "."+e.Topic)
-			if ofTopic && applied.UnixMicro() <= e.At {
+			if e.selects(it.Message.Topic) && applied.UnixMicro() <= e.At {
 				return true
 			}
 		}

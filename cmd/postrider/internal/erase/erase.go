@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -56,6 +57,8 @@ type Erasure struct {
 	otherTopics map[string]bool
 	// renamed has the keys under the consumers' names for their topics, which the inbox uses too.
 	renamed map[Key]bool
+	// unnamed has the keys that only AnyTopic has selected, under the queue from which a consumer has read them.
+	unnamed map[reading]bool
 	// readings has the topic of each consumer that a pair was taken for. ambiguous reports a second one.
 	readings  map[reading]string
 	ambiguous error
@@ -71,6 +74,7 @@ func New(keys *Keys, waiting bool, by func() operate.Actor) *Erasure {
 	return &Erasure{
 		keys: keys, waiting: waiting, by: by,
 		matched: map[Key]bool{}, otherTopics: map[string]bool{}, renamed: map[Key]bool{}, readings: map[reading]string{},
+		unnamed: map[reading]bool{},
 	}
 }
 
@@ -80,9 +84,21 @@ func (e *Erasure) Count(ctx context.Context, p Place) (Remains, error) { return 
 // Remove returns what it has removed from a place.
 func (e *Erasure) Remove(ctx context.Context, p Place) (Remains, error) { return e.visit(ctx, p, true) }
 
-// KeepOutOfRebuilds records the erasure at a place. It counts nothing.
+// KeepOutOfRebuilds records the erasure at a place. It counts nothing. A rebuild must leave out what
+// a search selects, and nothing else.
 func (e *Erasure) KeepOutOfRebuilds(ctx context.Context, p Place) (Remains, error) {
-	return Remains{}, p.Record(ctx, e.keys.list)
+	lasting := slices.Clone(e.keys.list)
+	for i, pair := range lasting {
+		if e.keys.isSuperseded(pair) {
+			lasting[i].Topic = rebuilding.Exactly(pair.Topic)
+		}
+	}
+	for r := range e.unnamed {
+		if r.place == p.Label {
+			lasting = append(lasting, Key{rebuilding.Exactly(r.pair.Topic), r.pair.Key})
+		}
+	}
+	return Remains{}, p.Record(ctx, lasting)
 }
 
 // Unmatched returns the pairs of which no visited place had anything.

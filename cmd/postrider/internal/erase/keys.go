@@ -58,6 +58,11 @@ func (k *Keys) Add(topic, key string) error {
 	return nil
 }
 
+// isSuperseded reports whether the set also has the pair under a consumer's longer name for its topic.
+func (k *Keys) isSuperseded(pair Key) bool {
+	return pair.Topic != "" && slices.ContainsFunc(k.topics[pair.Key], func(name string) bool { return strings.HasSuffix(name, "."+pair.Topic) })
+}
+
 // AddCSV adds the pairs of a file. A header with the columns topic and key may precede them.
 func (k *Keys) AddCSV(text []byte) error {
 	if err := checkLineLengths(text); err != nil {

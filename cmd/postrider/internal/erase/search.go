@@ -143,6 +143,7 @@ func (s *search) matchOne(e operate.Event, received string, isQueue bool) {
 			s.unsure++
 			return
 		}
+		s.unnamed[reading{s.place.Label, Key{received, e.Key}}] = true
 	default:
 		s.otherTopics[s.place.Label+": "+strconv.Quote(received)] = true
 		return
@@ -156,11 +157,9 @@ func (s *search) matchOne(e operate.Event, received string, isQueue bool) {
 // pairAfterPrefix finds a pair whose topic a route has given a prefix. That is a guess, so it does
 // not apply to a pair whose name at the consumer is given too.
 func (s *search) pairAfterPrefix(received, key string) (Key, bool) {
-	topics := s.keys.topics[key]
-	for _, topic := range topics {
-		hasPrefix := func(name string) bool { return strings.HasSuffix(name, "."+topic) }
-		if hasPrefix(received) && !slices.ContainsFunc(topics, hasPrefix) {
-			return Key{topic, key}, true
+	for _, topic := range s.keys.topics[key] {
+		if pair := (Key{topic, key}); strings.HasSuffix(received, "."+topic) && !s.keys.isSuperseded(pair) {
+			return pair, true
 		}
 	}
 	return Key{}, false

@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/erase"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/receive/rebuilding"
+	"github.com/postrider/postrider/internal/text/escape"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -33,7 +34,12 @@ func (c *eraseCommand) keepOutOfRebuilds(ctx context.Context, d config.Database,
 		erasures[i] = rebuilding.NewErasure(key.Topic, key.Key, now)
 	}
 	err = rebuilding.Erase(ctx, tables.Rebuilds(), erasures)
-	if err == nil || errors.Is(err, rebuilding.ErrNoAccess) && !d.IsConsumer() {
+	if errors.Is(err, rebuilding.ErrNoAccess) && !d.IsConsumer() {
+		fmt.Fprintf(c.term.Stderr, "warning: %s: the keys are not kept out of rebuilds, because this role cannot use their tables; "+
+			"if a Go consumer uses this database, repeat the command as the tables' owner\n", escape.OneLine(d.Name))
+		return nil
+	}
+	if err == nil {
 		return nil
 	}
 	return relay.Hint(fmt.Errorf("keep the keys out of rebuilds: %w", err), `run "postrider migrate up", and apply the statements of "postrider grants"`)

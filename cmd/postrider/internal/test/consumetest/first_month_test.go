@@ -102,6 +102,11 @@ func TestErase_TakesNoOtherTopicThatEndsAlike(t *testing.T) {
 	if left := d.Texts(t, "SELECT type FROM consume_billing_delivered"); !slices.Equal(left, []string{"supplier.orders"}) {
 		t.Errorf("the events %q are left", left)
 	}
+	for topic, want := range map[string]bool{"orders": true, in.stream + ".orders": true, in.stream + ".supplier.orders": false} {
+		if got := staysOutOfRebuilds(t, d, topic, "7"); got != want {
+			t.Errorf("topic %q stays out of rebuilds: %t", topic, got)
+		}
+	}
 }
 
 func TestErase_FailsWhileAQueueHidesTheTopic(t *testing.T) {
@@ -117,6 +122,9 @@ func TestErase_FailsWhileAQueueHidesTheTopic(t *testing.T) {
 	erase := []string{"erase", "--consumer", "billing", "--yes", "orders", "17", "invoices", "17"}
 	clitest.Contains(t, clitest.Fails(t, d.Env(), erase...), "1 events of a consumer are left", "--any-topic")
 	clitest.Contains(t, clitest.Must(t, d.Env(), append(erase, "--any-topic")...), "removed delivered=1", "nothing is left\n")
+	if !staysOutOfRebuilds(t, d, queue, "17") {
+		t.Error("a rebuild would keep the key's events from the queue")
+	}
 	clitest.Contains(t, clitest.Must(t, d.Env(), "erase", "--consumer", "billing", "--yes", "orders", "18", queue, "18"), "removed delivered=1")
 	if left := d.Texts(t, "SELECT key FROM consume_billing_delivered"); !slices.Equal(left, []string{"19"}) {
 		t.Errorf("the keys %q are left", left)
