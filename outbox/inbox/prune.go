@@ -95,7 +95,7 @@ const LostEntries = "\tlost entries"
 // pay for, holds no lock for long, and can be stopped at any time.
 //
 // If the role may insert, it adds an entry under [PrunedEarly] before it removes anything, and
-// another for a retention below a day.
+// another for a retention below a day. Without INSERT, "postrider rebuild" cannot tell that entries are gone.
 //
 // For a pool of pgx: stdlib.OpenDBFromPool.
 func (i *Inbox) Prune(ctx context.Context, db *sql.DB, consumer string, r Retention) (removed int64, err error) {
@@ -107,7 +107,9 @@ func (i *Inbox) Prune(ctx context.Context, db *sql.DB, consumer string, r Retent
 		return 0, err
 	}
 	if keep < 24*time.Hour {
-		_, _ = i.sql.insert.exec(ctx, db, PrunedEarly, consumer) // pruning needs only SELECT and DELETE
+		if err := i.recordPrune(ctx, db, consumer); err != nil {
+			return 0, fmt.Errorf("prune consumer %q: %w", consumer, err)
+		}
 	}
 	for after, marked := "", false; ; {
 		var last sql.NullString
@@ -125,7 +127,9 @@ func (i *Inbox) Prune(ctx context.Context, db *sql.DB, consumer string, r Retent
 				after = last.String
 				continue
 			}
-			_, _ = i.sql.insert.exec(ctx, db, PrunedEarly, consumer+LostEntries) // likewise
+			if err := i.recordPrune(ctx, db, consumer+LostEntries); err != nil {
+				return removed, fmt.Errorf("prune consumer %q: %w", consumer, err)
+			}
 		}
 		rows, err := i.prunePage(ctx, db, consumer, after, last.String, keep.Milliseconds())
 		if err != nil {
@@ -134,6 +138,16 @@ func (i *Inbox) Prune(ctx context.Context, db *sql.DB, consumer string, r Retent
 		removed += rows
 		after = last.String
 	}
+}
+
+// recordPrune adds an entry under [PrunedEarly]. A role with only SELECT and DELETE may prune without
+// one, and the next statement reports a missing table.
+func (i *Inbox) recordPrune(ctx context.Context, db *sql.DB, entry string) error {
+	_, err := i.sql.insert.exec(ctx, db, PrunedEarly, entry)
+	if e, ok := errors.AsType[*TableError](err); ok && e.Hint != "" { // only those two have a hint
+		return nil
+	}
+	return err
 }
 
 // prunePage removes what is old of the identities behind after, up to last.

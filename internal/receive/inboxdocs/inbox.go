@@ -237,15 +237,28 @@ func (i *Inbox) Prune(ctx context.Context, db *mongo.Database, consumer string, 
 		return 0, fmt.Errorf("clock of the database: %w", err)
 	}
 	if keep < 24*time.Hour {
-		_, _ = primary.Inbox.UpdateOne(ctx, byEvent(inbox.PrunedEarly, consumer), stamp(), upsert()) // pruning needs only the action remove
+		if err := recordPrune(ctx, primary.Inbox, consumer); err != nil {
+			return 0, fmt.Errorf("prune consumer %q: %w", consumer, err)
+		}
 	}
 	isOld := bson.M{"_id.consumer": consumer, "applied_at": bson.M{"$lt": now.Add(-keep)}}
 	if err := primary.Inbox.FindOne(ctx, isOld).Err(); !errors.Is(err, mongo.ErrNoDocuments) {
-		_, _ = primary.Inbox.UpdateOne(ctx, byEvent(inbox.PrunedEarly, consumer+inbox.LostEntries), stamp(), upsert()) // likewise
+		if err := recordPrune(ctx, primary.Inbox, consumer+inbox.LostEntries); err != nil {
+			return 0, fmt.Errorf("prune consumer %q: %w", consumer, err)
+		}
 	}
 	old, err := primary.Inbox.DeleteMany(ctx, isOld)
 	if err != nil {
 		return 0, fmt.Errorf("prune consumer %q: %w", consumer, mongoapp.Conceal(err))
 	}
 	return old.DeletedCount, nil
+}
+
+// recordPrune adds an entry under [inbox.PrunedEarly]. A user who may not write one may still prune.
+func recordPrune(ctx context.Context, entries *mongo.Collection, entry string) error {
+	_, err := entries.UpdateOne(ctx, byEvent(inbox.PrunedEarly, entry), stamp(), upsert())
+	if err == nil || mongobase.HasCode(err, unauthorized, atlasError) {
+		return nil
+	}
+	return mongoapp.Conceal(err)
 }
