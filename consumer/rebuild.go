@@ -2,7 +2,9 @@ package consumer
 
 import (
 	"context"
+	"database/sql"
 	"errors"
+	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/receive/attempt"
@@ -20,7 +22,11 @@ func newRebuildGate(cfg Config, attempts *attempt.Attempts) *rebuilding.Gate {
 	}
 	switch db := attempts.DB.(type) {
 	case *sqlInbox:
-		return rebuilding.NewGate(rebuilding.NewSQLStore(sqlConn{attempts}, db.dialect, cfg.Inbox.Names), cfg.Name)
+		conn := sqlConn{attempts: attempts}
+		if db.dialect.SuspendAutocommit == "" { // otherwise, a query outside a transaction may begin one that never ends
+			conn.pool = db.pool
+		}
+		return rebuilding.NewGate(rebuilding.NewSQLStore(conn, db.dialect, cfg.Inbox.Names), cfg.Name)
 	case interface{ Rebuilds() rebuilding.Store }:
 		return rebuilding.NewGate(db.Rebuilds(), cfg.Name)
 	}
@@ -48,8 +54,15 @@ func (c *Consumer) applyListed(ctx context.Context, _ string, it rebuilding.Item
 }
 
 // sqlConn implements [rebuilding.Conn] with a transaction for each statement, which is all that a
-// handler's driver offers.
-type sqlConn struct{ attempts *attempt.Attempts }
+// handler's driver may offer.
+type sqlConn struct {
+	attempts *attempt.Attempts
+	// pool serves the queries unless it is nil, because a transaction can take SQLite's write lock.
+	pool *sql.DB
+}
+
+// poolQueryTimeout leaves a connection that fell silent.
+const poolQueryTimeout = time.Minute
 
 func (c sqlConn) transact(ctx context.Context, do func(context.Context, *sqlTx) error) error {
 	return attempt.Cause(c.attempts.InTransaction(ctx, func(ctx context.Context, tx transaction) error {
@@ -70,6 +83,11 @@ func (c sqlConn) Exec(ctx context.Context, text string, args ...any) (rows int64
 }
 
 func (c sqlConn) Row(ctx context.Context, text string, args []any, into ...any) error {
+	if c.pool != nil {
+		ctx, cancel := context.WithTimeout(ctx, poolQueryTimeout)
+		defer cancel()
+		return c.pool.QueryRowContext(ctx, text, args...).Scan(into...)
+	}
 	return c.transact(ctx, func(ctx context.Context, t *sqlTx) error {
 		if t.db.pool == nil { // a query does not begin a transaction of package pgxinbox
 			if _, err := t.tx.ExecContext(ctx, "SELECT 1"); err != nil {
