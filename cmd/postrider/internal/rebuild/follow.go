@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
@@ -21,8 +22,56 @@ const (
 
 const goesOn = "the rebuild goes on by itself whenever the consumer runs"
 
-// Follow waits until the consumer has applied the list of a record.
-func (j *Job) Follow(ctx context.Context, last rebuilding.Record) error {
+// ErrNotReached says that the list has gone to another handler, or that this one has recorded none of it.
+var ErrNotReached = errors.New("the read model was emptied, but the handler's inbox has got none of the events")
+
+const notReachedHint = "unless you have skipped or erased them all, --branch does not lead to the handler of --handler; " +
+	"restore the read model from a snapshot, or fill it with a new consumer"
+
+// Rejoin waits until the consumer has applied a list that another command has made, and checks that
+// it has reached the handler.
+func (j *Job) Rejoin(ctx context.Context, r rebuilding.Record) error {
+	reached, err := j.hasEntry(ctx, func(e dbapi.InboxEntry) bool { return e.At.UnixMicro() > r.Started })
+	left := map[digest]bool{}
+	if err == nil && !reached {
+		err = rebuilding.Each(ctx, j.Tables, j.Consumer, func(it rebuilding.Item) error {
+			left[digestOf(it.ID)] = true
+			return nil
+		})
+	}
+	if err != nil {
+		return errclass.Hint(err, goesOn)
+	}
+	if err := j.follow(ctx, r); err != nil || reached {
+		return err
+	}
+	reached, err = j.hasEntry(ctx, func(e dbapi.InboxEntry) bool {
+		return left[digestOf(e.Identity)] || len(left) == 0 && e.At.UnixMicro() > r.Started
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("the list is applied, but the inbox cannot be checked: %w", err)
+	case !reached && r.Total > 0:
+		return errclass.Hint(ErrNotReached, notReachedHint)
+	}
+	return nil
+}
+
+func (j *Job) hasEntry(ctx context.Context, wanted func(dbapi.InboxEntry) bool) (bool, error) {
+	err := j.eachPage(ctx, false, func(page []dbapi.InboxEntry) error {
+		if slices.ContainsFunc(page, wanted) {
+			return errFound
+		}
+		return nil
+	})
+	if errors.Is(err, errFound) {
+		return true, nil
+	}
+	return false, err
+}
+
+// follow waits until the consumer has applied the list of a record.
+func (j *Job) follow(ctx context.Context, last rebuilding.Record) error {
 	j.OnStep("applying the events")
 	for moved, shown := time.Now(), time.Now(); xtime.Sleep(ctx, rebuilding.Poll); {
 		r, err := j.Tables.Record(ctx, j.Consumer)
@@ -81,6 +130,8 @@ func (r *run) verify(ctx context.Context) (Result, error) {
 	switch {
 	case err != nil:
 		return Result{}, fmt.Errorf("the list is applied, but the inbox cannot be checked: %w", err)
+	case applied == 0 && total > 0:
+		return Result{}, errclass.Hint(ErrNotReached, notReachedHint)
 	case !firstNew.IsZero() && firstNew.Before(lastListed):
 		return Result{}, errclass.Hint(ErrOvertaken, "make sure that only upgraded processes call the handler, and run the command again")
 	}

@@ -239,7 +239,7 @@ func (j *Job) checkComplete(ctx context.Context, p *plan, list []*entry, whole b
 	if !whole {
 		return nil
 	}
-	marks, err := j.Inbox.InboxEntries(ctx, dbapi.InboxPage{Consumer: inbox.PrunedEarly, Among: []string{j.Handler + inbox.LostEntries}, Limit: 1})
+	marks, err := j.Inbox.InboxEntries(ctx, dbapi.InboxPage{Consumer: inbox.PrunedEarly, Among: []string{j.Handler, j.Handler + inbox.LostEntries}, Limit: 1})
 	switch {
 	case err != nil:
 		return err

@@ -94,7 +94,7 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 	case err != nil:
 		return Result{}, err
 	case applying.Exists():
-		return Result{}, j.Follow(ctx, applying)
+		return Result{}, j.Rejoin(ctx, applying)
 	}
 	if err := r.whileRenewing(ctx, r.prepare); err != nil {
 		return Result{}, r.giveUp(ctx, err)
@@ -102,7 +102,7 @@ func (j *Job) Run(ctx context.Context) (Result, error) {
 	if err := r.lease.Save(ctx, func(r *rebuilding.Record) { r.Phase, r.Holder = rebuilding.Applying, "" }); err != nil {
 		return Result{}, r.giveUp(ctx, err)
 	}
-	if err := j.Follow(ctx, r.lease.Record()); err != nil {
+	if err := j.follow(ctx, r.lease.Record()); err != nil {
 		return Result{}, err
 	}
 	return r.verify(ctx)

@@ -49,7 +49,7 @@ func (c *rebuildCommand) execute(ctx context.Context, audit operate.Outbox) erro
 		return nil
 	case earlier.Phase == rebuilding.Applying:
 		c.say("its reset has run, and does not run again")
-		err = job.Follow(ctx, earlier)
+		err = job.Rejoin(ctx, earlier)
 	case !c.yes && !app.Attended(c.Term.Stdin):
 		return exit.WrongWithHint("add --yes", "a rebuild cannot be undone")
 	case !c.yes && !c.Term.Confirm(&operate.Plan{Action: "rebuild", Total: events}):

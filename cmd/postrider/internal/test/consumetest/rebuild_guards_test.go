@@ -1,0 +1,114 @@
+//go:build unix
+
+package consumetest
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/rebuild"
+	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/outbox"
+)
+
+// staysOutOfRebuilds asks the erasures of the consumer "billing" in a SQLite database.
+func staysOutOfRebuilds(t *testing.T, d clitest.Database, topic, key string) bool {
+	t.Helper()
+	erasures, err := rebuilding.NewSQLTables(d.Connect(t), sqldialect.SQLite, outbox.Names{Prefix: "consume_billing"}).Erasures(t.Context())
+	testutil.Must(t, err)
+	item := rebuilding.Item{Key: key}
+	item.Message.Topic = topic
+	return erasures.Cover(item, time.Time{})
+}
+
+func TestGrants_ServeAHandlerWithOrWithoutTheTablesOfRebuilds(t *testing.T) {
+	t.Parallel()
+	clitest.EachServerWith(t, "mariadb", func(t *testing.T, d clitest.Database) {
+		var role, query string
+		if d.PG != nil {
+			role = d.PG.Role(t, "")
+			query = "SELECT table_name::text FROM information_schema.table_privileges WHERE privilege_type = 'DELETE' AND grantee = '" + role + "' ORDER BY 1"
+		} else {
+			role = fmt.Sprint("handler", time.Now().UnixNano())
+			d.Exec(t, "CREATE USER "+role)
+			defer d.Exec(t, "DROP USER "+role)
+			query = "SELECT table_name FROM information_schema.table_privileges WHERE privilege_type = 'DELETE' AND grantee LIKE '_" + role + "%' ORDER BY 1"
+		}
+		d.Migrated(t)
+		grants := clitest.Must(t, d.Env(), "grants", "--handler", role)
+		d.Exec(t, "ALTER TABLE outbox_rebuild RENAME TO hidden;\nALTER TABLE outbox_rebuild_item RENAME TO hidden_item")
+		d.Exec(t, grants)
+		if got := d.Texts(t, query); !slices.Equal(got, []string{"inbox", "inbox_crash", "inbox_dead"}) {
+			t.Errorf("without the tables, the role may delete from %q", got)
+		}
+		d.Exec(t, "ALTER TABLE hidden RENAME TO outbox_rebuild;\nALTER TABLE hidden_item RENAME TO outbox_rebuild_item")
+		d.Exec(t, grants)
+		if got := d.Texts(t, query); !slices.Contains(got, "outbox_rebuild") || !slices.Contains(got, "outbox_rebuild_item") {
+			t.Errorf("with the tables, the role may delete from %q", got)
+		}
+	})
+}
+
+func TestErase_SaysWhenItRecordsNothing(t *testing.T) {
+	t.Parallel()
+	d := clitest.NewPG(t).Migrated(t)
+	clitest.Complains(t, d.Env(), clitest.ExitMistake, []string{"add --yes", "later rebuilds"}, "erase", "orders", "7")
+	role := d.PG.Role(t, "")
+	d.Exec(t, "GRANT ALL ON ALL TABLES IN SCHEMA public TO "+role+"; REVOKE ALL ON outbox_erasure FROM "+role)
+	asRole := []string{"POSTRIDER_DATABASE=" + testenv.As(t, d.URL, role)}
+	clitest.Contains(t, clitest.Program(t, asRole, "erase", "orders", "7", "--yes").Errors, "not kept out of rebuilds")
+}
+
+func TestInboxPrune_RemovesNothingIfItFailsToRecordThat(t *testing.T) {
+	t.Parallel()
+	d := clitest.NewFileDB(t).Migrated(t)
+	d.Exec(t, "INSERT INTO inbox (consumer, identity, applied_at) VALUES ('billing', '1', 1)")
+	d.Exec(t, "CREATE TRIGGER broken BEFORE INSERT ON inbox BEGIN SELECT RAISE(FAIL, 'out of order'); END")
+	clitest.Contains(t, clitest.Fails(t, d.Env(), "inbox", "prune", "--consumer", "billing", "--redelivery", "24h"), "out of order")
+	if left := d.Texts(t, "SELECT identity FROM inbox"); len(left) != 1 {
+		t.Errorf("the inbox has %q", left)
+	}
+}
+
+func TestRebuild_FailsIfTheListGoesToAnotherHandler(t *testing.T) {
+	t.Parallel()
+	d, in, mail := clitest.NewPG(t), newInflow(t), newRecordingHandler(t, acceptAll)
+	file := clitest.PutFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf(
+		"consumers: [{name: shop, from: {url: %q}, branches: [{name: billing, to: {url: %q}}, {name: mail, to: {url: %q}}]}]", in.url, readModel(t, d), mail.url))
+	running := clitest.StartCommand(t, d.Env(), "consume", "--migrate", "--config", file)
+	running.WaitFor(t, "consumer started")
+	in.send(t, "1", "k", "{}")
+	clitest.AwaitRows(t, d, running, "consume_shop_delivered", 2)
+	command := []string{"rebuild", "--config", file, "--consumer", "shop", "--handler", "billing", "--branch", "mail", "--yes", "--reset-sql"}
+
+	d.Exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('postrider:pruned', 'billing')")
+	clitest.Complains(t, d.Env(), clitest.ExitMistake, []string{"was pruned"}, append(command, "DELETE FROM model")...)
+	d.Exec(t, "DELETE FROM inbox WHERE consumer = 'postrider:pruned'")
+	clitest.Contains(t, clitest.Fails(t, d.Env(), append(command, "DELETE FROM absent")...), "privilege on the read model's tables")
+	if said := clitest.Fails(t, d.Env(), append(command, "DELETE FROM model")...); !strings.Contains(said, "none of the events") || strings.Contains(said, "rebuild finished") {
+		t.Error(said)
+	}
+}
+
+func TestRebuild_RejoinFailsIfTheInboxHasGotNothing(t *testing.T) {
+	t.Parallel()
+	tables := rebuilding.NewSQLTables(clitest.NewFileDB(t).Migrated(t).Connect(t), sqldialect.SQLite, outbox.Names{})
+	w := newModelWorld(t, 0, tables)
+	testutil.Must(t, tables.Add(t.Context(), w.name, []rebuilding.Item{{Place: 1, ID: "listed"}}))
+	job := rebuild.Job{Consumer: w.name, Handler: "billing", Tables: tables, Inbox: w.newProcess(t.Context(), false, 1), OnStep: func(string) {}}
+	ended := rebuilding.Record{Phase: rebuilding.Applying, Started: time.Now().UnixMicro(), Total: 1}
+	w.inbox["erased"] = time.Unix(1, 0)
+	if err := job.Rejoin(t.Context(), ended); !errors.Is(err, rebuild.ErrNotReached) {
+		t.Errorf("got %v", err)
+	}
+	w.inbox["listed"] = time.Unix(1, 0)
+	testutil.Must(t, job.Rejoin(t.Context(), ended))
+}
