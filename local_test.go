@@ -317,8 +317,8 @@ func TestLocal_PrunesOnlyItsOldEntries(t *testing.T) {
 			testutil.Must(t, err)
 			applyOne(s)
 		}
-		if left := mongotest.Documents(t, db, "inbox", "_id"); len(left) != 1 {
-			t.Errorf("the inbox has %v", left)
+		if left := mongotest.Documents(t, db, "inbox", "_id"); len(left) != 2 || !strings.Contains(fmt.Sprint(left), "postrider:pruned") {
+			t.Errorf("the inbox has %v, want the new entry and the record of the prune", left)
 		}
 	})
 }
@@ -337,8 +337,11 @@ func prune[T any](t *testing.T, a app[T], longAgo string) {
 	}
 	s.run("INSERT INTO inbox (consumer, identity, applied_at) VALUES " + strings.Join(rows, ", "))
 	applyOne(s)
-	if left, own := a.count("SELECT count(*) FROM inbox"), a.count("SELECT count(*) FROM inbox WHERE consumer = 'billing'"); left != 2 || own != 1 {
-		t.Errorf("%d entries are left, %d of them its own; want 2 and 1", left, own)
+	if left, own := a.count("SELECT count(*) FROM inbox"), a.count("SELECT count(*) FROM inbox WHERE consumer = 'billing'"); left != 3 || own != 1 {
+		t.Errorf("%d entries are left, %d of them its own; want 3 and 1", left, own)
+	}
+	if records := a.count("SELECT count(*) FROM inbox WHERE consumer = 'postrider:pruned'"); records != 1 {
+		t.Errorf("%d records of the prune, want 1", records)
 	}
 }
 
