@@ -207,7 +207,7 @@ func (w *modelWorld) deliver(ctx context.Context, e *modelEvent) error {
 type modelProcess struct {
 	rebuilding.Tables
 	w    *modelWorld
-	ctx  context.Context
+	ctx  context.Context //nolint:containedctx // it is the life of the process
 	kill func()
 	left atomic.Int64
 }
