@@ -25,7 +25,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20270108112009-9ecf67a60358
 	github.com/postrider/postrider/broker/aws v0.0.0-20270108112017-cad18d38b571
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270108112017-cad18d38b571
-	github.com/postrider/postrider/outbox v0.0.0-20270108090336-2b285497f899
+	github.com/postrider/postrider/outbox v0.0.0-20270108180301-8169fd6bd6a7
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.75.0
 	github.com/prometheus/procfs v0.23.0
