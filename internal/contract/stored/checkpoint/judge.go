@@ -22,6 +22,12 @@ type Audited struct {
 	brokerapi.Verdict
 }
 
+// isOutdatedBy reports whether another relay has meanwhile found the period on the same run of the
+// server. Trimming may have removed that proof since.
+func (a Audited) isOutdatedBy(recorded Period) bool {
+	return recorded.Server != a.Period.Server && recorded.Server == a.Verdict.Server
+}
+
 // evidence is what an audit has found out about one log of one run of a server.
 type evidence struct {
 	restarted bool
@@ -69,7 +75,7 @@ func (e *evidence) atRisk(p Period, reach time.Duration) bool {
 func (r *Record) Judge(hosts string, audited []Audited, now time.Time) {
 	logs := evidenceOf(audited)
 	for _, a := range audited {
-		if i := slices.IndexFunc(r.Periods, a.Same); i >= 0 && !r.Periods[i].Forgotten {
+		if i := slices.IndexFunc(r.Periods, a.Same); i >= 0 && !r.Periods[i].Forgotten && !a.isOutdatedBy(r.Periods[i]) {
 			r.judge(i, a.Verdict, logs[logOfRun{a.Period.Server, a.Log}], now)
 		}
 	}

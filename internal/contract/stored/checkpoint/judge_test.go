@@ -62,3 +62,17 @@ func TestJudge_RepeatsWhatATrimmedStreamCanHaveLost(t *testing.T) {
 		})
 	}
 }
+
+func TestJudge_KeepsAProofAgainstALaterAuditOfAnOlderCopy(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	asRead := Period{Server: "first", Seq: 7, From: now.Add(-time.Minute), Until: now.Add(-time.Minute)}
+	for answering, forgotten := range map[string]bool{"second": false, "third": true} {
+		r := Record{Periods: []Period{asRead}}
+		r.Judge("", []Audited{{asRead, brokerapi.Verdict{Fate: brokerapi.Survived, Server: "second"}}}, now)
+		r.Judge("", []Audited{{asRead, brokerapi.Verdict{Fate: brokerapi.Unproven, Server: answering}}}, now)
+		if len(r.Periods) != 1 || r.Periods[0].Forgotten != forgotten {
+			t.Errorf("the %s run has no proof: got %+v, want forgotten: %t", answering, r.Periods, forgotten)
+		}
+	}
+}
