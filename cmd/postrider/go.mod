@@ -22,7 +22,7 @@ require (
 	github.com/magiconair/properties v1.19.0
 	github.com/nats-io/nats-server/v2 v2.15.4
 	github.com/nats-io/nats.go v1.56.0
-	github.com/postrider/postrider v0.0.0-20270108181043-6839daaf2fa3
+	github.com/postrider/postrider v0.0.0-20270108182259-399b9a3e7983
 	github.com/postrider/postrider/broker/aws v0.0.0-20270108181045-ec1325711a84
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270108181045-ec1325711a84
 	github.com/postrider/postrider/outbox v0.0.0-20270108180301-8169fd6bd6a7
