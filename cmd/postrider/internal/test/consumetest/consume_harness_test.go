@@ -115,6 +115,16 @@ func (h *recordingHandler) await(t *testing.T, r clitest.Running, n int) (all []
 	return all
 }
 
+// bodies returns those of the requests that it has accepted so far.
+func (h *recordingHandler) bodies() (all []string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, r := range h.accepted {
+		all = append(all, r.body)
+	}
+	return all
+}
+
 // expect checks the body, and pairs of a header's name and value.
 func (r handledRequest) expect(t *testing.T, body string, headers ...string) {
 	t.Helper()
