@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+	"unicode"
+	"unicode/utf8"
 )
 
 // Attributes are kept under this prefix until a broker spells them.
@@ -29,6 +31,15 @@ const (
 	attrVersion       = prefix + "subjectversion"
 )
 
+// OutboxTopic is the attribute that has the topic of an event as its writer named it.
+const OutboxTopic = prefix + topicName
+
+const (
+	topicName = "outboxtopic"
+	// maxTopicBytes is the outbox's limit. Only an adopted table can have a longer topic.
+	maxTopicBytes = 255
+)
+
 // binary is CloudEvents in binary mode. The user's traceparent stays where the
 // user put it, for consumers that know W3C headers, and is repeated as the
 // extension of CloudEvents' own distributed tracing.
@@ -41,11 +52,16 @@ func (enc *Encoder) binary(e *Event) (Message, error) {
 	}
 	traceparent, traced := e.Headers["traceparent"]
 	h := make(map[string]string, e.attributes(traced)+len(e.Headers))
+	labelled := e.hasTopic()
 	for name, value := range e.Headers {
 		if enc.reserved(name) {
 			return Message{}, &HeaderError{name, enc.format}
 		}
 		h[name] = value
+		labelled = labelled && !spellsTopic(name)
+	}
+	if labelled {
+		h[OutboxTopic] = e.Topic
 	}
 	h[attrSpecVersion] = "1.0"
 	h[attrID] = e.Identity
@@ -80,13 +96,24 @@ func (enc *Encoder) binary(e *Event) (Message, error) {
 // made for its size is one piece of memory and half as dear as a larger one, and
 // most events have no more.
 func (e *Event) attributes(traced bool) int {
-	n := 4
+	n := 5
 	for _, there := range []bool{e.Key != "", e.hasTime(), traced, e.Generation > 0, e.SchemaVersion != 0, e.SubjectVersion != 0} {
 		if there {
 			n++
 		}
 	}
 	return n
+}
+
+// hasTopic reports whether the event has a topic that every protocol can carry as an attribute.
+func (e *Event) hasTopic() bool {
+	return e.Topic != "" && len(e.Topic) <= maxTopicBytes && utf8.ValidString(e.Topic) && !strings.ContainsFunc(e.Topic, unicode.IsControl)
+}
+
+// spellsTopic reports whether a writer's header may have the name that some protocol gives to
+// [OutboxTopic]. Such a header is not reserved: it stays, and the attribute gives way.
+func spellsTopic(name string) bool {
+	return len(name) >= len(topicName) && strings.EqualFold(name[len(name)-len(topicName):], topicName)
 }
 
 // hasTime reports whether the event has a time that RFC 3339 can express.

@@ -18,7 +18,7 @@ import (
 // Received is a decoded message.
 type Received struct {
 	// Event is the event as its writer made it, but for what the format does not
-	// carry: Topic is empty, and Type is the topic where the writer gave none.
+	// carry: Topic is empty without [OutboxTopic], and Type is the topic where the writer gave none.
 	// Database is "" where the route has a source of its own. Headers are the
 	// writer's, with the attributes of extensions that are not Postrider's.
 	Event
@@ -69,7 +69,7 @@ func Decode(m Message) (Received, error) {
 // attributeNames are those that the encoder sets.
 var attributeNames = [...]string{
 	attrSpecVersion, attrID, attrSource, attrType, attrSubject, attrTime,
-	attrTraceparent, attrTracestate, attrGeneration, attrSchemaVersion, attrVersion,
+	attrTraceparent, attrTracestate, attrGeneration, attrSchemaVersion, attrVersion, OutboxTopic,
 }
 
 // attributes has their values in one message. A map would be most of the cost of decoding.
@@ -128,7 +128,7 @@ func (r *Received) fill(known *attributes) error {
 		return fmt.Errorf("message with %d headers and %d bytes: %w", len(r.Headers)+bits.OnesCount(known.present), len(r.Payload), ErrForeign)
 	}
 	r.Identity, r.Source = known.get(attrID), known.get(attrSource)
-	r.Type, r.Key = known.get(attrType), known.get(attrSubject)
+	r.Topic, r.Type, r.Key = known.get(OutboxTopic), known.get(attrType), known.get(attrSubject)
 	if name, ok := strings.CutPrefix(r.Source, sourcePrefix); ok {
 		if name, err := url.PathUnescape(name); err == nil {
 			r.Database = name

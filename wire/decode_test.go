@@ -19,7 +19,7 @@ func TestDecode_IsTheTwinOfEncode(t *testing.T) {
 	created := time.Date(2026, 3, 1, 12, 30, 0, 123456000, time.UTC)
 	for name, e := range map[string]wire.Event{
 		"all of it": {
-			Identity: "0198-1", Database: "shop 1", Key: "order/ü 7", Type: "order.placed", ContentType: "application/json",
+			Identity: "0198-1", Database: "shop 1", Topic: "orders/ü 1", Key: "order/ü 7", Type: "order.placed", ContentType: "application/json",
 			SchemaVersion: 3, SubjectVersion: 1 << 40, Generation: 2, Payload: []byte(` {"n": 12345678901234567890.10 , "n": 1}` + "\n"),
 			Headers: map[string]string{"tenant": "a b", "traceparent": "00-1-2-01", "tracestate": "x=y"}, Created: created,
 		},
@@ -173,5 +173,30 @@ func TestDecode_StructuredWithAttributesOfAnotherEventAsHeaders(t *testing.T) {
 	got, err := wire.Decode(m)
 	if err != nil || got.Identity != "1" || string(got.Payload) != "7" || !maps.Equal(got.Headers, map[string]string{"tenant": "a"}) {
 		t.Errorf("%+v, %v", got, err)
+	}
+}
+
+func TestEncode_TheTopicGivesWay(t *testing.T) {
+	t.Parallel()
+	enc, err := wire.New(wire.CloudEvents, "")
+	testutil.Must(t, err)
+	for name, e := range map[string]wire.Event{
+		"a control character":     {Topic: "a\nb"},
+		"bytes that are no text":  {Topic: "a\xff"},
+		"too long":                {Topic: strings.Repeat("t", 256)},
+		"the writer's attribute":  {Topic: "orders", Headers: map[string]string{"ce-outboxtopic": "mine"}},
+		"the same in HTTP":        {Topic: "orders", Headers: map[string]string{"CE-OutboxTopic": "mine"}},
+		"the same name in Kafka":  {Topic: "orders", Headers: map[string]string{"ce_outboxtopic": "mine"}},
+		"the same name with MQTT": {Topic: "orders", Headers: map[string]string{"outboxtopic": "mine"}},
+	} {
+		m, err := enc.Encode(&e)
+		if err != nil || m.Headers[wire.OutboxTopic] != e.Headers[wire.OutboxTopic] {
+			t.Errorf("%s: headers %q, error %v", name, m.Headers, err)
+		}
+		for header, value := range e.Headers {
+			if m.Headers[header] != value {
+				t.Errorf("%s: the writer's header has become %q", name, m.Headers[header])
+			}
+		}
 	}
 }

@@ -24,6 +24,9 @@ func (enc *Encoder) structured(e *Event) (Message, error) {
 	}
 	b := make([]byte, 0, 320+len(e.Payload)+len(e.Payload)/2)
 	b = append(b, `{"specversion":"1.0"`...)
+	if e.hasTopic() { // the relay looks for it here if the envelope is too large
+		b = appendMember(b, topicName, e.Topic)
+	}
 	b = appendMember(b, "id", e.Identity)
 	b = appendMember(b, "source", enc.source.of(e.Database))
 	b = appendMember(b, "type", e.eventType())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/Azure/go-amqp"
 
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
 	"github.com/postrider/postrider/relay"
 )
@@ -38,7 +39,7 @@ func rejection(cause *amqp.Error) error {
 	err := amqp10conn.Explain(cause)
 	switch amqp10conn.Condition(cause) {
 	case amqp.ErrCondMessageSizeExceeded:
-		return relay.Permanent(relay.Hint(err, sizeHint))
+		return errclass.TooLarge(relay.Permanent(relay.Hint(err, sizeHint)))
 	case amqp.ErrCondDecodeError, amqp.ErrCondInvalidField, amqp10conn.ArgumentError, amqp10conn.ArgumentOutOfRange:
 		return relay.Rejected(err)
 	case amqp.ErrCondNotAllowed, amqp10conn.Failed:
@@ -113,5 +114,5 @@ func tooLarge(err error) bool {
 const sizeHint = "make the event smaller, or raise the destination's maximum message size"
 
 func sizeError(limit uint64) error {
-	return relay.Permanent(relay.Hint(fmt.Errorf("the message with its headers exceeds %d bytes", limit), sizeHint))
+	return errclass.TooLarge(relay.Permanent(relay.Hint(fmt.Errorf("the message with its headers exceeds %d bytes", limit), sizeHint)))
 }

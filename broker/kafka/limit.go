@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -55,8 +56,8 @@ func (c *call) requestOverhead() int { return 32 + len(c.b.cfg.Name) }
 func (p *part) overhead() int { return 24 + len(p.topic) }
 
 func oversized(topic string, size, limit int) error {
-	return relay.Permanent(relay.Hint(fmt.Errorf("publish to kafka, topic %q: the event needs a request of %d bytes, and the limit is %d", topic, size, limit),
-		"make the event smaller, or raise the servers' "+limitSetting+" and the option max_request_bytes"))
+	return errclass.TooLarge(relay.Permanent(relay.Hint(fmt.Errorf("publish to kafka, topic %q: the event needs a request of %d bytes, and the limit is %d", topic, size, limit),
+		"make the event smaller, or raise the servers' "+limitSetting+" and the option max_request_bytes")))
 }
 
 const limitSetting = "socket.request.max.bytes"

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -173,6 +174,9 @@ func (c *call) refuse(p *part, which int, code *kerr.Error) {
 		err = relay.Rejected(relay.Hint(err, "if the topic validates schemas, register the event's schema, and send it in that format"))
 	} else {
 		err = relay.Permanent(err)
+	}
+	if code == kerr.MessageTooLarge || code == kerr.RecordListTooLarge {
+		err = errclass.TooLarge(err)
 	}
 	p.fail(c, i, err)
 	p.batch.events = slices.Delete(p.batch.events, which, which+1)

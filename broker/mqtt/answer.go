@@ -10,6 +10,7 @@ import (
 	"github.com/eclipse/paho.golang/paho/session"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -95,7 +96,7 @@ func (b *Broker) answer(e *relay.Event, ack *paho.PublishResponse) error {
 	case codeQuotaExceeded:
 		return relay.Unavailable(err)
 	case codePacketTooLarge:
-		return relay.Permanent(relay.Hint(err, "raise the server's limit of a message's size, or make the event smaller"))
+		return errclass.TooLarge(relay.Permanent(relay.Hint(err, "raise the server's limit of a message's size, or make the event smaller")))
 	case codeBadTopic, codeBadPayloadFormat:
 		return relay.Permanent(err)
 	}

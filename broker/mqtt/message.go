@@ -9,6 +9,7 @@ import (
 
 	"github.com/eclipse/paho.golang/paho"
 
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
 )
@@ -125,7 +126,7 @@ func (l *link) fits(m *paho.Publish) error {
 	}
 	if size > limit {
 		err := fmt.Errorf("a packet of %d bytes, and the server takes %d", size, limit)
-		return relay.Hint(err, "raise the server's largest packet (max_packet_size of Mosquitto), or make the event smaller")
+		return errclass.TooLarge(relay.Hint(err, "raise the server's largest packet (max_packet_size of Mosquitto), or make the event smaller"))
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	natsgo "github.com/nats-io/nats.go"
 
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -96,7 +97,7 @@ func (a *apiError) classify(e *relay.Event) error {
 	err := fmt.Errorf("publish to nats, topic %q: refused: %s (%d)", e.Topic, a.Description, a.ErrCode)
 	switch {
 	case a.ErrCode == errMessageExceedsMaximum, a.ErrCode == errHeaderExceedsMaximum:
-		return relay.Permanent(relay.Hint(err, "raise max_msg_size of the stream, or make the event smaller"))
+		return errclass.TooLarge(relay.Permanent(relay.Hint(err, "raise max_msg_size of the stream, or make the event smaller")))
 	case a.ErrCode == errStoreFailed && (a.Description == "message too large" || a.Description == "message to large"): // older servers misspell it
 		return relay.Permanent(relay.Hint(err, "the stream's storage cannot hold a message of this size: make the event smaller"))
 	case a.ErrCode == errDuplicateInProcess:
@@ -114,7 +115,7 @@ func sendError(e *relay.Event, err error) error {
 	switch {
 	case errors.Is(err, natsgo.ErrMaxPayload):
 		// Headers count too. The limit is that of the server of this moment.
-		return relay.Permanent(relay.Hint(wrapped, "raise max_payload of the server, or make the event smaller"))
+		return errclass.TooLarge(relay.Permanent(relay.Hint(wrapped, "raise max_payload of the server, or make the event smaller")))
 	case errors.Is(err, natsgo.ErrReconnectBufExceeded), errors.Is(err, natsgo.ErrConnectionClosed),
 		errors.Is(err, natsgo.ErrConnectionReconnecting), errors.Is(err, natsgo.ErrDisconnected):
 		return relay.Unavailable(fmt.Errorf("publish to nats, topic %q: not connected", e.Topic))

@@ -15,6 +15,7 @@ import (
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/protocol/replaymark"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
@@ -40,7 +41,7 @@ func (b *Broker) spell(e *relay.Event) (topic string, m *pubsubpb.PubsubMessage,
 	m = &pubsubpb.PubsubMessage{Data: e.Payload, Attributes: attributes, OrderingKey: orderingKey(e.Key)}
 	// The other fields of the request take a few bytes for their tags and lengths.
 	if size := proto.Size(m) + len(topic) + 20; size > maxRequest {
-		return "", nil, permanent(fmt.Errorf("%d bytes, pubsub takes %d", size, maxRequest))
+		return "", nil, permanent(errclass.TooLarge(fmt.Errorf("%d bytes, pubsub takes %d", size, maxRequest)))
 	}
 	return topic, m, nil
 }
@@ -98,6 +99,9 @@ func attributesOf(e *relay.Event) (map[string]string, error) {
 			return nil, err
 		}
 	}
+	if len(attributes) > maxAttributes { // it must not displace a header that a filter may use
+		delete(attributes, wire.OutboxTopic)
+	}
 	if len(rest) > 0 || len(attributes) > maxAttributes {
 		return spread(attributes, rest)
 	}
@@ -148,7 +152,7 @@ func spread(attributes, rest map[string]string) (map[string]string, error) {
 			return attributes, nil
 		}
 		if len(names) == 0 {
-			return nil, fmt.Errorf("headers of more than %d bytes, pubsub takes %d attributes of %d", maxAttributes*maxValue, maxAttributes, maxValue)
+			return nil, errclass.TooLarge(fmt.Errorf("headers of more than %d bytes, pubsub takes %d attributes of %d", maxAttributes*maxValue, maxAttributes, maxValue))
 		}
 		last := names[len(names)-1]
 		names = names[:len(names)-1]

@@ -8,6 +8,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/postrider/postrider/broker/internal/keychain"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -291,7 +292,7 @@ func (t *turn) lost(why *amqp.Error) {
 		case !soft(why):
 			t.fail(f.event, err)
 		case tooLarge && len(e.Payload) > limit:
-			t.fail(f.event, relay.Permanent(err))
+			t.fail(f.event, errclass.TooLarge(relay.Permanent(err)))
 		case len(flying) > 1:
 			t.errs[f.event], again = err, append(again, f.event)
 		case forbidsKey(why):

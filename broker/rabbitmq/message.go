@@ -10,6 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/protocol/replaymark"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/wire"
@@ -50,7 +51,7 @@ func (l *link) spell(m *amqp.Publishing, e *relay.Event) error {
 	limit := l.conn.Config.FrameSize
 	if limit > 0 && size > limit {
 		err := fmt.Errorf("%d bytes of headers, and the server takes %d", size, limit)
-		return relay.Hint(err, "raise frame_max of the server, or give the event smaller headers")
+		return errclass.TooLarge(relay.Hint(err, "raise frame_max of the server, or give the event smaller headers"))
 	}
 	if limit <= 0 || size+attributesSize(e.Headers) <= limit {
 		repeatAttributes(m.Headers, e.Headers)

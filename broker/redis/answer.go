@@ -8,6 +8,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -34,7 +35,7 @@ func (b *Broker) outcome(ctx context.Context, l *link, e *relay.Event, err error
 	}
 	err = fmt.Errorf("publish to redis, topic %q: refused: %s", e.Topic, reason(answer))
 	if tooLarge(answer.Error()) {
-		return relay.Permanent(relay.Hint(err, "lower max_event_bytes to proto-max-bulk-len of the server, or make the event smaller"))
+		return errclass.TooLarge(relay.Permanent(relay.Hint(err, "lower max_event_bytes to proto-max-bulk-len of the server, or make the event smaller")))
 	}
 	if hint := refusalHint(answer.Error()); hint != "" {
 		return relay.Unavailable(relay.Hint(err, hint))

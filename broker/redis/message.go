@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/protocol/replaymark"
 	"github.com/postrider/postrider/relay"
 )
@@ -47,8 +48,8 @@ func (w *writer) grow(c *call, events []int32) {
 // xadd returns the command that adds an event to its stream.
 func (w *writer) xadd(cfg *Config, e *relay.Event) ([]any, error) {
 	if size := sizeOf(e); size > cfg.MaxEventBytes {
-		return nil, relay.Hint(fmt.Errorf("%d bytes, more than max_event_bytes (%d)", size, cfg.MaxEventBytes),
-			"make the event smaller, or raise max_event_bytes up to proto-max-bulk-len of the server")
+		return nil, errclass.TooLarge(relay.Hint(fmt.Errorf("%d bytes, more than max_event_bytes (%d)", size, cfg.MaxEventBytes),
+			"make the event smaller, or raise max_event_bytes up to proto-max-bulk-len of the server"))
 	}
 	headers := replaymark.Headers(e)
 	if err := w.learn(headers); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/sqlcode"
 	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
 	"github.com/postrider/postrider/internal/db/mysql/mysqlurl"
@@ -264,7 +265,7 @@ func (*mysqlServer) classify(err error) error {
 	case unconnected:
 		return relay.Unavailable(relay.Hint(err, cmp.Or(relay.HintOf(err), "check that the server runs, and host, port and ssl-mode in the broker's URL")))
 	case exceedsPacket(err):
-		return relay.Permanent(relay.Hint(errors.New("larger than the server takes"), "raise its max_allowed_packet, or make the event smaller"))
+		return errclass.TooLarge(relay.Permanent(relay.Hint(errors.New("larger than the server takes"), "raise its max_allowed_packet, or make the event smaller")))
 	case !answered:
 		return err // the connection broke: it may have committed or not
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/internal/protocol/retryafter"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/wire"
 )
 
 const (
@@ -77,13 +78,17 @@ func (c *call) weigh(t *target, e *relay.Event, r *http.Request, answer *http.Re
 		return failure
 	}
 	if answer.StatusCode == http.StatusRequestHeaderFieldsTooLarge {
-		err = explainTooLarge(err, r.Header)
+		err = errclass.TooLarge(explainTooLarge(err, r.Header))
 	}
 	if answer.StatusCode == http.StatusGone && c.Broker.cfg.DeadLetterGone {
 		err = errclass.Declined(errGone)
 	}
-	if answer.StatusCode == http.StatusRequestEntityTooLarge && c.Broker.cfg.BlockTooLarge && relay.IsPermanent(err) && !errclass.IsDeclined(err) {
+	bodyTooLarge := answer.StatusCode == http.StatusRequestEntityTooLarge && relay.IsPermanent(err) && !errclass.IsDeclined(err)
+	if bodyTooLarge && c.Broker.cfg.BlockTooLarge {
 		err = errclass.Blocking(err)
+	}
+	if bodyTooLarge && wire.IsEnvelope(e.ContentType) { // no other body has attributes
+		err = errclass.TooLarge(err)
 	}
 	if !errors.Is(err, errInternal) && !relay.IsRejected(err) { // only these answers are about the event
 		_, _ = io.CopyN(io.Discard, answer.Body, answerBytes)

@@ -62,7 +62,6 @@ var receiveCases = []testCase{
 		if err != nil {
 			t.Fatal(err)
 		}
-		sent.Topic = ""
 		if !reflect.DeepEqual(got.Event, sent) {
 			t.Errorf("got  %+v\nwant %+v", got.Event, sent)
 		}

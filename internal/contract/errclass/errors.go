@@ -69,6 +69,19 @@ func IsBlocking(err error) bool {
 	return ok && m.blocking
 }
 
+// TooLarge adds to a refusal that the destination has stored nothing, and might take a smaller message.
+func TooLarge(err error) error { return &tooLarge{err} }
+
+type tooLarge struct{ error }
+
+func (t *tooLarge) Unwrap() error { return t.error }
+
+// IsTooLarge reports whether err was marked by [TooLarge].
+func IsTooLarge(err error) bool {
+	_, ok := errors.AsType[*tooLarge](err)
+	return ok
+}
+
 // Rejected implements relay.Rejected.
 func Rejected(err error) error { return mark(err, classRejected, 0) }
 

@@ -141,7 +141,7 @@ func samples(prefix string) []sample {
 		e.Created = time.Date(2026, 3, 1, 12, 30, 0, 123456000, time.UTC)
 		maps.Copy(all[i].attributes, map[string]string{
 			"specversion": "1.0", "id": e.Identity, "source": "postrider/shop", "type": "order.placed",
-			"time": "2026-03-01T12:30:00.123456+00:00",
+			"time": "2026-03-01T12:30:00.123456+00:00", "outboxtopic": "orders",
 		})
 	}
 	return all

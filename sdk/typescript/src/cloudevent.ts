@@ -41,7 +41,7 @@ export interface RelayedEvent extends ReceivedEvent {
 export type Fields = Map<string, string>;
 
 const attributes = new Set(
-  ["specversion", "id", "source", "type", "subject", "time", "traceparent", "tracestate", "generation", "dataschemaversion", "subjectversion"]
+  ["specversion", "id", "source", "type", "subject", "time", "traceparent", "tracestate", "generation", "dataschemaversion", "subjectversion", "outboxtopic"]
     .map((name) => `ce-${name}`),
 );
 const modeHeader = "postrider-content-mode";

@@ -17,6 +17,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/postrider/postrider/broker/aws/internal/batch"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -177,7 +178,7 @@ func (s Service) oversized(code string) error {
 	if s.SizeSetting != "" {
 		hint += ", or raise " + s.SizeSetting + " of the " + s.Target
 	}
-	return relay.Permanent(relay.Hint(fmt.Errorf("refused as too large: %s", code), hint))
+	return errclass.TooLarge(relay.Permanent(relay.Hint(fmt.Errorf("refused as too large: %s", code), hint)))
 }
 
 func (s Service) ofDestination(k kind, code, message string) error {

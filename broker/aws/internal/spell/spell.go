@@ -111,7 +111,7 @@ func body(payload []byte) (text, mark string) {
 var leading = []string{"ce-id", "ce-type", "ce-source", "ce-specversion", "ce-subject", attrContentType}
 
 // trailing are those that say again what stands elsewhere, or matter to few.
-var trailing = []string{"ce-time", "ce-dataschemaversion", "ce-subjectversion", "ce-generation", "ce-traceparent", "ce-tracestate", wire.GenerationHeader}
+var trailing = []string{"ce-time", "ce-dataschemaversion", "ce-subjectversion", "ce-generation", "ce-traceparent", "ce-tracestate", wire.GenerationHeader, wire.OutboxTopic}
 
 // addHeaders makes attributes of the first eight headers; two places are kept for
 // what may come with any event. The names alone decide which: a filter policy on a

@@ -32,7 +32,7 @@ func names(m Message) string {
 // what they or the payload hold, or filter policies would miss events.
 func TestSpell_NamesAloneDecide(t *testing.T) {
 	e := relay.Event{ContentType: "text/plain", Payload: []byte("x"), Headers: map[string]string{
-		"ce-id": "1", "ce-type": "t", "ce-source": "s", "ce-specversion": "1.0", "ce-subject": "k", "ce-time": "now",
+		"ce-id": "1", "ce-type": "t", "ce-source": "s", "ce-specversion": "1.0", "ce-subject": "k", "ce-time": "now", "ce-outboxtopic": "orders",
 		"tenant": "a", "region": "b", "zone": "c", "a b": "d",
 	}}
 	for _, c := range []struct {

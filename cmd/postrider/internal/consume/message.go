@@ -128,19 +128,19 @@ func (dec Decoder) normalize(d consumer.Delivery) (e event, _ error) {
 	if e.id, e.Key, e.Type = r.Identity, storableKey(key), r.Type; err != nil {
 		return e, err
 	}
-	r.Topic, r.Source = d.Topic, cmp.Or(r.Source, unknownSource)
+	r.Source = cmp.Or(r.Source, unknownSource)
 	m, err := encode(r, verbatim, d, otherID(d, ownID))
 	if err != nil {
 		return e, err
 	}
 	e.Event = consumer.Event{
-		ID: inboxID(r, r.Identity != ownID), Topic: r.Topic, Key: e.Key, Type: r.Type,
+		ID: inboxID(r, r.Identity != ownID), Topic: d.Topic, Key: e.Key, Type: r.Type,
 		ContentType: m.ContentType, Headers: m.Headers, Payload: m.Payload, Created: r.Created,
 	}
 	return e, cmp.Or(
 		checkText("the id", r.Identity, maxID), checkText("the source", r.Source, maxName),
 		checkText("the id with its source", identity(r.Source, r.Identity), maxID),
-		checkText("the key", r.Key, maxKey), checkText("the topic", r.Topic, maxName),
+		checkText("the key", r.Key, maxKey), checkText("the topic", d.Topic, maxName),
 		checkText("the type", r.Type, maxName), checkText("the content type", m.ContentType, maxName), checkHeaders(m.Headers),
 	)
 }
@@ -153,6 +153,7 @@ func encode(r wire.Received, verbatim map[string]string, d consumer.Delivery, me
 	if err != nil {
 		return wire.Message{}, err
 	}
+	r.Type = cmp.Or(r.Type, d.Topic)
 	packed := url.Values{}
 	m, err := encoder.Encode(&r.Event)
 	for ; err != nil; m, err = encoder.Encode(&r.Event) {
@@ -172,7 +173,10 @@ func encode(r wire.Received, verbatim map[string]string, d consumer.Delivery, me
 		m.Headers[headerMessageID] = messageID
 	}
 	packUnfitHeaders(m.Headers, packed)
-	m.Headers[headerTopic], m.Headers[headerSource] = r.Topic, r.Source
+	m.Headers[headerTopic], m.Headers[headerSource] = d.Topic, r.Source
+	if headerBytes(m.Headers) > maxHeaders {
+		delete(m.Headers, wire.OutboxTopic)
+	}
 	return m, nil
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
+	"github.com/postrider/postrider/wire"
 )
 
 // send publishes the events of a recorded database. record.sh beside it says how the databases
@@ -213,8 +214,9 @@ func byTopic(t *testing.T, file string) map[string][]string {
 	for line := range strings.Lines(string(text)) {
 		var event struct{ Topic, Destination string }
 		testutil.Must(t, json.Unmarshal([]byte(line), &event))
-		name := cmp.Or(event.Destination, event.Topic) // Each branch has its own destination.
-		topics[name] = append(topics[name], line)
+		name := cmp.Or(event.Destination, event.Topic)                                     // Each branch has its own destination.
+		attribute := wire.AppendJSONString([]byte(`"`+wire.OutboxTopic+`":`), event.Topic) // Up to schema 8, no release sent it.
+		topics[name] = append(topics[name], strings.Replace(line, string(attribute)+",", "", 1))
 	}
 	return topics
 }

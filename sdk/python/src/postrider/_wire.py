@@ -13,7 +13,8 @@ from ._validate import text_problem
 
 _REQUIRED = {"specversion", "id", "source", "type"}
 _TRACE = ("traceparent", "tracestate")
-_ATTRIBUTES = {*_REQUIRED, *_TRACE, "subject", "time", "generation", "dataschemaversion", "subjectversion"}
+_EXTENSIONS = ("generation", "dataschemaversion", "subjectversion", "outboxtopic")
+_ATTRIBUTES = {*_REQUIRED, *_TRACE, *_EXTENSIONS, "subject", "time"}
 _MODE = "postrider-content-mode"
 # fromisoformat takes more than RFC 3339 does, such as the hour 24.
 _TIME = re.compile(r"\d{4}-\d\d-\d\dT([01]\d|2[0-3]):\d\d:\d\d([.,]\d+)?(Z|[+-]\d\d:\d\d)", re.ASCII)

@@ -12,7 +12,7 @@ final class CloudEvents {
   private static final List<String> REQUIRED = List.of("specversion", "id", "source", "type");
   private static final List<String> TRACE = List.of("traceparent", "tracestate");
   private static final Set<String> ATTRIBUTES = Set.of("specversion", "id", "source", "type", "traceparent",
-      "tracestate", "subject", "time", "generation", "dataschemaversion", "subjectversion");
+      "tracestate", "subject", "time", "generation", "dataschemaversion", "subjectversion", "outboxtopic");
   private static final String MODE = "postrider-content-mode";
 
   private final Map<String, String> attributes = new HashMap<>();
