@@ -2,27 +2,24 @@
 
 import asyncio
 import atexit
-import inspect
 import math
 import os
 import queue
 import signal
 import sys
 import threading
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
-from contextvars import ContextVar
 from datetime import timedelta
 from functools import partial
 from typing import Literal
 
 from ._calls import Calls
 from ._drain import DrainReport, Pass
-from ._errors import RelayError, RetryLaterError
+from ._errors import RelayError
 from ._handler_name import name_of
 from ._handlers import is_asynchronous, types_of
-from ._inbox import require_finished
 from ._names import Names
 from ._process import Command, Supervisor, find_command
 from ._queues import routes
@@ -37,9 +34,6 @@ PSYCOPG_POOL_SIZE = 4  # by default
 
 _NAMES = "schema", "prefix", "table"
 _STOP_MARGIN = 5  # seconds in which a relay records its last results
-
-# The current call of a handler. A coroutine inherits it, and so does asyncio.to_thread.
-_call: ContextVar[object] = ContextVar("postrider_handler_call", default=None)
 
 
 class Relay:
@@ -165,7 +159,7 @@ class Relay:
         A call from this relay's handler returns at once, because the handler's own event is in flight.
         """
         run = self._current()
-        if run and _call.get() in run.calls:
+        if run and run.calls and run.calls.is_inside():
             run.close_in_background()
         elif run:
             run.close()
@@ -216,14 +210,12 @@ class Relay:
         with run.lock, ExitStack() as undo:
             undo.callback(setattr, run, "closed", True)
             undo.callback(on_stop)
-            calls = None
             if self._handler is not None:
                 if loop is None and is_asynchronous(self._handler):
                     loop = undo.enter_context(_own_loop())
-                handle = partial(run.call, _finishing(self._handler, loop))
-                calls = Calls(handle, *self._places(), types_of(self._handler))
-                undo.callback(calls.close)  # last, because a stopping relay waits for the outcomes
-            command = Command(self._arguments(flags), self._environment(), calls)
+                run.calls = Calls(self._handler, *self._places(), types_of(self._handler), loop)
+                undo.callback(run.calls.close)  # last, because a stopping relay waits for the outcomes
+            command = Command(self._arguments(flags), self._environment(), run.calls)
             child = spawn(command, self._timeout + _STOP_MARGIN)
             run.child = child
             undo.callback(child.stop)
@@ -281,17 +273,7 @@ class _Run:
         self.owner, self.closed = os.getpid(), False
         self.lock, self.undo = threading.RLock(), ExitStack()
         self.child: Supervisor | Pass | None = None
-        self.calls: set[object] = set()  # those that have not returned
-
-    def call(self, handler: Handler, event: Received) -> None:
-        call = object()
-        self.calls.add(call)
-        token = _call.set(call)
-        try:
-            handler(event)
-        finally:
-            _call.reset(token)
-            self.calls.discard(call)
+        self.calls: Calls | None = None
 
     def close_in_background(self) -> None:
         try:
@@ -319,26 +301,6 @@ def _finish(run: _Run, one_pass: Pass, limit: float | None) -> DrainReport:
     finally:
         run.close()
     return one_pass.report()
-
-
-def _finishing(handler: Handler, loop: asyncio.AbstractEventLoop | None) -> Handler:
-    """Return a function that returns only when the handler has done its work."""
-
-    async def wait(result: Awaitable[object]) -> object:
-        try:
-            return await result
-        except SystemExit as error:  # it would stop the loop, and so all other handlers
-            raise RuntimeError("the handler called sys.exit") from error
-
-    def call(event: Received) -> None:
-        if loop and loop.is_closed():
-            raise RetryLaterError("the event loop is closed")
-        result = handler(event)
-        if loop and inspect.isawaitable(result):
-            result = asyncio.run_coroutine_threadsafe(wait(result), loop).result()
-        require_finished(result)
-
-    return call
 
 
 @contextmanager

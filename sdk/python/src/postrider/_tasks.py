@@ -83,10 +83,15 @@ def note_processed(event: Received, applied: bool) -> None:
         task.skipped |= not applied
 
 
+def is_task(event: Received) -> bool:
+    """Say whether the event is a task of Celery or a job of BullMQ."""
+    return event.content_type.startswith("application/vnd.celery.") or event.type == "bullmq.job"
+
+
 @contextmanager
 def require_forwarding(event: Received) -> Iterator[None]:
     """Raise NotForwardedError if the event is a task or a job, and the block gives it to no forwarder."""
-    if not (event.content_type.startswith("application/vnd.celery.") or event.type == "bullmq.job"):
+    if not is_task(event):
         yield
         return
     task = _Task(event.id)
