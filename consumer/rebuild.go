@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/receive/attempt"
 	"github.com/postrider/postrider/internal/receive/rebuilding"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
@@ -82,18 +83,22 @@ func (c sqlConn) Exec(ctx context.Context, text string, args ...any) (rows int64
 	return rows, err
 }
 
-func (c sqlConn) Row(ctx context.Context, text string, args []any, into ...any) error {
+func (c sqlConn) Each(ctx context.Context, text string, args []any, read func(sqldialect.Scan) error) error {
 	if c.pool != nil {
 		ctx, cancel := context.WithTimeout(ctx, poolQueryTimeout)
 		defer cancel()
-		return c.pool.QueryRowContext(ctx, text, args...).Scan(into...)
+		return sqldialect.Each(ctx, c.pool, text, args, read)
 	}
 	return c.transact(ctx, func(ctx context.Context, t *sqlTx) error {
-		if t.db.pool == nil { // a query does not begin a transaction of package pgxinbox
-			if _, err := t.tx.ExecContext(ctx, "SELECT 1"); err != nil {
-				return err
-			}
+		if tx, ok := t.tx.(*sql.Tx); ok {
+			return sqldialect.Each(ctx, tx, text, args, read)
 		}
-		return t.row(ctx, text, args...).Scan(into...)
+		if _, err := t.tx.ExecContext(ctx, "SELECT 1"); err != nil { // a query does not begin a transaction of package pgxinbox
+			return err
+		}
+		if err := read(t.row(ctx, text, args...).Scan); !errors.Is(err, sql.ErrNoRows) {
+			return err
+		}
+		return nil
 	})
 }

@@ -98,16 +98,23 @@ func byPlaces(consumer string, from, to int64) bson.M {
 }
 
 // Next implements [rebuilding.Store].
-func (open Rebuilds) Next(ctx context.Context, consumer string, after int64) (it rebuilding.Item, err error) {
+func (open Rebuilds) Next(ctx context.Context, consumer string, after int64, limit int) (items []rebuilding.Item, err error) {
+	var docs []itemDocument
 	err = open.use(ctx, func(db *mongobase.DB) error {
-		var doc itemDocument
-		err := db.RebuildItem.FindOne(ctx, byPlaces(consumer, after+1, rebuilding.End), options.FindOne().SetSort(bson.M{"_id": 1})).Decode(&doc)
-		if err == nil {
-			it, err = rebuilding.OpenEnvelope(doc.ID.Place, doc.Envelope, doc.Payload)
+		cursor, err := db.RebuildItem.Find(ctx, byPlaces(consumer, after+1, rebuilding.End), options.Find().SetSort(bson.M{"_id": 1}).SetLimit(int64(limit)))
+		if err != nil {
+			return err
 		}
-		return err
+		return cursor.All(ctx, &docs)
 	})
-	return it, err
+	for _, doc := range docs {
+		item, err := rebuilding.OpenEnvelope(doc.ID.Place, doc.Envelope, doc.Payload)
+		if err != nil {
+			return nil, err
+		}
+		items = append(items, item)
+	}
+	return items, err
 }
 
 // Remove implements [rebuilding.Store].

@@ -37,7 +37,9 @@ type Apply func(ctx context.Context, branch string, it Item) error
 type turn struct {
 	place   int64
 	id, key string
-	item    *Item // nil once it has had to wait, because an operator may remove it meanwhile
+	// item is read again if its call begins after freshUntil, because an operator may remove it meanwhile.
+	item       *Item
+	freshUntil time.Time
 
 	running bool
 	// resting is set from a failure until the event is due again.
@@ -49,6 +51,12 @@ type turn struct {
 func (t *turn) mayBePassed() bool {
 	own := errclass.Refused(t.err) || errclass.IsAmbiguous(t.err)
 	return own && t.failures >= triesBeforePassing
+}
+
+func (t *turn) dropIfStale(now time.Time) {
+	if now.After(t.freshUntil) {
+		t.item = nil
+	}
 }
 
 type outcome struct {
@@ -148,7 +156,7 @@ func (a *applier) startCalls(ctx context.Context) error {
 
 // pick returns the first event that may begin. If there is none, it reports whether a later one could.
 func (a *applier) pick() (_ *turn, mayRead bool) {
-	busyKeys, mayPass := map[string]bool{}, true
+	busyKeys, mayPass, now := map[string]bool{}, true, time.Now()
 	for _, t := range a.window {
 		isFree := !t.running && !t.resting && !busyKeys[t.key]
 		switch {
@@ -157,40 +165,44 @@ func (a *applier) pick() (_ *turn, mayRead bool) {
 		case t.resting && !t.mayBePassed():
 			return nil, false
 		}
-		t.item, busyKeys[t.key] = nil, t.key != ""
+		t.dropIfStale(now)
+		busyKeys[t.key] = t.key != ""
 		mayPass = mayPass && t.passed < maxPassing
 	}
 	return nil, mayPass
 }
 
-func (a *applier) next(ctx context.Context, after int64) (Item, error) {
+func (a *applier) next(ctx context.Context, after int64, limit int) ([]Item, error) {
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
-	return a.store.Next(ctx, a.record.Consumer, after)
+	return a.store.Next(ctx, a.record.Consumer, after, limit)
 }
 
+// readNext reads as many events as can run at once.
 func (a *applier) readNext(ctx context.Context) error {
-	it, err := a.next(ctx, a.read)
+	items, err := a.next(ctx, a.read, min(int(a.record.Concurrency), pageItems))
 	if err != nil {
 		return err
 	}
-	if a.atEnd = it.Place == 0; !a.atEnd {
-		a.read, a.window = it.Place, append(a.window, &turn{place: it.Place, id: it.ID, key: it.Key, item: &it})
+	a.atEnd = len(items) == 0
+	freshUntil := time.Now().Add(Poll)
+	for _, it := range items {
+		a.read, a.window = it.Place, append(a.window, &turn{place: it.Place, id: it.ID, key: it.Key, item: &it, freshUntil: freshUntil})
 	}
 	return nil
 }
 
 func (a *applier) start(ctx context.Context, t *turn) error {
-	if t.item == nil {
-		it, err := a.next(ctx, t.place-1)
+	if t.dropIfStale(time.Now()); t.item == nil {
+		items, err := a.next(ctx, t.place-1, 1)
 		if err != nil {
 			return err
 		}
-		if it.Place != t.place { // it was skipped or erased
+		if len(items) == 0 || items[0].Place != t.place { // it was skipped or erased
 			a.leave(t)
 			return nil
 		}
-		t.item = &it
+		t.item = &items[0]
 	}
 	for _, earlier := range a.window[:slices.Index(a.window, t)] {
 		if earlier.failures > 0 && t.failures == 0 {

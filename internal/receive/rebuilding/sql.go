@@ -3,18 +3,18 @@ package rebuilding
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
-// Conn runs a statement and commits it. An application's driver need only read single rows.
+// Conn runs a statement and commits it.
 type Conn interface {
 	Exec(ctx context.Context, text string, args ...any) (rows int64, err error)
-	// Row returns sql.ErrNoRows if the query has none.
-	Row(ctx context.Context, text string, args []any, into ...any) error
+	// Each reads the rows of a query. An application's driver need only read the first.
+	Each(ctx context.Context, text string, args []any, read func(sqldialect.Scan) error) error
 }
 
 // sqlStore implements [Store]. Each statement goes by a primary key.
@@ -53,10 +53,8 @@ func (r *Record) columns() []any {
 }
 
 func (s sqlStore) Record(ctx context.Context, consumer string) (r Record, _ error) {
-	err := s.conn.Row(ctx, s.render("SELECT "+recordColumns+" FROM {{outbox_rebuild}} WHERE consumer = $1::text"), []any{consumer}, r.columns()...)
-	if errors.Is(err, sql.ErrNoRows) {
-		return Record{}, nil
-	}
+	query := s.render("SELECT " + recordColumns + " FROM {{outbox_rebuild}} WHERE consumer = $1::text")
+	err := s.conn.Each(ctx, query, []any{consumer}, func(scan sqldialect.Scan) error { return scan(r.columns()...) })
 	return r, s.explain(err)
 }
 
@@ -76,18 +74,20 @@ func (s sqlStore) Signal(ctx context.Context, consumer string) error {
 	return err
 }
 
-func (s sqlStore) Next(ctx context.Context, consumer string, after int64) (Item, error) {
-	const query = "SELECT place, envelope, payload FROM {{outbox_rebuild_item}} WHERE consumer = $1::text AND place > $2::bigint ORDER BY place LIMIT 1"
-	var place int64
-	var envelope string
-	var payload []byte
-	switch err := s.conn.Row(ctx, s.render(query), []any{consumer, after}, &place, &envelope, &payload); {
-	case errors.Is(err, sql.ErrNoRows):
-		return Item{}, nil
-	case err != nil:
-		return Item{}, s.explain(err)
-	}
-	return OpenEnvelope(place, envelope, payload)
+func (s sqlStore) Next(ctx context.Context, consumer string, after int64, limit int) (items []Item, _ error) {
+	const query = "SELECT place, envelope, payload FROM {{outbox_rebuild_item}} WHERE consumer = $1::text AND place > $2::bigint ORDER BY place LIMIT "
+	err := s.conn.Each(ctx, s.render(query)+strconv.Itoa(limit), []any{consumer, after}, func(scan sqldialect.Scan) error {
+		var place int64
+		var envelope string
+		var payload []byte
+		if err := scan(&place, &envelope, &payload); err != nil {
+			return err
+		}
+		item, err := OpenEnvelope(place, envelope, payload)
+		items = append(items, item)
+		return err
+	})
+	return items, s.explain(err)
 }
 
 func (s sqlStore) Remove(ctx context.Context, consumer string, from, to int64) error {
@@ -116,8 +116,8 @@ func (p pool) Exec(ctx context.Context, text string, args ...any) (int64, error)
 	return result.RowsAffected()
 }
 
-func (p pool) Row(ctx context.Context, text string, args []any, into ...any) error {
-	return p.db.QueryRowContext(ctx, text, args...).Scan(into...)
+func (p pool) Each(ctx context.Context, text string, args []any, read func(sqldialect.Scan) error) error {
+	return sqldialect.Each(ctx, p.db, text, args, read)
 }
 
 func (t sqlTables) Create(ctx context.Context, r Record) (bool, error) {

@@ -73,8 +73,8 @@ type Store interface {
 	Delete(ctx context.Context, consumer, holder string) error
 	// Signal raises [Record].Signals.
 	Signal(ctx context.Context, consumer string) error
-	// Next returns the first item after a place. At the end of the list, its Place is 0.
-	Next(ctx context.Context, consumer string, after int64) (Item, error)
+	// Next returns the first items after a place: at most limit, and none only at the end of the list.
+	Next(ctx context.Context, consumer string, after int64, limit int) ([]Item, error)
 	// Remove deletes the items from one place to another, both included.
 	Remove(ctx context.Context, consumer string, from, to int64) error
 }
@@ -96,16 +96,21 @@ type Tables interface {
 // BatchItems bounds a call of [Tables.Add].
 const BatchItems = 200
 
+// pageItems bounds a call of [Store.Next], whose items have their payloads.
+const pageItems = 64
+
 // Each visits a consumer's list in its order, until visit fails.
 func Each(ctx context.Context, s Store, consumer string, visit func(Item) error) error {
 	for after := int64(0); ; {
-		item, err := s.Next(ctx, consumer, after)
-		if err != nil || item.Place == 0 {
+		items, err := s.Next(ctx, consumer, after, pageItems)
+		if err != nil || len(items) == 0 {
 			return err
 		}
-		if err := visit(item); err != nil {
-			return err
+		for _, item := range items {
+			if err := visit(item); err != nil {
+				return err
+			}
+			after = item.Place
 		}
-		after = item.Place
 	}
 }

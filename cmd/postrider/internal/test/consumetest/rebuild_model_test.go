@@ -149,10 +149,10 @@ func (w *modelWorld) skipPoison(ctx context.Context) {
 func (w *modelWorld) checkTablesAreEmpty() {
 	r, err := w.tables.Record(w.t.Context(), w.name)
 	testutil.Must(w.t, err)
-	item, err := w.tables.Next(w.t.Context(), w.name, 0)
+	items, err := w.tables.Next(w.t.Context(), w.name, 0, 1)
 	testutil.Must(w.t, err)
-	if r.Exists() || item.Place != 0 {
-		w.t.Fatalf("left behind: %+v and %+v", r, item)
+	if r.Exists() || len(items) > 0 {
+		w.t.Fatalf("left behind: %+v and %+v", r, items)
 	}
 }
 

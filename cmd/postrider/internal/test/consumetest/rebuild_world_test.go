@@ -264,9 +264,12 @@ func (p *modelProcess) Update(_ context.Context, holder string, r rebuilding.Rec
 	return ok, err
 }
 
-func (p *modelProcess) Next(_ context.Context, consumer string, after int64) (it rebuilding.Item, err error) {
-	err = p.do(func(ctx context.Context) (err error) { it, err = p.Tables.Next(ctx, consumer, after); return err })
-	return it, err
+func (p *modelProcess) Next(_ context.Context, consumer string, after int64, limit int) (items []rebuilding.Item, err error) {
+	err = p.do(func(ctx context.Context) (err error) {
+		items, err = p.Tables.Next(ctx, consumer, after, min(limit, 3)) // so that a kill can interrupt the reading
+		return err
+	})
+	return items, err
 }
 
 func (p *modelProcess) Delete(_ context.Context, consumer, holder string) error {
