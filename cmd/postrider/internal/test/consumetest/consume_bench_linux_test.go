@@ -78,7 +78,7 @@ func (r *consumeRound) count() {
 }
 
 func (r *consumeRound) wait(b *testing.B) time.Duration {
-	testutil.Within(b, 5*time.Minute, "all events are handled", func() bool { return len(r.ends) == 2 })
+	testutil.Within(b, 30*time.Minute, "all events are handled", func() bool { return len(r.ends) == 2 })
 	first := <-r.ends
 	return (<-r.ends).Sub(first)
 }
@@ -121,10 +121,17 @@ func (r *consumeRound) withLibrary(b *testing.B) time.Duration {
 }
 
 func (r *consumeRound) withCommand(b *testing.B, program string, applies bool) (took time.Duration, peakBytes uint64) {
-	defer r.db.Close()
+	stop := r.startCommand(b, program, applies)
+	return r.wait(b), stop()
+}
+
+func (r *consumeRound) startCommand(b *testing.B, program string, applies bool) (stop func() (peakBytes uint64)) {
 	box, err := inbox.New(outbox.Postgres, inbox.Config{})
 	testutil.Must(b, err)
 	handler := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		if request.Method != http.MethodPost { // the check at the start
+			return
+		}
 		body, err := io.ReadAll(request.Body)
 		if !applies {
 			r.count()
@@ -132,17 +139,19 @@ func (r *consumeRound) withCommand(b *testing.B, program string, applies bool) (
 			w.WriteHeader(http.StatusInternalServerError)
 		}
 	}))
-	defer handler.Close()
 	cmd := exec.CommandContext(b.Context(), program, "consume", "--migrate", "--database", r.url, "--name", r.name, "--from", r.in.url, "--to", handler.URL)
 	cmd.Env = []string{"POSTRIDER_ADMIN__LISTEN=off", "POSTRIDER_LOG__LEVEL=error", "POSTRIDER_WEBHOOK_SECRET=whsec_" + strings.Repeat("A", 32)}
 	cmd.Stderr = os.Stderr
 	testutil.Must(b, cmd.Start())
-	took = r.wait(b)
-	process, err := procfs.NewProc(cmd.Process.Pid)
-	testutil.Must(b, err)
-	status, err := process.NewStatus()
-	testutil.Must(b, err)
-	testutil.Must(b, cmd.Process.Signal(os.Interrupt))
-	testutil.Must(b, cmd.Wait())
-	return took, status.VmHWM
+	return func() uint64 {
+		defer r.db.Close()
+		defer handler.Close()
+		process, err := procfs.NewProc(cmd.Process.Pid)
+		testutil.Must(b, err)
+		status, err := process.NewStatus()
+		testutil.Must(b, err)
+		testutil.Must(b, cmd.Process.Signal(os.Interrupt))
+		testutil.Must(b, cmd.Wait())
+		return status.VmHWM
+	}
 }

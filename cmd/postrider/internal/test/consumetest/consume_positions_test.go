@@ -117,14 +117,22 @@ func transactionalLog(t *testing.T) logSource {
 
 func kafkaLogAt(t *testing.T, address string) logSource { return kafkaTopicAt(t, address, rand.Text()) }
 
-func kafkaTopicAt(t *testing.T, address, topic string) logSource {
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
+// createTopic gives the topic two partitions.
+func createTopic(t testing.TB, address, topic string) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(address))
 	testutil.Must(t, err)
-	t.Cleanup(client.Close)
+	defer client.Close()
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: topic, NumPartitions: 2, ReplicationFactor: 1}}
 	_, err = create.RequestWith(t.Context(), client)
 	testutil.Must(t, err)
+}
+
+func kafkaTopicAt(t *testing.T, address, topic string) logSource {
+	createTopic(t, address, topic)
+	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
+	testutil.Must(t, err)
+	t.Cleanup(client.Close)
 	return logSource{fmt.Sprintf("kafka://%s?topic=%s&group=%[2]s&session_timeout=6s", address, topic), func(payload string) {
 		testutil.Must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte(payload)}).FirstErr())
 	}, func(n int) {
