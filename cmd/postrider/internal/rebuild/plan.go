@@ -6,6 +6,7 @@ import (
 	"maps"
 	"strings"
 	"time"
+	"unique"
 
 	"github.com/dustin/go-humanize/english"
 
@@ -54,6 +55,8 @@ type Preview struct {
 	// longer in the broker.
 	Listed, FromHistory int
 	Bytes               int64
+	// Added counts the listed events that the inbox lacks, and that have one of [Job].AddTypes.
+	Added int
 	// These count the entries whose events stay out.
 	Erased, Dead, Missing int
 	// NeverApplied counts by type the origin's events that the inbox lacks and that no longer wait.
@@ -92,26 +95,31 @@ const (
 // keepsEntry reports whether the entry stays in the inbox, so that its event is never applied.
 func (f fate) keepsEntry() bool { return f != missing && f != listed }
 
+// An entry is all that stays in memory of an event. It has no pointers, so the collector passes it.
 type entry struct {
 	at     int64 // in nanoseconds since 1970
 	place  int64
+	bytes  int64
 	copies [2]sighting // by Store
 	fate   fate
 	// trimmed says that the broker has removed messages before the entry's.
 	trimmed, copied bool
+	// added says that the inbox lacks the entry, and waiting that the handler may yet get its event.
+	added, waiting bool
 }
 
 // plan has the entries of the inbox at one time, each with its place in the list.
 type plan struct {
 	Preview
-	entries  map[digest]*entry
-	erasures rebuilding.Erasures
+	entries   map[digest]*entry
+	erasures  rebuilding.Erasures
+	additions additions
 	// unmatched has the events without an entry.
 	unmatched map[digest]unmatchedEvent
 }
 
 type unmatchedEvent struct {
-	eventType string
+	eventType unique.Handle[string]
 	waiting   bool
 }
 
@@ -125,6 +133,9 @@ func (j *Job) survey(ctx context.Context, earlier map[digest]fate, whole bool) (
 	if whole && len(p.entries) == 0 { // the handler's real inbox would skip every event
 		return nil, operate.Refuse("name the handler's inbox with --handler and --consumer-database", "the inbox has no entry of %q", j.Handler)
 	}
+	if whole {
+		p.additions.types = j.AddTypes
+	}
 	maps.DeleteFunc(p.entries, func(id digest, _ *entry) bool { return earlier[id].keepsEntry() })
 	var err error
 	if p.erasures, err = j.Tables.Erasures(ctx); err != nil || len(p.entries) == 0 {
@@ -133,6 +144,7 @@ func (j *Job) survey(ctx context.Context, earlier map[digest]fate, whole bool) (
 	if err := j.Origin.Scan(ctx, func(e Event) error { p.note(e); return nil }); err != nil {
 		return nil, err
 	}
+	p.dropWaitingAdditions()
 	list := p.count()
 	order(list)
 	if j.AcceptMissing {
@@ -146,6 +158,7 @@ func (j *Job) readInbox(ctx context.Context, p *plan) error {
 	if err != nil {
 		return err
 	}
+	p.additions.wasErased = isErased
 	err = j.eachPage(ctx, false, func(page []dbapi.InboxEntry) error {
 		for _, stored := range page {
 			e := &entry{at: stored.At.UnixNano()}
@@ -185,18 +198,23 @@ func (p *plan) match(event Event) (rebuilding.Item, *entry) {
 
 func (p *plan) note(event Event) {
 	item, e := p.match(event)
+	if e == nil {
+		e = p.add(event)
+	} else if !e.added {
+		p.additions.learn(event, item)
+	}
 	switch {
 	case e == nil:
 		id := digestOf(item.ID)
-		p.unmatched[id] = unmatchedEvent{item.Type, event.Waiting || p.unmatched[id].waiting}
+		p.unmatched[id] = unmatchedEvent{unique.Make(item.Type), event.Waiting || p.unmatched[id].waiting}
 		return
 	case e.fate != missing:
 	case p.erasures.Cover(item, time.Unix(0, e.at)):
 		e.fate = erased
 	default:
-		e.fate, p.Bytes = listed, p.Bytes+int64(len(item.Message.Payload))
+		e.fate, e.bytes = listed, int64(len(item.Message.Payload))
 	}
-	e.trimmed = e.trimmed || event.Trimmed
+	e.trimmed, e.waiting = e.trimmed || event.Trimmed, e.waiting || event.Waiting
 	e.copies[event.Store].add(event, item.Key)
 }
 
@@ -205,8 +223,12 @@ func (p *plan) count() (list []*entry) {
 	for _, e := range p.entries {
 		switch e.fate {
 		case listed:
-			if list = append(list, e); !e.copies[Broker].seen {
+			list, p.Bytes = append(list, e), p.Bytes+e.bytes
+			if !e.copies[Broker].seen {
 				p.FromHistory++
+			}
+			if e.added {
+				p.Added++
 			}
 		case missing:
 			p.Missing++
@@ -220,7 +242,7 @@ func (p *plan) count() (list []*entry) {
 	p.Listed, p.NeverApplied = len(list), map[string]int{}
 	for _, e := range p.unmatched {
 		if !e.waiting {
-			p.NeverApplied[e.eventType]++
+			p.NeverApplied[e.eventType.Value()]++
 		}
 	}
 	p.unmatched = nil

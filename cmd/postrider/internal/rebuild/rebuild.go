@@ -3,7 +3,8 @@
 //
 // A rebuild keeps five invariants:
 //
-//  1. Same events. The handler gets the events of its inbox, except erased ones. No other handler gets any.
+//  1. Same events. The handler gets the events of its inbox and of added types, except erased ones.
+//     No other handler gets any.
 //  2. Same order. The inbox's times order different keys, and the origin orders the events of one key.
 //  3. Copy first. Nothing is deleted until the list has every event.
 //  4. One state. While the record exists, the consumer delivers only the list.
@@ -44,6 +45,8 @@ type Job struct {
 	Concurrency int
 	// AcceptMissing goes on without the events that cannot be found, and forgets their entries.
 	AcceptMissing bool
+	// AddTypes are the types whose events the handler gets even if its inbox lacks them.
+	AddTypes []string
 	// Quiet is how long no process must have reported a running call. It is at least [rebuilding.Quiet].
 	Quiet time.Duration
 
@@ -266,6 +269,10 @@ func (r *run) copy(ctx context.Context, p *plan) error {
 		if e == nil || e.fate != listed || e.copied {
 			return nil
 		}
+		if e.added {
+			item = p.additions.formOf(event)
+			r.fates[digestOf(item.ID)] = listed
+		}
 		bytes := len(item.Message.Payload) + len(item.Envelope())
 		if len(batch) == rebuilding.BatchItems || size+bytes > batchBytes {
 			if err := flush(); err != nil {
@@ -326,7 +333,9 @@ func (r *run) forgetListed(ctx context.Context) error {
 // forget also removes the handler's versions, or it would skip the events as stale.
 func (r *run) forget(ctx context.Context, p *plan) error {
 	for id, e := range p.entries {
-		r.fates[id] = e.fate
+		if !e.added {
+			r.fates[id] = e.fate
+		}
 	}
 	if err := r.forgetEntries(ctx); err != nil {
 		return err

@@ -96,11 +96,17 @@ const usualCall = 10 * time.Millisecond
 func (c *rebuildCommand) showPreview(p rebuild.Preview) {
 	c.say("rebuild: %q gets %s again (%s): %d from the broker, and %d from the consumer's history",
 		c.job.Handler, english.Plural(p.Listed, "event", ""), humanize.IBytes(uint64(p.Bytes)), p.Listed-p.FromHistory, p.FromHistory)
+	if len(c.job.AddTypes) > 0 {
+		c.say("added, although the inbox lacks them: %d", p.Added)
+	}
 	if p.Erased+p.Dead+p.Missing > 0 {
 		c.say("left out: %d erased, %d dead, %d missing", p.Erased, p.Dead, p.Missing)
 	}
 	for _, eventType := range slices.Sorted(maps.Keys(p.NeverApplied)) {
 		c.say("left out, because the inbox lacks them: %d of the type %s", p.NeverApplied[eventType], cmp.Or(eventType, "(none)"))
+	}
+	if len(p.NeverApplied) > 0 {
+		c.say("if the handler now wants one of those types, name it with --add-type")
 	}
 	duration := rebuilding.Quiet + usualCall*time.Duration(p.Listed)/time.Duration(c.job.Concurrency)
 	c.say("the consumer delivers nothing else meanwhile: about %v, if a call takes %v", duration.Round(time.Second), usualCall)

@@ -116,7 +116,7 @@ func (w *modelWorld) repeatCommand(alone bool) error {
 	for kills := w.draw(4); ; kills-- {
 		p := w.newProcess(w.t.Context(), kills > 0, 60)
 		job := rebuild.Job{
-			Consumer: w.name, Handler: "billing", Branch: "billing", Concurrency: w.concurrency, AcceptMissing: w.acceptMissing,
+			Consumer: w.name, Handler: "billing", Branch: "billing", Concurrency: w.concurrency, AcceptMissing: w.acceptMissing, AddTypes: w.addTypes,
 			Tables: p, Inbox: p, Origin: p, Reset: p.reset, OnStep: func(string) {}, OnProgress: func(rebuilding.Record) {},
 		}
 		_, err := job.Run(p.ctx)
@@ -164,7 +164,7 @@ func (w *modelWorld) checkEvents() {
 	}
 	for _, e := range w.events {
 		want := 1
-		if e.turn == 0 || e.erased || e.isLost() || e.pruned || e == w.poison {
+		if e.turn == 0 && !slices.Contains(w.addTypes, e.eventType) || e.erased || e.isLost() || e.pruned || e == w.poison {
 			want = 0
 		}
 		if times[e] != want {
@@ -187,7 +187,7 @@ func (w *modelWorld) checkOrder() {
 		if before := lastOfKey[e.key]; before != nil && before.number > e.number {
 			w.t.Fatalf("%+v came before %+v of its key", before, e)
 		}
-		if lastOfKey[e.key] = e; e.renewed || unsettled[e.key] || w.concurrency > 1 {
+		if lastOfKey[e.key] = e; e.turn == 0 || e.renewed || unsettled[e.key] || w.concurrency > 1 {
 			continue
 		}
 		if last.turn > e.turn {
@@ -206,12 +206,14 @@ func (w *modelWorld) drawPast() {
 		key := pending[w.draw(min(len(pending), 5))].key
 		i := slices.IndexFunc(pending, func(e *modelEvent) bool { return e.key == key })
 		e := pending[i]
-		if pending, e.settled = slices.Delete(pending, i, i+1), true; e.number <= 3 || !w.chance(8) { // or an operator skips it
+		pending, e.settled = slices.Delete(pending, i, i+1), true
+		if skipped := e.number > 3 && w.chance(8); !skipped && e.eventType != unwanted {
 			w.apply(e)
 		}
 	}
 	for _, e := range w.events {
 		switch {
+		case e.eventType == unwanted:
 		case e.turn == 0 && w.chance(2): // a dead letter is retried
 			e.renewed = true
 			w.apply(e)
@@ -225,6 +227,9 @@ func (w *modelWorld) drawPast() {
 		case w.chance(15):
 			e.rejections = 1 + w.draw(6)
 		}
+	}
+	if w.chance(2) {
+		w.addTypes = []string{unwanted}
 	}
 	w.drawLosses()
 	time.Sleep(time.Second)
@@ -270,7 +275,7 @@ func (w *modelWorld) erase() {
 	testutil.Must(w.t, rebuilding.Erase(w.t.Context(), w.tables, []rebuilding.Erasure{rebuilding.NewErasure("orders", key, time.Now())}))
 	w.mu.Lock()
 	for _, e := range w.events {
-		e.erased = e.erased || e.key == key && e.topic == "shop.orders" && e.turn > 0
+		e.erased = e.erased || e.key == key && e.topic == "shop.orders" && (e.turn > 0 || e.settled)
 		e.settled = e.settled || e.erased // it may still wait, because its call has outlived a process
 	}
 	w.mu.Unlock()

@@ -206,6 +206,36 @@ func TestRebuild_RepeatsOnlyTheInboxOfOneHandler(t *testing.T) {
 	}
 }
 
+func TestRebuild_AddsATypeThatTheBranchDidNotTake(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	d, in := clitest.NewPG(t), newInflow(t)
+	handler := readModel(t, d)
+	start := func(types string) (clitest.Running, string) {
+		file := clitest.PutFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf(
+			"consumers: [{name: shop, from: {url: %q}, branches: [{name: billing, type: %s, to: {url: %q}}, {name: mail, to: {url: %q}}]}]",
+			in.url, types, handler, newRecordingHandler(t, acceptAll).url))
+		running := clitest.StartCommand(t, d.Env(), "consume", "--migrate", "--config", file)
+		running.WaitFor(t, "consumer started")
+		return running, file
+	}
+	running, _ := start("placed")
+	in.send(t, "1", "k", "{}")
+	in.send(t, "2", "k", "{}", "ce-type", "paid")
+	in.send(t, "3", "k", "{}")
+	clitest.AwaitRows(t, d, running, "consume_shop_delivered", 5)
+	running.MustStop(t)
+
+	_, file := start("'p*'")
+	command := []string{"rebuild", "--config", file, "--consumer", "shop", "--branch", "billing", "--reset-sql", "DELETE FROM model"}
+	clitest.Contains(t, clitest.Must(t, d.Env(), append(command, "--dry-run")...), "1 of the type paid", "--add-type")
+	said := clitest.Program(t, d.Env(), append(command, "--add-type", "paid", "--yes")...)
+	if got := d.Texts(t, "SELECT id FROM model ORDER BY place"); !slices.Equal(got, []string{"1", "2", "3"}) || strings.Contains(said.Errors, "warning") {
+		t.Errorf("the read model has %v:\n%s", got, said.Shown())
+	}
+	clitest.Contains(t, said.Out, "lacks them: 1", "rebuild finished")
+}
+
 // The model is a file, so that one handler and one reset serve each database. No transaction fails after its call.
 func TestRebuild_ServesAGoConsumer(t *testing.T) {
 	t.Parallel()

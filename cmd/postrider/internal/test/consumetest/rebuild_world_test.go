@@ -25,8 +25,11 @@ import (
 
 const modelKeys = 6
 
+// unwanted is a type that the handler has ignored without an entry.
+const unwanted = "unwanted"
+
 type modelEvent struct {
-	id, topic, key string
+	id, topic, key, eventType string
 	// number is its place in the origin, and turn that among the handler's ordinary calls.
 	number, turn int
 	// settled says that the consumer will not deliver it again.
@@ -50,6 +53,7 @@ type modelWorld struct {
 
 	hasLosses, acceptMissing bool
 	poison                   *modelEvent
+	addTypes                 []string
 
 	drawing sync.Mutex
 	random  *rand.Rand
@@ -96,6 +100,9 @@ func (w *modelWorld) write() {
 	n := len(w.events) + 1
 	topic := []string{"shop.orders", "shop.owners", "shop.visits"}[w.draw(3)]
 	e := &modelEvent{id: fmt.Sprint("e", n), topic: topic, key: w.keyOf(w.draw(modelKeys)), number: n, inLog: true, inHistory: true}
+	if w.chance(8) && n > 3 {
+		e.eventType = unwanted
+	}
 	w.events, w.byID[e.id] = append(w.events, e), e
 }
 
@@ -336,17 +343,17 @@ func (p *modelProcess) Scan(_ context.Context, visit func(rebuild.Event) error) 
 	var log, replays, history []rebuild.Event
 	err := p.change(func() {
 		for _, e := range p.w.events {
-			item := rebuilding.Item{ID: e.id, Key: e.key}
+			item := rebuilding.Item{ID: e.id, Key: e.key, Type: e.eventType}
 			item.Message.Topic, item.Message.Payload = e.topic, []byte(e.id)
 			forms, rank := []rebuilding.Item{item}, rebuild.Rank{int64(e.number)}
 			if e.inLog {
-				log = append(log, rebuild.Event{Forms: forms, Store: rebuild.Broker, Rank: rank})
+				log = append(log, rebuild.Event{Forms: forms, Store: rebuild.Broker, Rank: rank, Waiting: !e.settled})
 			}
 			if e.replayed {
 				replays = append(replays, rebuild.Event{Forms: forms, Store: rebuild.Broker})
 			}
 			if e.inHistory {
-				history = append(history, rebuild.Event{Forms: forms, Store: rebuild.History, Rank: rank})
+				history = append(history, rebuild.Event{Forms: forms, Store: rebuild.History, Rank: rank, Waiting: !e.settled})
 			}
 		}
 	})
