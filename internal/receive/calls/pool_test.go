@@ -180,3 +180,19 @@ func TestTimeouts_AnIgnoredEventIsNoEvidence(t *testing.T) {
 		}
 	})
 }
+
+func TestTimeouts_CountFromTheStartOfALibrarysCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const wait = 5 * time.Second
+		p := New(Config{Places: 1, Hung: errHung})
+		ctx, cancel := context.WithTimeout(t.Context(), defaultTimeout+2*wait)
+		defer cancel()
+		p.Adopt("first")
+		time.AfterFunc(wait, func() { p.End("first", nil) })
+		began := time.Now()
+		err := p.Try(ctx, &Request{Name: "second", Send: func() {}})
+		if took := time.Since(began); !errors.Is(err, context.DeadlineExceeded) || took != wait+defaultTimeout {
+			t.Errorf("got %v after %v", err, took)
+		}
+	})
+}

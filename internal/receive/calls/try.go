@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 // defaultTimeout is for a caller that gives no request timeout.
@@ -32,19 +33,28 @@ func (p *Pool) Try(ctx context.Context, r *Request) error {
 		return ErrClosed
 	}
 	timeout := cmp.Or(brokerapi.CallOf(ctx).RequestTimeout, defaultTimeout)
-	if !isClosed(c.started) {
-		p.awaitPlace(ctx, c, timeout)
-		if p.withdraw(c) {
-			return p.unlessHung(c, errclass.ErrNotSent)
-		}
+	joined, wait, awaited := time.Now(), patience(ctx, timeout), c.started
+	if r.Launch == nil && wait <= timeout {
+		awaited = c.ended // a library's call begins without this try, so a quick one wakes it only once
 	}
-	launches := r.Launch != nil && !isClosed(c.ended) && !c.launched.Swap(true)
+	if !p.await(ctx, awaited, wait) && p.withdraw(c) {
+		return p.unlessHung(c, errclass.ErrNotSent)
+	}
+	if isClosed(c.ended) {
+		_, outcome := p.leave(c)
+		return outcome
+	}
+	launches := r.Launch != nil && !c.launched.Swap(true)
 	if launches && !p.takeSlot(ctx, c, timeout) {
 		p.End(c.name, errclass.ErrNotSent)
 		return errclass.ErrNotSent
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	left := timeout
+	if r.Launch == nil && isClosed(c.started) {
+		left -= time.Since(instant.Later(joined, c.began))
+	}
+	ctx, cancel := context.WithTimeout(ctx, left)
 	defer cancel()
 	if launches {
 		r.Launch(ctx)
@@ -100,14 +110,20 @@ func stopped(ctx context.Context) <-chan struct{} {
 	return nil
 }
 
-func (p *Pool) awaitPlace(ctx context.Context, c *call, timeout time.Duration) {
+// await reports whether a signal has come while a call may still wait for a place.
+func (p *Pool) await(ctx context.Context, signal <-chan struct{}, wait time.Duration) bool {
+	if isClosed(signal) {
+		return true
+	}
 	select {
-	case <-c.started:
-	case <-time.After(patience(ctx, timeout)):
+	case <-signal:
+		return true
+	case <-time.After(wait):
 	case <-ctx.Done():
 	case <-stopped(ctx):
 	case <-p.cfg.Gone:
 	}
+	return false
 }
 
 // takeSlot has to wait only for other users of the database, because the pool counts its own transactions.
