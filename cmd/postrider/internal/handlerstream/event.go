@@ -113,10 +113,18 @@ func appendText(head []byte, name, value string) []byte {
 	return appendString(head, value)
 }
 
+// isPlain reports whether a byte stands for itself in a JSON string.
+func isPlain(c byte) bool { return ' ' <= c && c < utf8.RuneSelf && c != '"' && c != '\\' }
+
 // appendString writes a JSON string, in which a byte that is not UTF-8 is a lone surrogate.
 // Package json would write U+FFFD, and an inbox would then take two different ids for one.
 func appendString(to []byte, text string) []byte {
 	to = append(to, '"')
+	plain := 0
+	for plain < len(text) && isPlain(text[plain]) {
+		plain++
+	}
+	to, text = append(to, text[:plain]...), text[plain:]
 	for i, r := range text {
 		switch {
 		case r == utf8.RuneError && !strings.HasPrefix(text[i:], "\ufffd"):

@@ -74,8 +74,9 @@ func (m *message) validate() error {
 
 // reader reads an application's frames, as many with one system call as have arrived.
 type reader struct {
-	in   *bufio.Reader
-	head bytes.Buffer
+	in    *bufio.Reader
+	sizes [sizesBytes]byte
+	head  bytes.Buffer
 }
 
 func newReader(in io.Reader) *reader { return &reader{in: bufio.NewReaderSize(in, 64<<10)} }
@@ -83,11 +84,10 @@ func newReader(in io.Reader) *reader { return &reader{in: bufio.NewReaderSize(in
 // next returns [errBroken], or the input's error. A frame that is cut off is not broken, because
 // an application can end at any moment. No error quotes the input.
 func (r *reader) next() (*message, error) {
-	var sizes [sizesBytes]byte
-	if _, err := io.ReadFull(r.in, sizes[:]); err != nil {
+	if _, err := io.ReadFull(r.in, r.sizes[:]); err != nil {
 		return nil, err
 	}
-	head, body := binary.BigEndian.Uint32(sizes[:]), binary.BigEndian.Uint32(sizes[4:])
+	head, body := binary.BigEndian.Uint32(r.sizes[:]), binary.BigEndian.Uint32(r.sizes[4:])
 	if head > maxHeadBytes || body > 0 {
 		return nil, fmt.Errorf("%w: impossible sizes", errBroken)
 	}
@@ -96,13 +96,25 @@ func (r *reader) next() (*message, error) {
 		return nil, err
 	}
 	m := new(message)
-	if json.Unmarshal(r.head.Bytes(), m) != nil {
+	if call, ok := deliveredCall(r.head.Bytes()); ok {
+		m.Kind, m.Call = kindDelivered, call
+	} else if json.Unmarshal(r.head.Bytes(), m) != nil {
 		return nil, fmt.Errorf("%w: its head is not the expected JSON", errBroken)
 	}
 	if err := m.validate(); err != nil {
 		return nil, err
 	}
 	return m, nil
+}
+
+// deliveredCall reads the usual outcome as the libraries spell it, at a tenth of the decoder's cost.
+func deliveredCall(head []byte) (call string, ok bool) {
+	name, begins := bytes.CutPrefix(head, []byte(`{"call":"`))
+	name, ends := bytes.CutSuffix(name, []byte(`","kind":"delivered"}`))
+	if !begins || !ends || len(bytes.Trim(name, jobPrefix+"0123456789abcdef")) > 0 {
+		return "", false
+	}
+	return string(name), true
 }
 
 func appendFrame(to, head, body []byte) []byte {

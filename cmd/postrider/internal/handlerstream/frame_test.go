@@ -106,3 +106,20 @@ func FuzzAppendString(f *testing.F) {
 		}
 	})
 }
+
+func FuzzDeliveredCall(f *testing.F) {
+	for _, name := range []string{"0af9", "job-0af9", "", `0\u0061`, `a","call":"b`, "a\xffb"} {
+		f.Add([]byte(`{"call":"` + name + `","kind":"delivered"}`))
+	}
+	f.Fuzz(func(t *testing.T, head []byte) {
+		call, ok := deliveredCall(head)
+		if !ok {
+			return
+		}
+		var decoded message
+		testutil.Must(t, json.Unmarshal(head, &decoded))
+		if !reflect.DeepEqual(decoded, message{Kind: kindDelivered, Call: call}) {
+			t.Errorf("read the call %q, but the decoder reads %+v", call, decoded)
+		}
+	})
+}

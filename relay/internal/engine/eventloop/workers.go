@@ -12,8 +12,8 @@ type workers struct {
 	ended     <-chan struct{} // no more work is expected
 }
 
-// idleWorkers is a webhook's default concurrency, at which each request is a piece of work.
-const idleWorkers = 32
+// idleWorkers is enough for a handler with 32 places, each with a call and one that waits.
+const idleWorkers = 64
 
 func newWorkers(done chan<- func(), abandoned, ended <-chan struct{}) *workers {
 	return &workers{next: make(chan func() func()), done: done, abandoned: abandoned, ended: ended}

@@ -111,6 +111,10 @@ func (p *Publisher) Publish(ctx context.Context, b *Batch, queueing time.Duratio
 
 // patterns returns [brokerapi.Call].Pattern. Few calls use it, so it does nothing until then.
 func (b *Batch) patterns() func(string, brokerapi.Parts) string {
+	if len(b.Items) == 1 {
+		it := b.Items[0]
+		return func(_ string, parts brokerapi.Parts) string { return it.Queue.Topic.Pattern(&it.Row, parts) }
+	}
 	byIdentity := sync.OnceValue(func() map[string]*buffer.Item {
 		items := make(map[string]*buffer.Item, len(b.Items))
 		for _, it := range b.Items {
