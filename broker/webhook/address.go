@@ -29,7 +29,9 @@ var (
 
 // target is where an event is posted.
 type target struct {
-	url *url.URL // without user and password
+	url *url.URL // without user and password; requests share it
+	// name is url as text.
+	name string
 	// user and password are nil, or for Basic authentication.
 	user *url.Userinfo
 	// own says that it is the broker's URL, which alone gets the token.
@@ -68,6 +70,29 @@ func (a *access) resolve(e *relay.Event) (*target, error) {
 	default:
 		return nil, relay.Unavailable(relay.Hint(errNowhereTo, "write {destination} into the url, or a whole URL into the route's destination"))
 	}
+	parsed, err := a.parse(text)
+	if err != nil {
+		return nil, err
+	}
+	t.url, t.name, t.user, t.written = parsed.url, parsed.name, parsed.user, text
+	if t.own {
+		t.user = a.base.user
+	}
+	return t, nil
+}
+
+// parsedURL has the fields of a [target] that depend only on its URL.
+type parsedURL struct {
+	written, name string
+	url           *url.URL
+	user          *url.Userinfo
+}
+
+// parse keeps its last result, because most brokers have a single URL.
+func (a *access) parse(text string) (*parsedURL, error) {
+	if last := a.lastURL.Load(); last != nil && last.written == text {
+		return last, nil
+	}
 	u, err := url.Parse(text)
 	if err != nil || u.Hostname() == "" || u.Opaque != "" {
 		return nil, relay.Permanent(errAddress)
@@ -76,12 +101,11 @@ func (a *access) resolve(e *relay.Event) (*target, error) {
 	if !strings.Contains(a.base.text, "//"+u.Host) && !possibleHost(u) {
 		return nil, relay.Permanent(relay.Hint(errHost, "correct the route's destination, or the field of the event that it uses"))
 	}
-	t.url, t.user, t.written = u, u.User, text
-	if t.own {
-		t.user = a.base.user
-	}
+	user := u.User
 	u.User, u.Fragment, u.RawFragment = nil, "", ""
-	return t, nil
+	parsed := &parsedURL{written: text, name: u.String(), url: u, user: user}
+	a.lastURL.Store(parsed)
+	return parsed, nil
 }
 
 // hostLabels matches a host whose labels have the lengths that DNS allows.

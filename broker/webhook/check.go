@@ -29,7 +29,7 @@ func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 	if err != nil {
 		return nil, relay.Unavailable(errURL)
 	}
-	t := &target{url: u, user: a.base.user, own: true}
+	t := &target{url: u, name: u.String(), user: a.base.user, own: true}
 	if err := c.authorize(ctx, t); err != nil {
 		return nil, err
 	}

@@ -20,8 +20,7 @@ func (c *call) checkGuess(number uint64, t *target, e *relay.Event, answer *http
 	if result != nil && !guessed {
 		return result
 	}
-	url := t.url.String()
-	r := calls.Request{Name: url + " " + e.Identity, Topic: url + " " + e.Topic, Type: e.Type}
+	r := calls.Request{Name: t.name + " " + e.Identity, Topic: t.name + " " + e.Topic, Type: e.Type}
 	if !guessed {
 		c.evidence.Passed(number, r)
 	} else if c.evidence.Blames(number, r, errOwnFailure) {

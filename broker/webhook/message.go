@@ -55,13 +55,12 @@ func (c *call) request(ctx context.Context, t *target, e *relay.Event, secrets [
 		h.Set("Authorization", "Bearer "+t.token)
 	}
 	id, timestamp := webhooksig.ID(e.Identity), strconv.FormatInt(c.now().Unix(), 10)
-	h.Set(webhooksig.HeaderID, id)
-	h.Set(webhooksig.HeaderTimestamp, timestamp)
+	h[webhooksig.HeaderID], h[webhooksig.HeaderTimestamp] = []string{id}, []string{timestamp}
 	if len(secrets) > 0 {
-		h.Set(webhooksig.HeaderSignature, webhooksig.Sign(secrets, id, timestamp, e.Payload))
+		h[webhooksig.HeaderSignature] = []string{webhooksig.Sign(secrets, id, timestamp, e.Payload)}
 	}
 	if h["User-Agent"] == nil {
-		h.Set("User-Agent", "postrider")
+		h["User-Agent"] = []string{"postrider"}
 	}
 	if len(e.Payload) == 0 {
 		r.Body = http.NoBody
@@ -83,6 +82,7 @@ func (c *call) request(ctx context.Context, t *target, e *relay.Event, secrets [
 // in nothing else are one.
 func header(e *relay.Event) (http.Header, error) {
 	h := make(http.Header, len(e.Headers)+8)
+	values := make([]string, 0, len(e.Headers)+1) // one allocation for all
 	var encoded []string
 	set := func(name, value string, attribute bool) {
 		if attribute || !carries(value) {
@@ -90,7 +90,8 @@ func header(e *relay.Event) (http.Header, error) {
 				encoded = append(encoded, strings.ToLower(name))
 			}
 		}
-		h[name] = []string{value}
+		values = append(values, value)
+		h[name] = slices.Clip(values[len(values)-1:])
 	}
 	for name, value := range e.Headers {
 		canonical, err := checkName(name)
@@ -125,6 +126,9 @@ var headerCopies = http.CanonicalHeaderKey(headercopy.Name)
 // addCopies repeats the headers that servers drop for their names.
 func addCopies(h http.Header, e *relay.Event) {
 	delete(h, headerCopies) // those of another event, which a handler has passed on
+	if !headercopy.Needed(e.Headers) {
+		return
+	}
 	_, total := largestHeader(h)
 	if copies := headercopy.Pack(e.Headers, max(usualHeaderBytes-total, leastCopyBytes)); copies != "" {
 		h[headerCopies] = []string{copies}
@@ -160,8 +164,17 @@ var commands = map[string]bool{
 	webhooksig.HeaderID: true, webhooksig.HeaderTimestamp: true, webhooksig.HeaderSignature: true, headerEncoded: true,
 }
 
+// usualNames are those that nearly every event has.
+var usualNames = map[string]string{
+	"ce-specversion": "Ce-Specversion", "ce-id": "Ce-Id", "ce-source": "Ce-Source",
+	"ce-type": "Ce-Type", "ce-subject": "Ce-Subject", "ce-time": "Ce-Time",
+}
+
 // checkName returns the name as Go's HTTP client wants it.
 func checkName(name string) (string, error) {
+	if canonical, ok := usualNames[name]; ok {
+		return canonical, nil
+	}
 	for i := range len(name) {
 		if !tokenByte[name[i]] {
 			return "", fmt.Errorf("header %q: not a name that HTTP carries", name)

@@ -26,6 +26,16 @@ func atRisk(name string) bool {
 	})
 }
 
+// Needed reports whether one of the headers would get a copy.
+func Needed(headers map[string]string) bool {
+	for name := range headers {
+		if atRisk(strings.ToLower(name)) {
+			return true
+		}
+	}
+	return false
+}
+
 // Pack returns the value of [Name], or "". It leaves out the longest copies to stay within limit bytes.
 func Pack(headers map[string]string, limit int) string {
 	var copies []string

@@ -39,17 +39,18 @@ func ParseSecrets(text string) ([][]byte, error) {
 
 // Sign makes a signature with each secret over "<id>.<timestamp>.<body>".
 func Sign(secrets [][]byte, id, timestamp string, body []byte) string {
-	var out strings.Builder
+	out := make([]byte, 0, 128)
+	scratch := make([]byte, 0, 64) // for the start of the text, and then for its sum
 	for i, secret := range secrets {
 		mac := hmac.New(sha256.New, secret)
-		mac.Write([]byte(id + "." + timestamp + "."))
+		mac.Write(append(scratch, id+"."+timestamp+"."...))
 		mac.Write(body)
 		if i > 0 {
-			out.WriteByte(' ')
+			out = append(out, ' ')
 		}
-		out.WriteString("v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil)))
+		out = base64.StdEncoding.AppendEncode(append(out, "v1,"...), mac.Sum(scratch))
 	}
-	return out.String()
+	return string(out)
 }
 
 // ID is the event's identity as webhook-id. The signed text is joined with
