@@ -6,9 +6,6 @@ package daemon
 import (
 	"log/slog"
 	"os"
-	"runtime/debug"
-	"slices"
-	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 )
@@ -32,17 +29,4 @@ type Reload struct {
 	LogNotes func(*slog.Logger)
 	// File is the one that the process has started with.
 	File config.File
-}
-
-// limitMemory tells the garbage collector how much a relay needs. By itself it lets the
-// heap grow to twice what is alive, so a full budget of payloads would cost two. The limit
-// is soft: above it the collector works harder and nothing fails
-// (https://go.dev/doc/gc-guide#Memory_limit).
-func limitMemory(env []string, cfg *config.Config) { SetMemoryLimit(env, cfg.MemoryLimit()) }
-
-// SetMemoryLimit leaves a limit that the user has set.
-func SetMemoryLimit(env []string, limit int64) {
-	if !slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, "GOMEMLIMIT=") }) {
-		debug.SetMemoryLimit(limit)
-	}
 }

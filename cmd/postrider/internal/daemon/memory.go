@@ -1,0 +1,59 @@
+package daemon
+
+import (
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
+)
+
+// limitMemory tells the garbage collector how much a relay needs. By itself it lets the
+// heap grow to twice what is alive, so a full budget of payloads would cost two. The limit
+// is soft: above it the collector works harder and nothing fails
+// (https://go.dev/doc/gc-guide#Memory_limit).
+func limitMemory(env []string, cfg *config.Config) {
+	SetMemoryLimit(env, cfg.MemoryLimit())
+	if !isSet(env, "GOGC") && !isSet(env, "GOMEMLIMIT") {
+		pacing.Do(paceCollector)
+	}
+}
+
+// SetMemoryLimit leaves a limit that the user has set.
+func SetMemoryLimit(env []string, limit int64) {
+	if !isSet(env, "GOMEMLIMIT") {
+		debug.SetMemoryLimit(limit)
+	}
+}
+
+func isSet(env []string, name string) bool {
+	return slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, name+"=") })
+}
+
+// leastGarbage is how much a heap may grow between two collections, however little is alive. With
+// small events, a relay would otherwise collect after every few hundred. A fixed higher GOGC would
+// multiply a large heap too.
+const leastGarbage = 16 << 20
+
+var pacing sync.Once
+
+// paceCollector sets the collector's target, and again after each collection. The memory limit still holds.
+func paceCollector() {
+	// The target is a percentage of these three.
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}, {Name: "/gc/scan/globals:bytes"}}
+	metrics.Read(samples)
+	var alive uint64
+	for _, s := range samples {
+		alive += s.Value.Uint64()
+	}
+	debug.SetGCPercent(gcPercent(alive))
+	runtime.AddCleanup(new([64]byte), func(struct{}) { paceCollector() }, struct{}{})
+}
+
+// gcPercent is at most 300, because the percentage also scales Go's smallest heap of 4 MiB.
+func gcPercent(alive uint64) int {
+	return int(min(max(100*leastGarbage/max(alive, 1), 100), 300))
+}
