@@ -4,10 +4,10 @@
 # or later. The first run installs Debezium's jars into the cache.
 # cmd/postrider/internal/test/compare describes the method. Arguments go to its test:
 #
-#   -rounds 3 -events 200000 -warm 8s -steady 15s -sustain 90s -saturate 6s
+#   -rounds 3 -events 200000 -warm 8s -steady 15s -sustain 90s -saturate 6s -highest 1m
 #   -rate N             transactions a second; by default 500, and 200 on MongoDB
 #   -databases postgres,mysql,mongodb
-#   -phases drain,steady,sustained,saturation,life,distance
+#   -phases drain,steady,sustained,saturation,highest,life,distance
 #   -only NAMES         contestants, such as postrider,debezium; a wrong name lists all
 #   -out FOLDER         an absolute path for the results; by default a new one in bin/compare
 #   -postrider BINARY   an absolute path; by default this checkout is built
@@ -19,7 +19,7 @@ cd "$(dirname "$0")/.."
 . scripts/versions.sh
 package=./cmd/postrider/internal/test/compare
 jars=$cache/debezium
-installed=$jars/$DEBEZIUM-$DEBEZIUM_MONGODB-$KAFKA-$JNATS-$(cksum <$package/testdata/pom.xml | cut -d' ' -f1)
+installed=$jars/$DEBEZIUM-$KAFKA-$JNATS-$(cksum <$package/testdata/pom.xml | cut -d' ' -f1)
 
 fail() { echo "compare: $1" >&2; exit 1; }
 [ "$(uname -s)" = Linux ] || fail "it reads CPU time and memory from /proc, so it needs Linux"
@@ -29,15 +29,13 @@ if [ ! -f "$installed" ]; then
 	command -v mvn >/dev/null || fail "install Maven"
 	echo "compare: installing Debezium $DEBEZIUM into the cache" >&2
 	rm -rf "$jars"; mkdir -p "$jars"
-	for profile in engine connect mongodb; do
-		mvn -q -B -f $package/testdata/pom.xml -P$profile -Ddebezium="$DEBEZIUM" -Ddebezium-mongodb="$DEBEZIUM_MONGODB" \
+	for profile in engine connect; do
+		mvn -q -B -f $package/testdata/pom.xml -P$profile -Ddebezium="$DEBEZIUM" \
 			-Dkafka="$KAFKA" -Djnats="$JNATS" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$jars/$profile" >&2
 	done
 	touch "$installed"
 fi
-for profile in engine mongodb; do
-	javac -proc:none -cp "$jars/$profile/*" -d "$jars/$profile" $package/testdata/Engine.java
-done
+javac -proc:none -cp "$jars/engine/*" -d "$jars/engine" $package/testdata/Engine.java
 
 POSTRIDER_TEST_REQUIRE=all exec go test $package -v -count=1 -timeout 0 -run "^${COMPARE_TEST:-TestCompare}\$" -args \
 	-debezium "$jars" -out "$PWD/bin/compare/$(date -u +%Y%m%d-%H%M%S)" "$@"

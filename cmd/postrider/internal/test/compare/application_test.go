@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 )
 
@@ -56,8 +57,9 @@ type database interface {
 	// eventCounts and setEventCounts read and write the number of events of each account.
 	eventCounts() []int
 	setEventCounts(counts []int)
-	// deleteEvents empties the outbox in the order of its primary key, cleanupRows at a time.
-	deleteEvents() (deleted int64)
+	// deleteEvents empties the outbox in the order of its primary key, cleanupRows at a time. It adds
+	// the rows of each statement to deleted.
+	deleteEvents(deleted *atomic.Int64)
 	isEmpty() bool
 	analyze()
 	// releaseLog frees what a stopped relay has reserved on the server.

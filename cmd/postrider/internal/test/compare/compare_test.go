@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,7 +28,7 @@ var (
 	besideFlag    = flag.String("beside", "", "comma-separated further `binaries`, each of which also plays the contestants of Postrider")
 	onlyFlag      = flag.String("only", "", "comma-separated `names` of contestants (default: all)")
 	databasesFlag = flag.String("databases", "", "comma-separated `names` out of postgres, mysql and mongodb (default: all)")
-	phasesFlag    = flag.String("phases", "", "comma-separated `names` out of drain, steady, sustained, saturation, life and distance (default: all)")
+	phasesFlag    = flag.String("phases", "", "comma-separated `names` out of drain, steady, sustained, saturation, highest, life and distance (default: all)")
 	outFlag       = flag.String("out", "", "`folder` for results.json, tables.md and chart.svg (default: none)")
 	roundsFlag    = flag.Int("rounds", 3, "number of rounds")
 	eventsFlag    = flag.Int("events", 200_000, "number of events in a backlog")
@@ -35,13 +36,14 @@ var (
 	warmFlag      = flag.Duration("warm", 8*time.Second, "how long a load runs before it is measured")
 	steadyFlag    = flag.Duration("steady", 15*time.Second, "how long the steady load is measured")
 	sustainFlag   = flag.Duration("sustain", 90*time.Second, "how long each part of the sustained load lasts; 0s leaves it out")
+	highestFlag   = flag.Duration("highest", time.Minute, "how long each highest rate is sustained")
 	saturateFlag  = flag.Duration("saturate", 6*time.Second, "how long the writers are measured, with and without events")
 )
 
 // sizes are the amounts of work in a run.
 type sizes struct {
-	events, rate                    int
-	warm, steady, sustain, saturate time.Duration
+	events, rate                             int
+	warm, steady, sustain, saturate, highest time.Duration
 }
 
 // rateOn has a lower default for MongoDB, whose writers alone fill two cores at 500 transactions a second.
@@ -68,8 +70,8 @@ func TestCompare(t *testing.T) {
 	if *debeziumFlag == "" {
 		t.Skip(`"make compare" runs the comparison`)
 	}
-	if *roundsFlag < 1 || *rateFlag < 0 || *eventsFlag < 2 || *warmFlag < 0 || *steadyFlag <= 0 || *saturateFlag <= 0 {
-		t.Fatal("-rounds must be at least 1, -events at least 2, -rate and -warm not negative, -steady and -saturate above 0s")
+	if *roundsFlag < 1 || *eventsFlag < 2 || *rateFlag < 0 || *warmFlag < 0 || min(*steadyFlag, *saturateFlag, *highestFlag) <= 0 {
+		t.Fatal("-rounds must be at least 1, -events at least 2, -rate and -warm not negative, -steady, -saturate and -highest above 0s")
 	}
 	chosen, err := choose(*onlyFlag, *databasesFlag, *phasesFlag)
 	testutil.Must(t, err)
@@ -78,7 +80,7 @@ func TestCompare(t *testing.T) {
 	if len(turns) == 0 {
 		t.Fatal("-sustain 0s leaves out the only chosen phase")
 	}
-	s := newStage(t, sizes{events: *eventsFlag, rate: *rateFlag, warm: *warmFlag, steady: *steadyFlag, sustain: *sustainFlag, saturate: *saturateFlag}, chosen...)
+	s := newStage(t, sizes{events: *eventsFlag, rate: *rateFlag, warm: *warmFlag, steady: *steadyFlag, sustain: *sustainFlag, saturate: *saturateFlag, highest: *highestFlag}, chosen...)
 	if s.debezium, s.postrider = *debeziumFlag, *postriderFlag; s.postrider == "" {
 		s.postrider = buildRelease(t)
 	}
@@ -175,7 +177,7 @@ func TestMeasure_GivesEveryFigure(t *testing.T) {
 	t.Parallel()
 	chosen, err := choose("loop,postrider,postrider-0s,postrider-8k,postrider-standby,postrider-far-10", "", "")
 	testutil.Must(t, err)
-	s := newStage(t, sizes{events: 300, steady: 200 * time.Millisecond, sustain: 300 * time.Millisecond, saturate: 100 * time.Millisecond}, chosen...)
+	s := newStage(t, sizes{events: 300, steady: 200 * time.Millisecond, sustain: 300 * time.Millisecond, saturate: 100 * time.Millisecond, highest: 300 * time.Millisecond}, chosen...)
 	s.postrider = testenv.Command(t)
 	for _, c := range chosen {
 		t.Run(c.name, func(t *testing.T) {
@@ -184,7 +186,7 @@ func TestMeasure_GivesEveryFigure(t *testing.T) {
 				// So short a load may have no fetch, and a share of the CPU or of the log may be zero.
 				value, ok := got[f]
 				optional := strings.HasSuffix(string(f), string(report.FetchTime)) || strings.HasSuffix(string(f), string(report.Estimate))
-				positive := slices.Contains([]report.Figure{report.P50, report.P99, report.DrainRate, report.CleanRate, report.DistantRate, report.PeakMemory, report.BusinessRatio, report.WALOverLife}, f)
+				positive := slices.Contains([]report.Figure{report.P50, report.P99, report.DrainRate, report.CleanRate, report.DistantRate, report.PeakMemory, report.BusinessRatio, report.WALOverLife, report.HighestOfOne, report.HighestOfHundred}, f)
 				if !ok && !optional || positive && value <= 0 {
 					t.Errorf("%s is missing or zero in %v", f, got)
 				}
@@ -204,8 +206,10 @@ func TestCleanup_EmptiesTheOutboxOfEachDatabase(t *testing.T) {
 			s.postrider = testenv.Command(t)
 			r := s.newRun(t, chosen[0])
 			r.writeBacklog(1)
-			if wasEmpty, deleted := r.database.isEmpty(), r.database.deleteEvents(); wasEmpty || deleted != int64(s.events) || !r.database.isEmpty() {
-				t.Errorf("%d of %d rows deleted; empty before: %t", deleted, s.events, wasEmpty)
+			var deleted atomic.Int64
+			wasEmpty := r.database.isEmpty()
+			if r.database.deleteEvents(&deleted); wasEmpty || deleted.Load() != int64(s.events) || !r.database.isEmpty() {
+				t.Errorf("%d of %d rows deleted; empty before: %t", deleted.Load(), s.events, wasEmpty)
 			}
 		})
 	}

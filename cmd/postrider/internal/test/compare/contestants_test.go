@@ -45,7 +45,7 @@ type contestant struct {
 func contestants() []contestant {
 	standard, noTriggers, toKafka := postrider("postrider", ""), postrider("postrider-no-triggers", "", "--no-triggers"), postrider("postrider-kafka", "")
 	engine, connect := debezium("debezium", debeziumEngine), debezium("debezium-kafka", debeziumConnect)
-	standard.phases, engine.phases, noTriggers.phases = timedPhases(), timedPhases(), []phase{drain, steady, saturation}
+	standard.phases, engine.phases, noTriggers.phases = timedPhases(), []phase{drain, steady, sustained, saturation}, []phase{drain, steady, saturation}
 	toKafka.kafka, connect.kafka = true, true
 	return slices.Concat([]contestant{
 		standard, loop(), engine, noTriggers, withoutHistory("postrider-0s", ""), withCleanup(engine),
@@ -57,7 +57,7 @@ func contestants() []contestant {
 // withoutHistory deletes what it has delivered. Each further setting ends with a comma.
 func withoutHistory(name, settings string) contestant {
 	c := postrider(name, settings+"retention: 0s")
-	c.phases, c.deleter = []phase{drain}, byRelay
+	c.phases, c.deleter = []phase{drain, highest}, byRelay
 	return c
 }
 
@@ -67,7 +67,7 @@ func withLargeEvents(c contestant) contestant {
 }
 
 func withCleanup(c contestant) contestant {
-	c.name, c.phases, c.deleter = c.name+"-cleanup", []phase{drain}, byJob
+	c.name, c.phases, c.deleter = c.name+"-cleanup", []phase{drain, highest}, byJob
 	return c
 }
 
@@ -159,11 +159,7 @@ func embeddedEngine(r *run, settings string) *exec.Cmd {
 	if r.c.deleter == byJob {
 		settings += "\nskipped.operations=t,d" // the router would drop the deletions later
 	}
-	jars := "engine"
-	if r.c.database == report.MongoDB {
-		jars = "mongodb"
-	}
-	return java(r, jars, "Engine", r.file("engine.properties", settings), r.relayBroker)
+	return java(r, "engine", "Engine", r.file("engine.properties", settings), r.relayBroker)
 }
 
 func debeziumConnect(r *run) *exec.Cmd { return kafkaConnect(r, connector(r)) }

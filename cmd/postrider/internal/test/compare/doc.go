@@ -9,7 +9,7 @@
 // run with fsync, so POSTRIDER_TEST_TMPDIR should be on a real disk. The servers, the relay and
 // the writers share the machine, so only figures of the same run are comparable.
 //
-// Autovacuum is off outside the sustained phase. That favors Postrider and the
+// Autovacuum is off outside the phases "sustained" and "highest". That favors Postrider and the
 // loop, which delete rows. Every contestant runs with wal_level = logical, which only Debezium
 // needs. That adds the row's key to the log record of each DELETE.
 //
@@ -31,7 +31,7 @@
 // Postrider runs the configuration that it has imported from the same connector. TestSwitch, which
 // "make test-debezium" runs, moves from one to the other and back while an application writes.
 //
-// Postrider and the embedded engine also run from MySQL to JetStream, without the saturation
+// Postrider, the loop and the embedded engine also run from MySQL to JetStream, without the saturation
 // phase. There Postrider has read: tail, so both follow the binary log. A further entry has the
 // default mode.
 //
@@ -42,7 +42,7 @@
 // # A run
 //
 // A run is one contestant in one round, with a new database and a new stream or topic. The
-// order of the contestants is reversed from round to round. A run has up to four phases, of
+// order of the contestants is reversed from round to round. A run has up to five phases, of
 // which -phases chooses:
 //
 //   - Drain: the relays start on a backlog. The rate is taken between the broker's times of
@@ -62,6 +62,11 @@
 //     "postrider size" gets the mean fetch time of the part that it estimates.
 //   - Saturation: 16 writers commit as fast as they can, first with events and the relay, then
 //     with neither. The difference in the log's growth is the cost of an event.
+//   - Highest rate, in the first round: 16 writers commit business transactions for a minute, and then
+//     4 writers commit 100 events at a time for another. They pause while more events wait than
+//     the broker has got in the last half second, so no search for the rate is needed. Autovacuum
+//     is on, and Debezium's job runs twice a second. A rate counts only if the last event arrives within
+//     a second, and otherwise the writers go on. No event of Postrider's history expires in that time.
 //
 // The two "standby" contestants have only the phase "life". Beside a streaming standby, a backlog is
 // delivered, removed from the history or by Debezium's job, and vacuumed, with checkpoints in between.

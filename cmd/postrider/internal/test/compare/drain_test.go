@@ -3,6 +3,7 @@
 package compare
 
 import (
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -62,8 +63,8 @@ func (r *run) deliverBacklog(backlog int) (emptied time.Time) {
 
 // cleanUp runs the job that deletes one backlog.
 func (r *run) cleanUp() {
-	deleted := r.database.deleteEvents()
-	if deleted != int64(r.events) {
-		r.t.Fatalf("the clean-up deleted %d of %d rows", deleted, r.events)
+	var deleted atomic.Int64
+	if r.database.deleteEvents(&deleted); deleted.Load() != int64(r.events) {
+		r.t.Fatalf("the clean-up deleted %d of %d rows", deleted.Load(), r.events)
 	}
 }

@@ -25,11 +25,11 @@ import (
 func onMongoDB() []contestant {
 	standard, noHistory := postrider("postrider-mongodb", ""), withoutHistory("postrider-mongodb-0s", "")
 	standard.document, noHistory.document = postriderDocument, postriderDocument
-	all := []contestant{standard, loopOnMongoDB(), debeziumOnMongoDB()}
-	for i := range all {
-		all[i].phases = []phase{drain, steady, sustained}
-	}
-	all = append(all, noHistory, withCleanup(debeziumOnMongoDB()))
+	poller, engine := loopOnMongoDB(), debeziumOnMongoDB()
+	engine.phases = []phase{drain, steady, sustained}
+	standard.phases = []phase{drain, steady, sustained, highest}
+	poller.phases = standard.phases
+	all := []contestant{standard, poller, engine, noHistory, withCleanup(engine)}
 	for i := range all {
 		all[i].database = report.MongoDB
 	}
@@ -177,7 +177,7 @@ func (d mongoDatabase) setEventCounts(counts []int) {
 }
 
 // deleteEvents deletes ranges of ids, which costs less than lists of them.
-func (d mongoDatabase) deleteEvents() (deleted int64) {
+func (d mongoDatabase) deleteEvents(deleted *atomic.Int64) {
 	ctx, events := d.r.t.Context(), d.Collection("outbox")
 	lastOfBatch := options.FindOne().SetSort(bson.M{"_id": 1}).SetProjection(bson.M{"_id": 1}).SetSkip(cleanupRows - 1)
 	for after, more := (bson.ObjectID{}), true; more; {
@@ -190,9 +190,8 @@ func (d mongoDatabase) deleteEvents() (deleted int64) {
 		}
 		result, err := events.DeleteMany(ctx, bson.M{"_id": ids})
 		d.r.check(err)
-		deleted += result.DeletedCount
+		deleted.Add(result.DeletedCount)
 	}
-	return deleted
 }
 
 func (d mongoDatabase) isEmpty() bool {

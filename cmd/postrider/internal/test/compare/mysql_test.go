@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -44,13 +45,24 @@ func mysqlVersion(t *testing.T, server *testenv.MySQLServer) (version string) {
 
 func onMySQL() []contestant {
 	standard, noHistory := postrider("postrider-mysql", "read: tail"), withoutHistory("postrider-mysql-0s", "read: tail, ")
-	standard.phases = []phase{drain, steady, sustained}
+	standard.phases = []phase{drain, steady, sustained, highest}
 	standard.tails, noHistory.tails = true, true
 	polling := postrider("postrider-mysql-poll", "")
 	for _, c := range []*contestant{&standard, &noHistory, &polling} {
 		c.database, c.columns = report.MySQL, "topic, `key`, type, payload"
 	}
-	return []contestant{standard, debeziumOnMySQL(), polling, noHistory, withCleanup(debeziumOnMySQL())}
+	return []contestant{standard, debeziumOnMySQL(), polling, loopOnMySQL(), noHistory, withCleanup(debeziumOnMySQL())}
+}
+
+func loopOnMySQL() contestant {
+	c := loop()
+	c.name, c.database, c.columns = "loop-mysql", report.MySQL, "topic, `key`, type, payload"
+	c.phases = []phase{drain, steady, sustained, highest}
+	c.create = func(r *run) {
+		r.database.(mysqlDatabase).exec("CREATE TABLE outbox (id bigint AUTO_INCREMENT PRIMARY KEY, topic text NOT NULL, `key` text NOT NULL, " +
+			"type text NOT NULL, payload longblob NOT NULL, created_at datetime(6) NOT NULL DEFAULT NOW(6))")
+	}
+	return c
 }
 
 // debeziumOnMySQL starts before the first backlog, because MySQL has no slot to keep its position.
@@ -175,14 +187,14 @@ func (d mysqlDatabase) setEventCounts(counts []int) {
 	d.exec("INSERT INTO account (id, events) SELECT c.place - 1, c.n FROM "+countsTable+" ON DUPLICATE KEY UPDATE events = c.n", string(list))
 }
 
-func (d mysqlDatabase) deleteEvents() (deleted int64) {
+func (d mysqlDatabase) deleteEvents(deleted *atomic.Int64) {
 	for {
 		result, err := d.db.ExecContext(d.r.t.Context(), "DELETE FROM outbox ORDER BY id LIMIT ?", cleanupRows)
 		d.r.check(err)
 		rows, err := result.RowsAffected()
 		d.r.check(err)
-		if deleted += rows; rows < cleanupRows {
-			return deleted
+		if deleted.Add(rows); rows < cleanupRows {
+			return
 		}
 	}
 }

@@ -21,14 +21,17 @@ const (
 	steady     phase = "steady"
 	sustained  phase = "sustained"
 	saturation phase = "saturation"
+	highest    phase = "highest"
 	life       phase = "life"
 	distance   phase = "distance"
 )
 
-func allPhases() []phase { return []phase{drain, steady, sustained, saturation, life, distance} }
+func allPhases() []phase {
+	return []phase{drain, steady, sustained, saturation, highest, life, distance}
+}
 
 // timedPhases leave out those that need a standby or a slow network.
-func timedPhases() []phase { return []phase{drain, steady, sustained, saturation} }
+func timedPhases() []phase { return []phase{drain, steady, sustained, saturation, highest} }
 
 func (c contestant) plays(p phase) bool { return slices.Contains(c.phases, p) }
 
@@ -102,13 +105,17 @@ type turn struct {
 
 func (t turn) String() string { return fmt.Sprintf("%s/%d", t.name, t.round) }
 
-// schedule reverses the order from round to round. The sustained load takes minutes, so only the
-// first round has it, if sustain is set.
+// schedule reverses the order from round to round. The sustained load and the highest rates take
+// minutes, so only the first round has them, and the former only if sustain is set.
 func schedule(order []contestant, rounds int, sustain bool) (turns []turn) {
 	order = slices.Clone(order)
 	for round := 1; round <= rounds; round++ {
 		for _, c := range order {
-			if c = c.without(func(p phase) bool { return p == sustained && (round > 1 || !sustain) }); len(c.phases) > 0 {
+			c = c.without(func(p phase) bool { return p == sustained && !sustain })
+			if round > 1 {
+				c = c.without(func(p phase) bool { return p == sustained || p == highest })
+			}
+			if len(c.phases) > 0 {
 				turns = append(turns, turn{c, round})
 			}
 		}
@@ -120,8 +127,8 @@ func schedule(order []contestant, rounds int, sustain bool) (turns []turn) {
 func TestPlan_HasTheChosenContestantsAndPhases(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ names, databases, phases, want string }{
-		{"loop,postrider-0s,loop", "", "", "loop/1[drain steady sustained saturation] postrider-0s/1[drain] postrider-0s/2[drain] loop/2[drain steady saturation]"},
-		{"", "mysql", "steady", "postrider-mysql/1[steady] debezium-mysql/1[steady] postrider-mysql-poll/1[steady] postrider-mysql-poll/2[steady] debezium-mysql/2[steady] postrider-mysql/2[steady]"},
+		{"loop,postrider-0s,loop", "", "", "loop/1[drain steady sustained saturation highest] postrider-0s/1[drain highest] postrider-0s/2[drain] loop/2[drain steady saturation]"},
+		{"", "mysql", "steady", "postrider-mysql/1[steady] debezium-mysql/1[steady] postrider-mysql-poll/1[steady] loop-mysql/1[steady] loop-mysql/2[steady] postrider-mysql-poll/2[steady] debezium-mysql/2[steady] postrider-mysql/2[steady]"},
 		{"", "mongodb", "sustained,saturation", "postrider-mongodb/1[sustained] loop-mongodb/1[sustained] debezium-mongodb/1[sustained]"},
 		{"loop,lop", "", "", `-only: "lop" is not one of`},
 		{"", "mongo", "", `-databases: "mongo" is not one of`},
@@ -146,6 +153,7 @@ func TestContestants_AreAllShown(t *testing.T) {
 		shown := report.Shown(c.name)
 		if len(shown) == 0 || slices.Contains(shown, report.CleanRate) != (c.deleter != unmeasured) ||
 			slices.Contains(shown, report.DrainRate) && !c.plays(drain) ||
+			slices.Contains(shown, report.HighestOfOne) != c.plays(highest) ||
 			slices.Contains(shown, report.DistantRate) != c.plays(distance) ||
 			slices.Contains(shown, report.P99.In(report.Sustained)) != c.plays(sustained) {
 			t.Errorf("%s has the phases %v, and the tables show %v", c.name, c.phases, shown)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -55,30 +56,25 @@ func (d postgresDatabase) placeOrder(e *event, events int64) (committing time.Ti
 }
 
 func (d postgresDatabase) insertEvents(keys []string, payloads [][]byte) {
-	ctx := d.t.Context()
 	insert := fmt.Sprintf("INSERT INTO outbox (%s) SELECT $1, k, 'OrderPlaced', p FROM unnest($2::text[], $3::%s[]) AS e(k, p)",
 		d.c.columns, d.c.payloadType)
-	d.check(pgx.BeginTxFunc(ctx, d.db, pgx.TxOptions{BeginQuery: "BEGIN; SET LOCAL synchronous_commit = off"}, func(tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, insert, d.topic, keys, payloads)
-		return err
-	}))
+	d.exec(insert, d.topic, keys, payloads)
 }
 
 func (d postgresDatabase) eventCounts() []int {
 	return ask[[]int](d.run, "SELECT array_agg(events ORDER BY id) FROM account")
 }
 
-// setEventCounts also flushes the log of the backlog, by its commit.
 func (d postgresDatabase) setEventCounts(counts []int) {
 	d.exec("UPDATE account SET events = c.n FROM unnest($1::int[]) WITH ORDINALITY AS c(n, place) WHERE id = c.place - 1", counts)
 }
 
-func (d postgresDatabase) deleteEvents() (deleted int64) {
+func (d postgresDatabase) deleteEvents(deleted *atomic.Int64) {
 	for {
 		tag, err := d.db.Exec(d.t.Context(), fmt.Sprintf("DELETE FROM outbox WHERE ctid = ANY (ARRAY(SELECT ctid FROM outbox ORDER BY id LIMIT %d))", cleanupRows))
 		d.check(err)
-		if deleted += tag.RowsAffected(); tag.RowsAffected() < cleanupRows {
-			return deleted
+		if deleted.Add(tag.RowsAffected()); tag.RowsAffected() < cleanupRows {
+			return
 		}
 	}
 }

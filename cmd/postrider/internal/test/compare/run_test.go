@@ -73,6 +73,9 @@ func (s *stage) measure(t *testing.T, c contestant) report.Figures {
 		r.calmRelays()
 		r.saturation()
 	}
+	if c.plays(highest) {
+		r.highestRate()
+	}
 	r.stopRelays()
 	delivered := r.verify()
 	if c.plays(distance) {

@@ -28,7 +28,10 @@ func main() {
 		os.Exit(2)
 	}
 	run := runPostgres
-	if strings.HasPrefix(os.Args[1], "mongodb:") {
+	switch scheme, _, _ := strings.Cut(os.Args[1], ":"); scheme {
+	case "mysql":
+		run = runMySQL
+	case "mongodb":
 		run = runMongoDB
 	}
 	fmt.Fprintln(os.Stderr, run(context.Background(), os.Args[1], os.Args[2]))

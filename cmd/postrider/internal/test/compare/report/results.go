@@ -53,6 +53,12 @@ const (
 	WALOverLife   Figure = "wal_bytes_over_life"
 )
 
+// These are the highest sustained rates, with one event and with 100 in each transaction.
+const (
+	HighestOfOne     Figure = "highest_of_1_per_second"
+	HighestOfHundred Figure = "highest_of_100_per_second"
+)
+
 // A Part is one setup of the sustained load, which has the figures of the steady load.
 type Part string
 

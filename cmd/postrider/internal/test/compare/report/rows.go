@@ -26,7 +26,7 @@ type table struct {
 func standard(d Database) peers {
 	return map[Database]peers{
 		Postgres: {"postrider", "debezium", "loop"},
-		MySQL:    {"postrider-mysql", "debezium-mysql"},
+		MySQL:    {"postrider-mysql", "debezium-mysql", "loop-mysql"},
 		MongoDB:  {"postrider-mongodb", "debezium-mongodb", "loop-mongodb"},
 	}[d]
 }
@@ -52,6 +52,18 @@ func headlines(d Database) []row {
 		row{"Drain with clean-up and without history, events/s", CleanRate, cleaning(d)})
 }
 
+// highestRows compare relays that leave no row in the outbox, so Debezium has its job in each.
+func highestRows(d Database) []row {
+	withHistory := cleaning(d)
+	withHistory[0] = standard(d)[0]
+	return []row{
+		{"Highest sustained rate with 1 event in a transaction, events/s", HighestOfOne, withHistory},
+		{"The same without Postrider's history", HighestOfOne, cleaning(d)},
+		{"Highest sustained rate with 100 events in a transaction, events/s", HighestOfHundred, withHistory},
+		{"The same without Postrider's history", HighestOfHundred, cleaning(d)},
+	}
+}
+
 func memoryRow(d Database) row {
 	return row{"Peak memory of all relays in a drain, MiB", PeakMemory, standard(d)}
 }
@@ -66,12 +78,13 @@ func writerRows() []row {
 
 func summaryTables() []table {
 	rows := slices.DeleteFunc(headlines(Postgres), func(r row) bool { return r.figure == P99 || r.figure == CleanRate })
-	return []table{{"PostgreSQL to JetStream", Postgres, slices.Concat(rows, []row{memoryRow(Postgres)}, writerRows())}}
+	highest := slices.DeleteFunc(highestRows(Postgres), func(r row) bool { return r.peers == cleaning(Postgres) })
+	return []table{{"PostgreSQL to JetStream", Postgres, slices.Concat(rows, highest, []row{memoryRow(Postgres)}, writerRows())}}
 }
 
 func comparisonTables() []table {
 	common := func(d Database) []row {
-		return append(headlines(d), memoryRow(d),
+		return append(slices.Concat(headlines(d), highestRows(d)), memoryRow(d),
 			row{"The CPU of all relays, % of a core", RelayCPU, standard(d)},
 			row{"Relays that own lanes in the steady load", Delivering, standard(d).ours()})
 	}

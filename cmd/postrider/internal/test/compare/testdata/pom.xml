@@ -57,24 +57,9 @@
           <version>${debezium}</version>
         </dependency>
         <dependency>
-          <groupId>io.nats</groupId>
-          <artifactId>jnats</artifactId>
-          <version>${jnats}</version>
-        </dependency>
-      </dependencies>
-    </profile>
-    <profile>
-      <id>mongodb</id>
-      <dependencies>
-        <dependency>
-          <groupId>io.debezium</groupId>
-          <artifactId>debezium-embedded</artifactId>
-          <version>${debezium-mongodb}</version>
-        </dependency>
-        <dependency>
           <groupId>io.debezium</groupId>
           <artifactId>debezium-connector-mongodb</artifactId>
-          <version>${debezium-mongodb}</version>
+          <version>${debezium}</version>
         </dependency>
         <dependency>
           <groupId>io.nats</groupId>
