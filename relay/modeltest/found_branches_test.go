@@ -3,10 +3,13 @@ package modeltest
 import (
 	"testing"
 	"time"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // The same as TestModel_Found, for changes of the routes. The seed of an edit decides what it changes.
 func TestModel_FoundWithBranches(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	const ms = time.Millisecond
 	write := step{wait: time.Second, op: "write", topic: "a", key: "k", count: 3}

@@ -4,11 +4,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // TestModel_Found replays the histories that once broke a rule, as shrunk. Each
 // is played often, since goroutines run in another order each time.
 func TestModel_Found(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	const ms = time.Millisecond
 	for name, h := range map[string]history{

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/internal/test/fault"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -67,6 +68,7 @@ func (a application) Publish(_ context.Context, events []relay.Event) []error {
 
 // The only instance that handles refunds keeps going away for minutes, and the others are replaced meanwhile.
 func TestModel_AHandlersTypeOutlivesItsInstance(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	eachSeed(t, 16, func(t *testing.T, seed uint64) {
 		r, db, written := rand.New(rand.NewPCG(seed, 43)), memory.New(memory.Config{Name: "db"}), 0

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/internal/receive/calls"
 	"github.com/postrider/postrider/internal/test/fault"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -20,6 +21,7 @@ import (
 // Calls hang, outlast a stop or end between two relays, and each mishap is followed by another
 // before it is over. No event is lost, overtaken or charged for them.
 func TestModel_AHandlersCallsSurviveMishaps(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	eachSeed(t, 40, func(t *testing.T, seed uint64) {
 		w := newHandlerWorld(t, seed)

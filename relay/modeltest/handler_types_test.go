@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/internal/receive/calls"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -139,6 +140,7 @@ func (s *shop) setDown(down bool) {
 // and if they fail promptly, its healthy events pass. An event whose own error looks like an outage becomes
 // a dead letter all the same.
 func TestModel_AHandlersTypeFailsAlone(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	eachSeed(t, 24, func(t *testing.T, seed uint64) {
 		const outage = 90 // seconds

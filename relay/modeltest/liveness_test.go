@@ -140,6 +140,7 @@ func TestLiveness_CrashesInStepWithTakeovers(t *testing.T) {
 
 // After its restart, the relay meets only rejected events of the healthy destination, and defers the others.
 func TestLiveness_EventsThatAnOutageHasDeferredPassTheRetries(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for range tier.Scale(4, 60) { // the jitter of the retries decides which events it meets
 		synctest.Test(t, siege{

@@ -90,6 +90,7 @@ func (b tokenBucket) run(t *testing.T) {
 }
 
 func TestReceiver_ARateLimitIsNeitherFloodedNorIdle(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	for _, rate := range []float64{2, 20, 200} {
 		for _, keys := range []int{10, 10000} {

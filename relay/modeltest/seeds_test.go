@@ -27,8 +27,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// seedsInCI is how many of a test's own seeds run below the full tier.
-const seedsInCI = 13
+// These many of a test's own seeds run in "make test" and in CI.
+const quickSeeds, seedsInCI = 5, 13
 
 // eachSeed plays one history for each of count seeds, in virtual time. "make hunt" gives new seeds to
 // each test that calls this function or rapid.Check.
@@ -39,6 +39,9 @@ func eachSeed(t *testing.T, count int, play func(t *testing.T, seed uint64)) {
 	for i := range cmp.Or(*seedCount, count) {
 		seed := *firstSeed + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			if i >= quickSeeds {
+				tier.CI(t)
+			}
 			if i >= seedsInCI {
 				tier.Full(t)
 			}

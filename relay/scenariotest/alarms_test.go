@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/operate/inspect"
 	"github.com/postrider/postrider/internal/test/fault"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -103,6 +104,7 @@ func TestAlarms_ARelayWithoutItsDatabaseKnowsOfNoOutage(t *testing.T) {
 }
 
 func TestAlarms_ACrashIsRememberedForAnHourAndAStopIsNot(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const lost = "The relay on b was lost at 00:0"
@@ -127,6 +129,7 @@ func TestAlarms_ACrashIsRememberedForAnHourAndAStopIsNot(t *testing.T) {
 }
 
 func TestAlarms_AnOutageOfSlowFailuresKeepsItsAge(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})

@@ -71,6 +71,7 @@ func TestFullDisk_DelaysOnlyTheKeyOfAFailedEvent(t *testing.T) {
 
 // Some rows are held before the disk is full, and the rows behind them can no longer be marked.
 func TestFullDisk_DrainsTheBacklogOfAnOutage(t *testing.T) {
+	tier.CI(t)
 	inBubble(t, func(t *testing.T) {
 		back := time.Now().Add(2 * time.Minute)
 		w := newWorld(t, memory.ServerConfig{Verdict: func(relay.Event) error {

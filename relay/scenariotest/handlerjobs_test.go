@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -41,6 +42,7 @@ func (j *longJobs) in(w *world) *version {
 func forAnHour(c *relay.Config) { c.PublishTimeout, c.DrainTimeout = time.Hour, time.Hour }
 
 func TestHandlerStop_ALongCallHoldsOnlyItsKey(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		stopsFirst, dies bool

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -52,6 +53,7 @@ func (w *world) failing(types string, batch int, change ...func(*relay.Config)) 
 }
 
 func TestHandlerOutage_OfOneTypeStopsNoOther(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for _, quiet := range []time.Duration{0, 2 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
@@ -87,6 +89,7 @@ func TestHandlerOutage_ALargeBacklogOfOneTypeHidesNoOther(t *testing.T) {
 }
 
 func TestHandlerOutage_ARelayThatStartsDuringItFindsTheHealthyType(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const batch, fetches = 10, 30
 	for name, c := range map[string]struct {
@@ -160,6 +163,7 @@ func TestHandlerOutage_OfOneTypeLeavesTheFreePlacesBesideALongCall(t *testing.T)
 }
 
 func TestHandlerOutage_OfAllTypesCostsOnlyProbes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})

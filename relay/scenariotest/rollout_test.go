@@ -205,7 +205,7 @@ func TestRollout_ANewBrokerThatIsDownBlocksNothing(t *testing.T) {
 }
 
 func TestRollout_WithABrokerForEachOfManyTenants(t *testing.T) {
-	tier.CI(t)
+	tier.Full(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{})

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
 
 func TestUnheard_DestinationsShareOneBudgetOfProbes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var probes atomic.Int64

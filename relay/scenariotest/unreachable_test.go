@@ -86,7 +86,7 @@ func TestARelayThatCannotReachABrokerGivesItsLanesUp(t *testing.T) {
 }
 
 func TestABrokerThatIsDownForAllMovesNoLanes(t *testing.T) {
-	tier.CI(t)
+	tier.Full(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, memory.ServerConfig{PerCall: 5 * time.Millisecond})

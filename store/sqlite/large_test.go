@@ -11,6 +11,7 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // hugeRow is a payload size above what a store writes under a small limit.
@@ -86,6 +87,7 @@ func wantParked(ctx context.Context, t *testing.T, s *Store, key string, pending
 }
 
 func TestLarge_ARowIsParkedUntilTheLimitAdmitsIt(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	name, db := newFile(t)
 	mustExec(t, db, `INSERT INTO outbox (topic, key, payload) VALUES ('t', 'k', zeroblob(?))`, hugeRow)
@@ -131,6 +133,7 @@ func TestLarge_ARowIsParkedUntilTheLimitAdmitsIt(t *testing.T) {
 
 // A relay with more memory may have left the row with a retry, which stays due in the table.
 func TestLarge_AHeldRowIsNotDueOnceItIsParked(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for _, key := range []string{"k", ""} {
 		name, db := newFile(t)
@@ -144,6 +147,7 @@ func TestLarge_AHeldRowIsNotDueOnceItIsParked(t *testing.T) {
 }
 
 func TestLarge_AClaimParksTheRowAndSettlesTheOthers(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	name, db := newFile(t)
 	mustExec(t, db, `INSERT INTO outbox (topic, key, payload) VALUES ('t', 'k', CAST(zeroblob(?) AS TEXT))`, hugeRow)
@@ -163,6 +167,7 @@ func TestLarge_AClaimParksTheRowAndSettlesTheOthers(t *testing.T) {
 }
 
 func TestLarge_AScheduledRowIsParkedInsteadOfPromoted(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	name, db := newFile(t)
 	mustExec(t, db, `INSERT INTO outbox (topic, key, payload, queued_at, available_at)
@@ -179,6 +184,7 @@ func TestLarge_AScheduledRowIsParkedInsteadOfPromoted(t *testing.T) {
 }
 
 func TestLarge_AParkedScheduledRowStopsLaterEventsOfItsKey(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	name, db := newFile(t)
 	mustExec(t, db, `INSERT INTO outbox (topic, key, payload, queued_at, available_at)

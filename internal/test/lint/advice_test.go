@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 var riskyStep = regexp.MustCompile(`postrider (skip|cancel|retire|dead discard)|formerly(: |\\?")|drop: true|--prune|--force|` +
@@ -13,6 +15,7 @@ var riskyStep = regexp.MustCompile(`postrider (skip|cancel|retire|dead discard)|
 
 // The tags of settings are their reference, and advise nothing.
 func TestAdvice_ThatCanDiscardOrReorderHasOneHome(t *testing.T) {
+	tier.CI(t)
 	atHome := 0
 	for _, p := range packages(t) {
 		if suite(p.path()) || under(p.path(), "examples") || strings.Contains(p.path(), "internal/test/") {

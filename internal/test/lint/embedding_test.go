@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 // An application that embeds the relay, with all brokers and stores of the root
@@ -13,6 +15,7 @@ import (
 // would be forced on it, used or not. The application is made here, since the graph
 // of the root module or of the command is not what a user gets.
 func TestModules_AnApplicationGetsNoHeavyOnes(t *testing.T) {
+	tier.CI(t)
 	repo, app := repository(t), t.TempDir()
 	out, err := command(repo, "go", "list", "./relay/...", "./broker/...", "./store/...") // nested modules are not in it
 	if err != nil {

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 const longest = 700 // lines: past that there is usually a second concept in a file
@@ -35,6 +37,7 @@ func TestFiles_AreShort(t *testing.T) {
 // it was written on mean nothing elsewhere. The patterns are put together so
 // that this file does not break its own law.
 func TestFiles_NameNoMachineAndNoRegistry(t *testing.T) {
+	tier.CI(t)
 	forbidden := regexp.MustCompile(strings.Join([]string{
 		`(^|[\s"'(=:` + "`" + `])/(work|root|home/[a-z]+)/[a-z]`,
 		`proxy\.` + `golang\.org`, `sum\.` + `golang\.org`, `registry\.` + `npmjs`, `deb\.` + `debian\.org`, `files\.` + `pythonhosted`,

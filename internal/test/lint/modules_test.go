@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/postrider/postrider/internal/test/tier"
 )
 
 type goMod struct {
@@ -105,6 +107,7 @@ func example(m goMod) bool { return under(m.Module.Path, root+"/examples") }
 // What the command is tested with in the workspace is what its users get: the same
 // versions. If not, require the higher version in its module and run "make tidy".
 func TestModules_ResolveAlikeAloneAndTogether(t *testing.T) {
+	tier.CI(t)
 	const versions = `{{with .Module}}{{with .Replace}}{{else}}{{$.Module.Path}} {{$.Module.Version}}{{end}}{{end}}`
 	for _, dir := range modules(t) {
 		if readMod(t, dir).Module.Path != root+"/cmd/postrider" {

@@ -184,6 +184,7 @@ func (h *history) compare(w *Watch, tally *Counts) {
 }
 
 func TestVerdicts_NeverContradictASeededHistory(t *testing.T) {
+	tier.CI(t)
 	t.Parallel()
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) {

@@ -360,6 +360,7 @@ func (f *watched) fill(events int) {
 }
 
 func TestWatch_ReadsAsMuchOfLargeTablesAsOfSmallOnes(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	// costs returns the queries and rows of a round with ten new events, an idle one, and one
 	// while an event is missing.
