@@ -43,6 +43,8 @@ type Event struct {
 	// Topic is as it was written. Branch is empty unless the row is a copy.
 	Topic  string `json:"topic"`
 	Branch string `json:"branch,omitempty"`
+	// OriginalTopic is set for a consumer's event: see [Outbox.UseOriginalTopics].
+	OriginalTopic string `json:"original_topic,omitempty"`
 	// Key is in plain text; who shows it decides whether to hash it.
 	Key   string        `json:"key"`
 	Type  string        `json:"type,omitempty"`
@@ -134,6 +136,8 @@ type Reader struct {
 	// routes and showsDestinations are set by [Outbox.UseRoutes].
 	routes            []destination.Route
 	showsDestinations bool
+	// sharedTopic is set by [Outbox.UseOriginalTopics].
+	sharedTopic string
 }
 
 // Now is the database's clock, from which "an hour ago" counts.
@@ -219,7 +223,11 @@ func (r Reader) walk(ctx context.Context, s Search, visit func(Event) bool) (err
 	}
 	s.located = s.located || s.Destination != ""
 	directory := r.directoryFor(ctx, s)
-	s.Headers = directory != nil
+	s.Headers = directory != nil || r.sharedTopic != ""
+	original := "*"
+	if r.IsOriginalTopic(s.Topic) {
+		original, s.Topic = s.Topic, ""
+	}
 	for {
 		page, err := r.page(ctx, s)
 		if err != nil {
@@ -228,6 +236,11 @@ func (r Reader) walk(ctx context.Context, s Search, visit func(Event) bool) (err
 		for _, e := range page {
 			if !s.wants(e) {
 				continue
+			}
+			if r.sharedTopic != "" {
+				if e.OriginalTopic = originalTopic(textsOf(e.RawHeaders)); !naming.MatchTopic(original, e.OriginalTopic) {
+					continue
+				}
 			}
 			if s.located || directory != nil && directory.mayBeURL(e.Topic, e.Branch) {
 				if err := r.locate(ctx, directory, &e); err != nil {

@@ -21,7 +21,11 @@ func (r Reader) Select(ctx context.Context, f *Filter, ids []string) (err error)
 	if len(ids) > mostIDs {
 		return errManyIDs
 	}
-	if err := r.CheckBranch(ctx, f.Topic, f.Branch); err != nil {
+	stored := f.Topic
+	if r.IsOriginalTopic(stored) {
+		stored = r.sharedTopic
+	}
+	if err := r.CheckBranch(ctx, stored, f.Branch); err != nil {
 		return err
 	}
 	for _, text := range ids {

@@ -2,6 +2,7 @@ package dbapi
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -37,9 +38,13 @@ type InboxEntry struct {
 
 // InboxEraser is a [Conn] that can remove what an inbox keeps about keys. It never removes a position.
 type InboxEraser interface {
-	// EraseInInbox returns how many rows it has removed. A missing table has none.
+	// EraseInInbox returns how many rows it has removed. A missing table has none. The error is
+	// [ErrInboxClosed] if the role may not even count them.
 	EraseInInbox(ctx context.Context, s InboxKeys) (rows int64, err error)
 }
+
+// ErrInboxClosed says that a role may not read the inbox, as is usual for a producer's relay.
+var ErrInboxClosed = errors.New("this role may not read the inbox's tables")
 
 // InboxKeys selects the versions of keys, or the dead letters. An empty field selects all.
 type InboxKeys struct {

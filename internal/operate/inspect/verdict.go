@@ -83,6 +83,7 @@ type Assessment struct {
 	LateAfter time.Duration
 
 	concerns    []Concern
+	apart       []Concern
 	statuses    []*Status
 	outages     []outage
 	ofCustomers []outage
@@ -122,6 +123,17 @@ func (a *Assessment) AddStatus(s *Status) {
 		a.Add(s.Name, brokenStandby(s, r, report.Outages)...)
 		report.NoRoute = slices.DeleteFunc(report.NoRoute, func(topic string) bool { return !r.competes() && s.routing(topic) != nil })
 		a.addReport(s.Name, r, report)
+	}
+}
+
+// AddApart is [Assessment.AddStatus] for a consumer. Its brokers are its handlers, which have nothing
+// in common with another outbox's brokers of the same names.
+func (a *Assessment) AddApart(s *Status) {
+	alone := Assessment{LateAfter: a.LateAfter}
+	alone.AddStatus(s)
+	for _, c := range alone.Verdict().Concerns {
+		c.Database = s.Name
+		a.apart = append(a.apart, c)
 	}
 }
 
@@ -186,6 +198,7 @@ func (a *Assessment) Verdict() Verdict {
 			all = append(all, c)
 		}
 	}
+	all = append(all, a.apart...)
 	all = append(all, cutOff(a.statuses)...)
 	all = append(all, customersDown(a.ofCustomers)...)
 	all = append(all, a.failing.concerns()...)

@@ -15,6 +15,7 @@ var _ dbapi.InboxEraser = (*Conn)(nil)
 
 // EraseInInbox implements [dbapi.InboxEraser].
 func (c *Conn) EraseInInbox(ctx context.Context, s dbapi.InboxKeys) (rows int64, err error) {
+	closed := false
 	err = c.use(ctx, "erase in the inbox", func(db *mongobase.DB) error {
 		collection, fields := db.InboxVersion, "_id."
 		if s.Dead {
@@ -28,6 +29,7 @@ func (c *Conn) EraseInInbox(ctx context.Context, s dbapi.InboxKeys) (rows int64,
 		}
 		filter := bson.M{"$and": conditions}
 		if rows, err = collection.CountDocuments(ctx, filter); err != nil || rows == 0 || s.DryRun {
+			closed = mongobase.HasCode(err, mongobase.CodeUnauthorized)
 			return err
 		}
 		if s.Dead {
@@ -38,6 +40,9 @@ func (c *Conn) EraseInInbox(ctx context.Context, s dbapi.InboxKeys) (rows int64,
 		_, err = collection.DeleteMany(ctx, filter)
 		return err
 	})
+	if closed {
+		return 0, dbapi.ErrInboxClosed
+	}
 	return rows, err
 }
 

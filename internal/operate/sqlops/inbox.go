@@ -78,6 +78,9 @@ func (db Database) EraseInInbox(ctx context.Context, s dbapi.InboxKeys) (rows in
 	if sqldialect.IsMissing(err) {
 		return 0, nil
 	}
+	if err != nil && db.sql().IsDenied(err) {
+		return 0, dbapi.ErrInboxClosed
+	}
 	if err == nil {
 		err = db.checkVisible(ctx, table)
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
@@ -21,6 +22,42 @@ import (
 // A relay's connections belong to its store instead.
 type Connector struct {
 	Secrets *config.Scrubber // learns the password of each URL that is read
+
+	shared *sharedDatabase // set by Sharing
+}
+
+type sharedDatabase struct {
+	pool plugins.SharedPool
+	// unreachable is the first failure to connect. Each further attempt could take the whole timeout.
+	unreachable atomic.Pointer[error]
+}
+
+// Sharing returns a connector for a short command that opens many outboxes of one database. They share
+// their connections, and a failure to connect. The caller must call Close.
+func (c Connector) Sharing() Connector {
+	c.shared = new(sharedDatabase)
+	return c
+}
+
+// Close ends the connections that [Connector.Sharing] keeps.
+func (c Connector) Close() {
+	if c.shared != nil {
+		c.shared.pool.Close()
+	}
+}
+
+func (c Connector) ping(ctx context.Context, db dbapi.Conn) error {
+	if c.shared == nil {
+		return db.Ping(ctx)
+	}
+	if earlier := c.shared.unreachable.Load(); earlier != nil {
+		return *earlier
+	}
+	err := db.Ping(ctx)
+	if err != nil {
+		c.shared.unreachable.Store(&err)
+	}
+	return err
 }
 
 // Connection is an open database.
@@ -43,13 +80,16 @@ func (c Connector) OpenWith(ctx context.Context, d config.Database, o plugins.Op
 		return nil, err
 	}
 	o.URL, o.Remember = text, c.Remember
+	if c.shared != nil {
+		o.Pool = &c.shared.pool
+	}
 	db, err := plugin.Open(d, o)
 	if err != nil {
 		return nil, exit.Mistake(fmt.Errorf("database %q: %w", d.Name, err))
 	}
 	ctx, cancel := context.WithTimeout(ctx, plugins.ConnectTimeout)
 	defer cancel()
-	if err := db.Ping(ctx); err != nil {
+	if err := c.ping(ctx, db); err != nil {
 		db.Close() //nolint:errcheck // it never opened
 		return nil, relay.Hint(fmt.Errorf("database %q: connect: %w", d.Name, err), plugin.HintFor(text, err))
 	}

@@ -7,6 +7,7 @@ package erase
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -53,6 +54,8 @@ type Erasure struct {
 	by      func() operate.Actor
 
 	matched map[Key]bool
+	// closedInboxes has the labels of the producers whose inbox the role may not read.
+	closedInboxes map[string]bool
 	// otherTopics are those in which a consumer has one of the keys, although they were not named.
 	otherTopics map[string]bool
 	// renamed has the keys under the consumers' names for their topics, which the inbox uses too.
@@ -74,7 +77,7 @@ func New(keys *Keys, waiting bool, by func() operate.Actor) *Erasure {
 	return &Erasure{
 		keys: keys, waiting: waiting, by: by,
 		matched: map[Key]bool{}, otherTopics: map[string]bool{}, renamed: map[Key]bool{}, readings: map[reading]string{},
-		unnamed: map[reading]bool{},
+		unnamed: map[reading]bool{}, closedInboxes: map[string]bool{},
 	}
 }
 
@@ -105,6 +108,9 @@ func (e *Erasure) KeepOutOfRebuilds(ctx context.Context, p Place) (Remains, erro
 func (e *Erasure) Unmatched() []Key {
 	return slices.DeleteFunc(slices.Clone(e.keys.list), func(k Key) bool { return e.matched[k] })
 }
+
+// ClosedInboxes names the producers at which a handler's inbox, if there is one, was not reached.
+func (e *Erasure) ClosedInboxes() []string { return slices.Sorted(maps.Keys(e.closedInboxes)) }
 
 // OtherTopics names the topics that keep one of the keys.
 func (e *Erasure) OtherTopics() []string { return slices.Sorted(maps.Keys(e.otherTopics)) }
@@ -153,6 +159,10 @@ func (e *Erasure) visit(ctx context.Context, p Place, remove bool) (r Remains, _
 			r.Inbox, err = e.visitInbox(ctx, p, inbox, remove)
 			return err
 		})
+	}
+	if errors.Is(err, dbapi.ErrInboxClosed) && !p.IsConsumer { // "grants" gives a producer's role no inbox
+		e.closedInboxes[p.Label] = true
+		return r, nil
 	}
 	return r, err
 }

@@ -173,6 +173,8 @@ type OpenOptions struct {
 	Create bool
 	// LongLived asks for a connection that follows a rotated password and a failover.
 	LongLived bool
+	// Pool may be nil. A database that has no use for it connects by itself.
+	Pool *SharedPool
 }
 
 // Adopter is a connection that can examine the existing table that its configuration names.

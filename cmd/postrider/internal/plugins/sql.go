@@ -103,12 +103,20 @@ func adoptedGrant(dialect outbox.Dialect, d config.Database, role string) (strin
 }
 
 func (k SQLDriver) open(d config.Database, o OpenOptions) (dbapi.Conn, error) {
-	db, err := k.connect(d, o)
+	connect := func() (*sql.DB, error) { return k.connect(d, o) }
+	shared := o.Pool != nil && k.dialect != outbox.SQLite // a file's pool has one connection
+	var db *sql.DB
+	var err error
+	if shared {
+		db, err = o.Pool.get(connect)
+	} else {
+		db, err = connect()
+	}
 	if err != nil {
 		return nil, err
 	}
 	names := o.Names.WithDefaults(k.dialect)
-	return &sqlConn{Table: sqlconsume.New(db, k.dialect, names), driver: k, db: db, names: names, cfg: d, options: o.StoreOptions}, nil
+	return &sqlConn{Table: sqlconsume.New(db, k.dialect, names), driver: k, db: db, shared: shared, names: names, cfg: d, options: o.StoreOptions}, nil
 }
 
 func (k SQLDriver) connect(d config.Database, o OpenOptions) (*sql.DB, error) {
@@ -140,6 +148,7 @@ type sqlConn struct {
 	*sqlconsume.Table
 	driver  SQLDriver
 	db      *sql.DB
+	shared  bool // db is a SharedPool
 	names   outbox.Names
 	cfg     config.Database
 	options StoreOptions
@@ -155,7 +164,12 @@ var _ interface {
 
 func (c *sqlConn) Ping(ctx context.Context) error { return c.db.PingContext(ctx) }
 
-func (c *sqlConn) Close() error { return c.db.Close() }
+func (c *sqlConn) Close() error {
+	if c.shared {
+		return nil
+	}
+	return c.db.Close()
+}
 
 func (c *sqlConn) Backend() operate.Backend { return sqlops.New(c.db, c.driver.dialect, c.names) }
 

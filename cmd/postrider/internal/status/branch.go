@@ -15,14 +15,14 @@ import (
 )
 
 // Narrow limits the statuses to one branch, unless its name is empty.
-func (r Reader) Narrow(ctx context.Context, branch string, databases []config.Database, statuses []Outbox) error {
+func Narrow(ctx context.Context, branch string, readers []Reader, statuses []Outbox) error {
 	if branch == "" {
 		return nil
 	}
 	all := make([]*inspect.Status, len(statuses))
-	for i, d := range databases {
+	for i, r := range readers {
 		all[i] = &statuses[i].Status
-		all[i].Branches = append(all[i].Branches, operate.BranchesIn(connect.ConfiguredNames(r.Config, d))...)
+		all[i].Branches = append(all[i].Branches, operate.BranchesIn(connect.ConfiguredNames(r.Config, r.Database))...)
 	}
 	unread := slices.ContainsFunc(all, func(s *inspect.Status) bool { return s.Error != "" }) // which fails the command
 	if err := inspect.CheckBranch(branch, all...); err != nil && !unread {
@@ -30,7 +30,7 @@ func (r Reader) Narrow(ctx context.Context, branch string, databases []config.Da
 	}
 	for i, s := range all {
 		if s.Narrow(branch); s.BlockedKeys > 0 {
-			if n, err := r.countBlocked(ctx, databases[i], s); err == nil {
+			if n, err := readers[i].countBlocked(ctx, readers[i].Database, s); err == nil {
 				s.BlockedKeys = n
 			}
 		}

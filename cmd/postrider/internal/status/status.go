@@ -31,34 +31,33 @@ type Outbox struct {
 	Scope advice.Scope `json:"-"` // selects this outbox in a suggested command
 }
 
-// Reader reads the status of a configuration's databases.
+// Reader reads the status of one outbox.
 type Reader struct {
 	Conn     connect.Connector
+	Database config.Database
 	Config   *config.Config
 	Consumer string // the name of the consumer whose tables these are, if any
 }
 
-// readsAtOnce is how many databases are read at once. Each may wait for a lock, but they may also share
+// readsAtOnce is how many outboxes are read at once. Each may wait for a lock, but they may also share
 // the connections of one server.
 const readsAtOnce = 4
 
-// Read returns the status of each database, in their order.
-func (r Reader) Read(ctx context.Context, databases []config.Database) []Outbox {
-	statuses := make([]Outbox, len(databases))
+// Read returns the status of each reader's outbox, in their order.
+func Read(ctx context.Context, readers []Reader) []Outbox {
+	statuses := make([]Outbox, len(readers))
 	var reading sync.WaitGroup
 	places := make(chan struct{}, readsAtOnce)
-	for i, d := range databases {
+	for i, r := range readers {
 		places <- struct{}{}
 		reading.Go(func() {
-			statuses[i] = r.statusOf(ctx, d)
+			statuses[i] = r.statusOf(ctx, r.Database)
+			statuses[i].Routed = connect.RoutedBy(r.Config, r.Database)
+			r.addDestinations(ctx, r.Database, &statuses[i].Status)
 			<-places
 		})
 	}
 	reading.Wait()
-	for i, d := range databases {
-		statuses[i].Routed = connect.RoutedBy(r.Config, d)
-		r.addDestinations(ctx, d, &statuses[i].Status)
-	}
 	return statuses
 }
 
@@ -102,7 +101,7 @@ func (r Reader) read(ctx context.Context, d config.Database, db *connect.Connect
 	}
 	s.Capture = checkCapture(ctx, db)
 	if r.Consumer != "" {
-		if s.Rewinding, err = rewinding(ctx, r.Conn, d, r.Consumer); err != nil {
+		if s.Rewinding, err = rewinding(ctx, db, r.Consumer); err != nil {
 			s.RewindUnchecked = r.Conn.Secrets.Scrub(escape.OneLine(err.Error()))
 		}
 	}
@@ -119,6 +118,11 @@ func (r Reader) read(ctx context.Context, d config.Database, db *connect.Connect
 		return ctx.Err()
 	}
 	return nil
+}
+
+// IsUnused reports whether the outbox shows no sign of a writer or a relay.
+func (s *Outbox) IsUnused() bool {
+	return s.Error == "" && len(s.Topics)+len(s.Relays)+len(s.Lost)+len(s.Gaps)+len(s.AllLosses())+len(s.Rebuilds) == 0
 }
 
 // Fail records why the database cannot be read.
@@ -201,12 +205,11 @@ func (r Reader) addTenants(ctx context.Context, d config.Database, hub *connect.
 }
 
 // rewinding returns the partitions in which a consumer's rewind is unfinished.
-func rewinding(ctx context.Context, conn connect.Connector, d config.Database, name string) ([]string, error) {
-	table, err := connect.OpenTable(conn, d)
+func rewinding(ctx context.Context, db *connect.Connection, name string) ([]string, error) {
+	table, err := connect.Optional[dbapi.Intake](db, plugins.ConsumeCommand)
 	if err != nil {
 		return nil, err
 	}
-	defer table.Close() //nolint:errcheck // it only read
 	return consume.Rewinding(ctx, consume.Config{Name: name, Table: table})
 }
 

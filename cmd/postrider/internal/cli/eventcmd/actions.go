@@ -14,8 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/cli/app"
+	"github.com/postrider/postrider/cmd/postrider/internal/consume"
 	"github.com/postrider/postrider/cmd/postrider/internal/exit"
 	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/text/escape"
 	"github.com/postrider/postrider/relay"
@@ -91,6 +93,9 @@ func (c *actionCommand) run(cmd *cobra.Command, args []string) error {
 		filter, err := c.selected.Read(ctx, session, args)
 		if err != nil {
 			return err
+		}
+		if session.Database.IsConsumer() && filter.Topic != "" && !naming.MatchTopic(filter.Topic, consume.Topic) {
+			return operate.Refuse("select by --id, --key or --type", "a consumer keeps all events under the topic %q, so --topic selects none to change", consume.Topic)
 		}
 		var plan *operate.Plan
 		err = operate.UnlessBlocked(ctx, session.Backend, false, func(ctx context.Context) (err error) {

@@ -54,20 +54,24 @@ func newestFirst[T any](term *app.Terminal, loader *app.ConfigLoader, cmd *cobra
 	var asJSON bool
 	app.JSONFlag(cmd, &asJSON)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return withSession(loader, cmd, func(ctx context.Context, session OperatorSession) error {
-			page, err := read(session.Outbox, ctx, *before, *limit)
+		if *before != 0 { // each outbox has its own ids
+			loader.LeaveConsumersOut()
+		}
+		return listEach(term, loader, cmd, asJSON, func(ctx context.Context, session OperatorSession, label string) (page, error) {
+			entries, err := read(session.Outbox, ctx, *before, *limit)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			if asJSON {
-				return term.PrintJSON(map[string]any{"database": session.Database.Name, name: page})
+				return page{"database": session.Database.Name, name: entries}, nil
 			}
 			rows := [][]any{head}
-			for _, one := range page {
+			for _, one := range entries {
 				rows = append(rows, row(one))
 			}
+			printLabel(term, label)
 			term.PrintRows(rows)
-			return nil
+			return nil, nil
 		})
 	}
 	return cmd

@@ -66,7 +66,7 @@ func TestStatus_SelectsOrNamesTheConsumerOfItsEnvironment(t *testing.T) {
 	pod := append(slices.Clone(env), "POSTRIDER_CONSUMER=billing")
 	clitest.Must(t, env, "migrate", "up", "--consumer", "billing")
 	clitest.Must(t, pod, "write", "--topic", "orders", "--payload", "1") // to the application's outbox
-	for _, command := range []string{"status", "doctor", "events", "dead list"} {
+	for _, command := range []string{"retry --all", "cancel --key k", "pause --topic t --dry-run", "operations show 1", "events --json --payload"} {
 		clitest.Contains(t, clitest.Program(t, env, strings.Fields(command)...).Errors, "add --consumer billing")
 	}
 	clitest.Contains(t, clitest.Must(t, env, "status"), "pending 1")

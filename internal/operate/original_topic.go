@@ -1,0 +1,33 @@
+package operate
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/postrider/postrider/internal/contract/mask"
+	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/wire"
+)
+
+// UseOriginalTopics is for the outbox of a consumer, which stores all events under one shared topic.
+// Its lists then have each event's original topic, and a filter's topic selects by that too. The
+// original topic is the producer's, or the broker's if the message names none. Plans are not affected.
+func (o *Outbox) UseOriginalTopics(shared string) { o.sharedTopic = shared }
+
+// IsOriginalTopic reports whether a filter's topic selects a consumer's events by their original topic.
+func (r Reader) IsOriginalTopic(pattern string) bool {
+	return r.sharedTopic != "" && pattern != "" && !naming.MatchTopic(pattern, r.sharedTopic)
+}
+
+// OriginalTopicOf returns [Event].OriginalTopic for an event that a [Finder] has found.
+func (r Reader) OriginalTopicOf(ctx context.Context, e EventStatus) (string, error) {
+	if r.sharedTopic == "" {
+		return "", nil
+	}
+	headers, err := headersOf(ctx, r, e)
+	return originalTopic(headers), err
+}
+
+func originalTopic(headers map[string]string) string {
+	return cmp.Or(headers[wire.OutboxTopic], headers[mask.HeaderTopic])
+}
