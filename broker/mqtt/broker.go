@@ -29,6 +29,7 @@ type Broker struct {
 	// suspicious is set while a server ends connections because of some event.
 	suspicious atomic.Bool
 	audience   audience
+	dropCount  dropCount
 }
 
 type told = place.Told

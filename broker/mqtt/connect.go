@@ -178,7 +178,7 @@ func (b *Broker) logIn(life context.Context) (*link, error) {
 
 // hello asks for a clean start and a session that ends with the connection.
 func (b *Broker) hello(addr address, clientID string) *paho.Connect {
-	nothing := uint16(1) // the server has nothing to send
+	nothing := uint16(1) // the server has nothing to send that needs an ack
 	return &paho.Connect{
 		ClientID:     clientID,
 		CleanStart:   true,

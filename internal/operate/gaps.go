@@ -56,6 +56,9 @@ func (g Gap) replay() string {
 	if branch != "" {
 		command += " --branch " + escape.Shell(branch)
 	}
+	if g.Rate > 0 {
+		command += fmt.Sprint(" --rate ", g.Rate)
+	}
 	from, until := g.bounds()
 	return command + " --since " + from + " --until " + until
 }

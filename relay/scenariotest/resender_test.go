@@ -407,8 +407,9 @@ func TestResender_ReportsThePeriodThatItCannotRepeat(t *testing.T) {
 					t.Fatalf("gaps %+v, want one from %v to %v", g, began, ended)
 				}
 				r, _ := w.assemble(green, route)
-				if _, err := r.Drain(t.Context()); err == nil {
-					t.Error("a Drain succeeds despite the gap")
+				w.add(keys(2), 1)
+				if _, err := r.Drain(t.Context()); err != nil || len(w.gaps()) != 1 {
+					t.Errorf("a Drain of other events: %v, and gaps %+v", err, w.gaps())
 				}
 				_, err := operate.New(w.db.OperatorBackend(), false).Acknowledge(t.Context(), "default", operate.Actor{Name: "me"})
 				if err != nil || len(w.gaps()) > 0 {
@@ -417,6 +418,21 @@ func TestResender_ReportsThePeriodThatItCannotRepeat(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestResender_ADrainFailsForAGapWithItsOwnEvents(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newInboxWorld(t, memory.Config{})
+		r, n := w.assemble(w.blue, func(c *relay.Config) { c.Routes[0] = relay.Route{Resolve: "query"} })
+		green := w.blue.promoted("green")
+		green.lenient, n.delay = true, time.Second
+		w.add(keys(1), 4)
+		time.AfterFunc(2500*time.Millisecond, func() { n.name.Store(green) })
+		if _, err := r.Drain(t.Context()); err == nil || !strings.Contains(err.Error(), "blue has accepted") {
+			t.Errorf("%v, with gaps %+v", err, w.gaps())
+		}
+	})
 }
 
 func TestResender_ARefusedEventHoldsOnlyItsKey(t *testing.T) {

@@ -97,10 +97,13 @@ type Gap struct {
 	// Replay says that the gap is in a broker, where a replay fills it. Topic is then that of its [Period].
 	Replay bool   `json:"replay,omitempty"`
 	Topic  string `json:"topic,omitempty"`
+	// Rate is the most events per second that the replay should send, or 0.
+	Rate int `json:"rate,omitempty"`
 }
 
 func (g *Gap) widen(o Gap) {
 	g.From, g.Until = instant.Earlier(g.From, o.From), instant.Later(g.Until, o.Until)
+	g.Rate = cmp.Or(g.Rate, o.Rate)
 	if g.Topic != o.Topic {
 		g.Topic = ""
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
 	"github.com/postrider/postrider/internal/contract/stored/place"
 	"github.com/postrider/postrider/internal/contract/xtime"
-	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
 
 // auditor is the [protocol] for an [brokerapi.Auditable]. Such a destination does not drop repeated
@@ -45,8 +44,6 @@ type auditor struct {
 	inherits bool
 	// repeated has the events that need not be sent again after a partial repetition in this epoch.
 	repeated map[uint64]struct{}
-	// ownGaps is the earliest end of a gap that has events of this run. It is zero until the run has sent one.
-	ownGaps time.Time
 }
 
 const (
@@ -66,21 +63,11 @@ func newAuditor(k *keeper) *auditor {
 	}
 }
 
-// auditableOf returns the broker with a name if a route uses it and it can be audited, or nil.
-func auditableOf(routes []*routing.Route, name string) brokerapi.Auditable {
-	for _, rt := range routes {
-		if b, ok := rt.Adapter.(brokerapi.Auditable); ok && rt.Broker == name {
-			return b
-		}
-	}
-	return nil
-}
-
 func (a *auditor) round(ctx context.Context, d demand, periodic bool) error {
 	a.behind = a.behind || d.gained || d.missed
 	routes := a.plans.Latest().Routes
-	broker := auditableOf(routes, a.name)
-	if broker == nil { // a reload has removed it
+	broker, found := adapterOf[brokerapi.Auditable](routes, a.name)
+	if !found { // a reload has removed it
 		a.countGaps(0)
 		return nil
 	}
@@ -157,9 +144,7 @@ func (a *auditor) onRecord(periods []checkpoint.Period, now time.Time) []checkpo
 		p := &periods[i]
 		p.From, p.Until = now.Add(-time.Since(p.From)).Truncate(time.Millisecond), now.Add(-time.Since(p.Until)).Truncate(time.Millisecond)
 		p.Hosts = a.hosts
-		if end := p.Gap("").Until; a.ownGaps.IsZero() || end.Before(a.ownGaps) {
-			a.ownGaps = end
-		}
+		a.noteOwn(p.Gap("").Until)
 	}
 	return periods
 }
@@ -280,13 +265,8 @@ func (a *auditor) last(ctx context.Context) error {
 			record.SetSender(checkpoint.Sender{ID: a.sender.ID})
 		})
 	}
-	ownGaps := a.ownGaps
-	a.ownGaps = time.Time{}
-	for _, gap := range a.record.Gaps() { // "status" reports those of earlier runs
-		isOwn := !ownGaps.IsZero() && !gap.Until.Before(ownGaps)
-		if isOwn || gap.Retried {
-			return errclass.Hint(fmt.Errorf("broker %q may lack events that it has acknowledged: %s", a.name, gap.Cause), gapHint)
-		}
+	if err := a.ownGapError(); err != nil {
+		return err
 	}
 	if len(a.record.Forgotten(a.hosts)) > 0 {
 		return fmt.Errorf("broker %q: %w", a.name, errNotRefilled)

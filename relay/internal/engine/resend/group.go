@@ -19,7 +19,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 )
 
-// Group runs a protocol for each [driver.Locator] and [brokerapi.Auditable] that a database's routes use. It is safe for concurrent use.
+// Group runs a protocol for each [driver.Locator], [brokerapi.Auditable] and [brokerapi.DropCounter]
+// that a database's routes use. It is safe for concurrent use.
 type Group struct {
 	*env.Env
 	cfg      Settings
@@ -44,8 +45,8 @@ type guard struct {
 
 // brokerKind names a guard. A reload can give a name to another kind of broker.
 type brokerKind struct {
-	name    string
-	audited bool
+	name             string
+	audited, counted bool
 }
 
 // Settings are those of the relay, and the outbox whose history is read.
@@ -114,12 +115,13 @@ func lastRounds(ctx context.Context, all []*guard) error {
 // of returns the guard of a route's broker, or nil if it needs none.
 func (g *Group) of(rt *routing.Route) *guard {
 	_, audited := rt.Adapter.(brokerapi.Auditable)
-	if l, ok := rt.Adapter.(driver.Locator); !audited && (!ok || !l.Moves()) {
+	_, counted := rt.Adapter.(brokerapi.DropCounter)
+	if l, ok := rt.Adapter.(driver.Locator); !audited && !counted && (!ok || !l.Moves()) {
 		return nil
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	name, kind := rt.Broker, brokerKind{rt.Broker, audited}
+	name, kind := rt.Broker, brokerKind{rt.Broker, audited, counted}
 	if r := g.all[kind]; r != nil {
 		return r
 	}
@@ -127,10 +129,12 @@ func (g *Group) of(rt *routing.Route) *guard {
 	if g.archiver != nil {
 		archive = g.archiver.Archive()
 	}
-	k := &keeper{Group: g, name: name, logger: g.Log.With("broker", name), archive: archive, gate: newGate(), optional: audited, unkept: g.Metrics.HistoryLost()}
+	k := &keeper{Group: g, name: name, logger: g.Log.With("broker", name), archive: archive, gate: newGate(), optional: audited || counted, unkept: g.Metrics.HistoryLost()}
 	r := &guard{protocol: &resender{keeper: k}, gate: k.gate}
 	if audited {
 		r.protocol = newAuditor(k)
+	} else if counted {
+		r.protocol = &overflowWatch{keeper: k}
 	}
 	g.all[kind] = r
 	if g.ctx.Err() == nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/storeconn"
 )
 
-// protocol decides what one broker lacks, and when its gate opens: a [resender] or an [auditor].
+// protocol decides what one broker lacks, and when its gate opens: a [resender], an [auditor] or an [overflowWatch].
 type protocol interface {
 	// publish sends a batch through the gate. rows are those from which the events were made.
 	publish(ctx context.Context, rt *routing.Route, b driver.Broker, rows []*storeapi.Row, events []driver.Event) []error
@@ -40,6 +40,9 @@ type keeper struct {
 	// record is the checkpoint as it was at the time read, which was now by the database's clock.
 	record    checkpoint.Record
 	read, now time.Time
+
+	// ownGaps is the earliest end of a gap that has events of this run. It is zero until the run has sent one.
+	ownGaps time.Time
 
 	gaps     int       // its share of the count in the status
 	unkept   int64     // the events that had missed the history at the last update
@@ -122,6 +125,37 @@ func (k *keeper) update(ctx context.Context, change func(*checkpoint.Record, tim
 func (k *keeper) countGaps(n int) {
 	k.Metrics.InboxGaps.Add(int64(n - k.gaps))
 	k.gaps = n
+}
+
+// noteOwn is told when a gap would end that had some events of this run.
+func (k *keeper) noteOwn(end time.Time) {
+	if k.ownGaps.IsZero() || end.Before(k.ownGaps) {
+		k.ownGaps = end
+	}
+}
+
+// ownGapError ends a run. It returns an error for a gap with events that the run has sent, or that wait to
+// be sent again. "status" reports those of earlier runs.
+func (k *keeper) ownGapError() error {
+	ownGaps := k.ownGaps
+	k.ownGaps = time.Time{}
+	for _, gap := range k.record.Gaps() {
+		isOwn := !ownGaps.IsZero() && !gap.Until.Before(ownGaps)
+		if isOwn || gap.Retried {
+			return errclass.Hint(fmt.Errorf("broker %q may lack events that %s has accepted: %s", k.name, cmp.Or(gap.Server, "it"), gap.Cause), gapHint)
+		}
+	}
+	return nil
+}
+
+// adapterOf returns the broker with a name if a route uses it and it is a T.
+func adapterOf[T any](routes []*routing.Route, name string) (broker T, found bool) {
+	for _, rt := range routes {
+		if b, ok := rt.Adapter.(T); ok && rt.Broker == name {
+			return b, true
+		}
+	}
+	return broker, false
 }
 
 // lowest returns the lowest position of some rows.

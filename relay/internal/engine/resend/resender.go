@@ -1,7 +1,7 @@
 // Package resend sends events again when a destination has moved to a server that lacks them, as a SQL
 // inbox does in a switchover ([driver.Locator]), or when a broker has forgotten them in a restart or a
 // failover ([brokerapi.Auditable]). It owns the checkpoint of each such broker. No batch reaches a server
-// before that has the earlier events of its keys.
+// before that has the earlier events of its keys. It also reports what a [brokerapi.DropCounter] may have dropped.
 // Batches for other brokers pass straight through. Its work runs outside the event loop.
 package resend
 
@@ -70,10 +70,10 @@ func (r *resender) last(ctx context.Context) error {
 	if err != nil {
 		r.logger.Warn("last switchover check failed", "error", errclass.SafeError(err), errclass.HintAttr("the next relay of this outbox repeats it"))
 	}
-	switch gaps := r.record.Gaps(); {
-	case len(gaps) > 0:
-		return errclass.Hint(fmt.Errorf("broker %q may lack events that %s has accepted: %s", r.name, gaps[0].Server, gaps[0].Cause), gapHint)
-	case err != nil && r.site.ID != "" && len(r.record.Lacking(r.site.ID)) > 0:
+	if err := r.ownGapError(); err != nil {
+		return err
+	}
+	if err != nil && r.site.ID != "" && len(r.record.Lacking(r.site.ID)) > 0 {
 		return fmt.Errorf("broker %q: %w", r.name, err)
 	}
 	return nil
@@ -82,8 +82,8 @@ func (r *resender) last(ctx context.Context) error {
 func (r *resender) round(ctx context.Context, d demand, periodic bool) error {
 	r.behind, r.missed = r.behind || d.gained, r.missed || d.missed
 	routes := r.plans.Latest().Routes
-	broker := locatorOf(routes, r.name)
-	if broker == nil { // a reload has removed it
+	broker, found := adapterOf[driver.Locator](routes, r.name)
+	if !found || !broker.Moves() { // a reload has removed it
 		r.countGaps(0)
 		return nil
 	}
@@ -127,6 +127,7 @@ func (r *resender) round(ctx context.Context, d demand, periodic bool) error {
 		r.gate.refuse(nil)
 	}
 	if d.used {
+		r.noteOwn(span.Until)
 		r.gate.open(permit{site: r.site.ID, until: r.read.Add(span.Until.Sub(r.now)), lowest: span.Lowest, disputed: missed && before == r.site.ID})
 	}
 	if checkErr != nil {
@@ -255,14 +256,4 @@ func (r *resender) noteFailure(ctx context.Context, spans []checkpoint.Span, cau
 	}
 	outcome := checkpoint.Repetition{Spans: spans, To: checkpoint.Server(r.site), Refusal: errclass.SafeError(cause)}
 	_ = r.update(ctx, func(record *checkpoint.Record, now time.Time) { record.Repeated(outcome, now) }) // the next round tries again
-}
-
-// locatorOf returns the broker with a name if a route uses it and its destination can move, or nil.
-func locatorOf(routes []*routing.Route, name string) driver.Locator {
-	for _, rt := range routes {
-		if l, ok := rt.Adapter.(driver.Locator); ok && rt.Broker == name && l.Moves() {
-			return l
-		}
-	}
-	return nil
 }

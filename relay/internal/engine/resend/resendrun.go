@@ -33,7 +33,7 @@ type resendRun struct {
 func (p *resendRun) run(ctx context.Context, q storeapi.RecallQuery) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	broker, _ := locatorOf(p.routes, p.broker).(driver.Broker)
+	broker, _ := adapterOf[driver.Broker](p.routes, p.broker)
 	queues, seed := make([]chan recalled, max(adapter.ConcurrencyOf(broker), 1)), maphash.MakeSeed()
 	var workers sync.WaitGroup
 	for i := range queues {

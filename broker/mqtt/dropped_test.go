@@ -1,0 +1,74 @@
+package mqtt_test
+
+import (
+	"bufio"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"testing"
+
+	"github.com/eclipse/paho.golang/packets"
+	"github.com/eclipse/paho.golang/paho"
+
+	"github.com/postrider/postrider/broker/internal/adaptertest"
+	"github.com/postrider/postrider/broker/mqtt"
+	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
+)
+
+func TestDropped_CountsWhatAFullQueueDrops(t *testing.T) {
+	t.Parallel()
+	server := testenv.StartMosquitto(t, testenv.MosquittoConfig{ReceiveMaximum: 1, Extra: "max_queued_messages 5\nsys_interval 1"})
+	conn, err := net.Dial("tcp", server.Addr())
+	testutil.Must(t, err)
+	absent := paho.NewClient(paho.ClientConfig{Conn: conn})
+	_, err = absent.Connect(t.Context(), &paho.Connect{ClientID: "absent", Properties: &paho.ConnectProperties{SessionExpiryInterval: new(uint32(600))}})
+	testutil.Must(t, err)
+	_, err = absent.Subscribe(t.Context(), &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: "#", QoS: 1}}})
+	testutil.Must(t, err)
+	testutil.Must(t, absent.Disconnect(&paho.Disconnect{}))
+
+	b := newBroker(t, mqtt.Config{URL: server.URL()})
+	for i := range 12 {
+		testutil.Must(t, publishOne(t, b, event(fmt.Sprint(i), "a", nil)))
+	}
+	adaptertest.WaitFor(t, "the count of 7", func() bool {
+		count, _ := b.Dropped(t.Context())
+		return count == 7
+	})
+	if _, known := newBroker(t, mqtt.Config{URL: server.URL(), AcceptDrops: true}).Dropped(t.Context()); known {
+		t.Error("drops are counted although they are accepted")
+	}
+}
+
+func TestDropped_AServerThatHangsUpIsAskedOnce(t *testing.T) {
+	t.Parallel()
+	var subscriptions atomic.Int64
+	b := newBroker(t, mqtt.Config{URL: "mqtt://" + adaptertest.Serve(t, func(conn net.Conn) {
+		defer conn.Close()
+		for in := bufio.NewReader(conn); ; {
+			if next, _ := in.Peek(1); len(next) > 0 && next[0]>>4 == packets.SUBSCRIBE {
+				subscriptions.Add(1)
+				return
+			}
+			if reply(peeked{conn, in}, 10, func() (byte, bool) { return 0, true }) != nil {
+				return
+			}
+		}
+	})})
+	for range 2 {
+		b.Dropped(t.Context())
+		adaptertest.WaitFor(t, "an event is accepted", func() bool { return publishOne(t, b, event("e", "a", nil)) == nil })
+	}
+	if n := subscriptions.Load(); n != 1 {
+		t.Errorf("%d subscriptions", n)
+	}
+}
+
+// peeked is a connection that is read through a buffer.
+type peeked struct {
+	net.Conn
+	in *bufio.Reader
+}
+
+func (p peeked) Read(b []byte) (int, error) { return p.in.Read(b) }

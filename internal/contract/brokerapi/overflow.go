@@ -1,0 +1,11 @@
+package brokerapi
+
+import "context"
+
+// DropCounter is implemented by a broker whose server acknowledges an event even if a subscriber's
+// full queue drops it, as Mosquitto does. The relay asks only while it drains a backlog.
+type DropCounter interface {
+	// Dropped returns the server's last published count of such messages, whoever has sent them.
+	// It starts again at 0 with the server, and can be some seconds old.
+	Dropped(ctx context.Context) (count int64, known bool)
+}
