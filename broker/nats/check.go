@@ -3,7 +3,6 @@ package nats
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/postrider/postrider/relay"
@@ -245,48 +243,6 @@ func (b *Broker) checkMissingStream(ctx context.Context, l *link, js jetstream.J
 		return nil, errors.ErrUnsupported
 	}
 	return finding("no stream takes the subject", hint), nil
-}
-
-// reachesNoStream reports whether it is certain that no mapping, import or other server leads a
-// subject to a stream. It has the server trace a message without delivering it, which needs the
-// permission to publish on the inbox. A server before 2.11 would deliver the message.
-func (l *link) reachesNoStream(ctx context.Context, subject string) bool {
-	if !atLeast(l.nc.ConnectedServerVersion(), 2, 11, 0) {
-		return false
-	}
-	reports, err := l.nc.SubscribeSync(l.nc.NewInbox())
-	if err != nil {
-		return false
-	}
-	defer reports.Unsubscribe() //nolint:errcheck // it fails only if the connection has ended
-	var trace struct {
-		Events []traceStep `json:"events"`
-	}
-	err = l.requests.run(ctx, func(ctx context.Context, announce func(string)) error {
-		announce(reports.Subject)
-		header := natsgo.Header{"Nats-Trace-Dest": {reports.Subject}, "Nats-Trace-Only": {"true"}}
-		if err := l.nc.PublishMsg(&natsgo.Msg{Subject: subject, Header: header}); err != nil {
-			return err
-		}
-		report, err := reports.NextMsgWithContext(ctx)
-		if err != nil {
-			return err
-		}
-		return json.Unmarshal(report.Data, &trace)
-	})
-	return err == nil && !slices.ContainsFunc(trace.Events, traceStep.mayLeadToStream)
-}
-
-// traceStep is one thing that a server would do with a message.
-type traceStep struct {
-	Type  string `json:"type"`
-	Kind  int    `json:"kind"` // of the connection, 0 for a client
-	Error string `json:"error"`
-}
-
-func (s traceStep) mayLeadToStream() bool {
-	const ingress, mapping, egress = "in", "sm", "eg"
-	return s.Kind != 0 || s.Error != "" || !slices.Contains([]string{ingress, mapping, egress}, s.Type)
 }
 
 // filterTakes reports whether a subject with wildcards matches one without.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	natsgo "github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -81,7 +82,7 @@ func (b *Broker) checkInterest(ctx context.Context, e *relay.Event) (rule dropgu
 			return err
 		}
 		if info = stream.CachedInfo(); info.Config.Retention == jetstream.InterestPolicy {
-			rule, err = interestRule(ctx, stream)
+			rule, err = interestRule(ctx, l, stream)
 		}
 		return err
 	})
@@ -98,7 +99,7 @@ func apiIsClosed(err error) bool {
 		errors.Is(err, jetstream.ErrJetStreamNotEnabled) || errors.Is(err, jetstream.ErrJetStreamNotEnabledForAccount)
 }
 
-func interestRule(ctx context.Context, stream jetstream.Stream) (dropguard.Rule, error) {
+func interestRule(ctx context.Context, l *link, stream jetstream.Stream) (dropguard.Rule, error) {
 	info := stream.CachedInfo()
 	if info.State.Consumers == 0 {
 		return dropguard.All(noConsumer(info.Config.Name)), nil
@@ -121,12 +122,16 @@ func interestRule(ctx context.Context, stream jetstream.Stream) (dropguard.Rule,
 	if err := consumers.Err(); err != nil || !known {
 		return nil, err
 	}
+	mapped := &mappedRoutes{link: l, known: map[string]bool{}}
 	return func(ctx context.Context, e *relay.Event) error {
 		if anyFilterTakes(filters, e.Destination) {
 			return nil
 		}
 		route := brokerapi.CallOf(ctx).PatternOf(e.Identity, e.Destination, brokerapi.TypeParts|brokerapi.KeyParts)
 		if slices.ContainsFunc(filters, func(filter string) bool { return mayTake(strings.Split(filter, "."), strings.Split(route, ".")) }) {
+			return nil
+		}
+		if mapped.has(ctx, route, e.Destination) {
 			return nil
 		}
 		return dropguard.Outage(relay.Finding{
@@ -136,8 +141,31 @@ func interestRule(ctx context.Context, stream jetstream.Stream) (dropguard.Rule,
 	}, nil
 }
 
-// mayTake reports whether a filter can match some subject of a route's pattern. A client cannot see the server's
-// mappings, which put a partition beside a key. So a token of the pattern that varies stands for one or more.
+// mappedRoutes remembers for one check which routes the server maps. The consumers' filters say nothing
+// about their subjects. It is safe for concurrent use.
+type mappedRoutes struct {
+	link  *link
+	mu    sync.Mutex
+	known map[string]bool
+}
+
+// traceTime bounds the wait of a batch for a trace.
+const traceTime = 500 * time.Millisecond
+
+// has judges a route by one of its subjects.
+func (m *mappedRoutes) has(ctx context.Context, route, subject string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if _, asked := m.known[route]; !asked {
+		ctx, cancel := context.WithTimeout(ctx, traceTime)
+		defer cancel()
+		m.known[route] = m.link.isMapped(ctx, subject)
+	}
+	return m.known[route]
+}
+
+// mayTake reports whether a filter can match some subject of a route's pattern. Not every server and user can trace
+// the mappings that put a partition beside a key. So a token of the pattern that varies stands for one or more.
 func mayTake(filter, pattern []string) bool {
 	switch {
 	case len(filter) == 0 || len(pattern) == 0:

@@ -2,6 +2,7 @@ package nats_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -60,6 +61,28 @@ func TestInterest_OnlyARouteThatNoConsumerTakesWaits(t *testing.T) {
 	})
 	if left := db.Pending(); len(left) != 1 || left[0].Topic != "unread" || len(readAll(t, js, name)) != 1 {
 		t.Errorf("%v is left, and the stream has %v", left, readAll(t, js, name))
+	}
+}
+
+func TestInterest_AMappedSubjectIsNotChecked(t *testing.T) {
+	t.Parallel()
+	url := testenv.StartNATS(t, testenv.NATSConfig{Extra: `mappings {"orders.paid": "orders.v2.paid"}`}).URL()
+	js := connect(t, url)
+	if version := js.Conn().ConnectedServerVersion(); strings.HasPrefix(version, "2.9.") || strings.HasPrefix(version, "2.10.") {
+		t.Skip("the server cannot trace a message")
+	}
+	makeStream(t, js, jetstream.StreamConfig{Name: "orders", Subjects: []string{"orders.>"}, Retention: jetstream.InterestPolicy})
+	_, err := js.CreateConsumer(t.Context(), "orders", jetstream.ConsumerConfig{Durable: "billing", FilterSubject: "orders.v2.*"})
+	testutil.Must(t, err)
+	b := newBroker(t, nats.Config{URL: url})
+	if err := adaptertest.PublishOne(t, b, adaptertest.Event("1", "a", "orders.placed", nil)); !relay.IsUnavailable(err) {
+		t.Errorf("a subject that is not mapped: %v", err)
+	}
+	adaptertest.WaitFor(t, "the mapped subject is sent", func() bool {
+		return adaptertest.PublishOne(t, b, adaptertest.Event("2", "b", "orders.paid", nil)) == nil
+	})
+	if got := readAll(t, js, "orders"); len(got) != 1 {
+		t.Errorf("the stream has %v", got)
 	}
 }
 
