@@ -156,6 +156,17 @@ func TestSummary_SaysWhichRowsHaveNoOrder(t *testing.T) {
 	}
 }
 
+func TestAskAboutOrder_NamesAColumnThatTheTableLacks(t *testing.T) {
+	t.Parallel()
+	for column, want := range map[string]string{"n": "seq", "seq": "outbox_seq", "Seq": "outbox_seq"} {
+		random := table("outbox", "id uuid", column+" bigint!")
+		answer := AskAboutOrder(random, Proposal{Mapping: adopted.Mapping{ID: "id"}}, adopted.Preview{Disorder: "the ids are random"})[0].Options[0]
+		if !strings.Contains(answer.Meaning, "ADD COLUMN "+want+" ") || strings.Join(answer.Args, " ") != "--order-by "+want {
+			t.Errorf("beside %s: %+v", column, answer)
+		}
+	}
+}
+
 func TestPropose_AsksIfTwoColumnsCouldBeTheKey(t *testing.T) {
 	t.Parallel()
 	with := func(columns ...string) *Table {

@@ -2,6 +2,8 @@ package adopt
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted"
@@ -20,16 +22,25 @@ func AskAboutOrder(t *Table, p Proposal, tried adopted.Preview) Questions {
 	if q.Seen == nil {
 		return nil
 	}
-	const column = "seq"
+	column := t.sequenceName()
 	if t.Dialect == outbox.SQLite {
 		q.Options = []Option{option("A sequence. First make the table anew with "+column+" INTEGER PRIMARY KEY AUTOINCREMENT.", "--order-by", column), accept}
 		return Questions{q}
 	}
-	statement := fmt.Sprintf("ALTER TABLE %s %s", newWeak(t, p.Mapping).table(), t.sql().addSequence())
+	statement := fmt.Sprintf("ALTER TABLE %s %s", newWeak(t, p.Mapping).table(), t.sql().addSequence(column))
 	q.Options = []Option{
 		option("A sequence. Once no row is unsent, run this statement, which rewrites the table: "+statement, "--order-by", column),
 		option("A trigger that copies each new row into Postrider's outbox. Follow docs/guides/capture.md instead of adopting the table."),
 		accept,
 	}
 	return Questions{q}
+}
+
+// sequenceName returns a name for a new column with a sequence. MySQL and SQLite ignore its case.
+func (t *Table) sequenceName() string {
+	name := "seq"
+	for slices.ContainsFunc(t.Columns, func(c Column) bool { return strings.EqualFold(c.Name, name) }) {
+		name = "outbox_" + name
+	}
+	return name
 }

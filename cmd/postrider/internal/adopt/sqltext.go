@@ -135,11 +135,11 @@ func (r sqlRenderer) addSentAt() string {
 	return "ADD COLUMN sent_at timestamp"
 }
 
-func (r sqlRenderer) addSequence() string {
+func (r sqlRenderer) addSequence(column string) string {
 	if r.dialect == outbox.MySQL {
-		return "ADD COLUMN seq bigint NOT NULL AUTO_INCREMENT UNIQUE"
+		return "ADD COLUMN " + column + " bigint NOT NULL AUTO_INCREMENT UNIQUE"
 	}
-	return "ADD COLUMN seq bigint GENERATED ALWAYS AS IDENTITY UNIQUE"
+	return "ADD COLUMN " + column + " bigint GENERATED ALWAYS AS IDENTITY UNIQUE"
 }
 
 // unset is the condition that a flag or a time is not set.
