@@ -157,10 +157,16 @@ def test_sqlite_takes_the_write_lock_at_the_start(sqlite, monkeypatch, options, 
 
 @pytest.mark.parametrize("method", ["GET", "HEAD", "POST"])
 @pytest.mark.parametrize("interface", ["wsgi", "asgi"])
-def test_sqlite_takes_no_write_lock_in_a_reading_request(sqlite, interface, method):
+@pytest.mark.parametrize("atomic_requests", [True, False])
+def test_sqlite_takes_no_write_lock_around_a_reading_request(
+    sqlite, monkeypatch, interface, method, atomic_requests
+):
+    monkeypatch.setitem(connections["sqlite"].settings_dict, "ATOMIC_REQUESTS", atomic_requests)
+
     def view(_):
-        with closing(connections["sqlite"]), transaction.atomic("sqlite"):
+        with transaction.atomic("sqlite"):
             locked.append(another_writer_must_wait(sqlite))
+            transaction.on_commit(connections["sqlite"].close, "sqlite")
         return HttpResponse()
 
     async def request_by_asgi():
@@ -178,4 +184,4 @@ def test_sqlite_takes_no_write_lock_in_a_reading_request(sqlite, interface, meth
         else:
             asyncio.run(request_by_asgi())
     view(None)  # outside a request
-    assert locked == [method == "POST", True]
+    assert locked == [method == "POST" or not atomic_requests, True]

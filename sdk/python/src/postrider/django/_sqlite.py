@@ -30,7 +30,8 @@ def begin_immediately(connection: Any, **_: Any) -> None:
     """Make a new connection take the write lock at BEGIN, unless the project has chosen a mode.
 
     A deferred transaction that has read cannot wait for that lock, and fails when a relay writes.
-    GET and HEAD requests stay deferred, because with the lock they would run one at a time.
+    With ATOMIC_REQUESTS, GET and HEAD requests stay deferred, because with the lock they would run
+    one at a time. Without it, a view begins a transaction only where it means to write.
     """
     if connection.vendor != "sqlite" or connection.is_in_memory_db() or not has_app(connection):
         return
@@ -40,5 +41,6 @@ def begin_immediately(connection: Any, **_: Any) -> None:
 def _begin(connection: Any) -> str:
     if chosen := getattr(connection, "transaction_mode", None):
         return f"BEGIN {chosen}"
-    deferred = _request.only_reads or getattr(settings, "POSTRIDER", {}).get("inbox_only")
+    wraps_a_reader = _request.only_reads and connection.settings_dict["ATOMIC_REQUESTS"]
+    deferred = wraps_a_reader or getattr(settings, "POSTRIDER", {}).get("inbox_only")
     return "BEGIN" if deferred else "BEGIN IMMEDIATE"
