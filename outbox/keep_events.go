@@ -6,15 +6,28 @@ import "strings"
 // begins with a check. Released migrations never change, so the check is added here. The Python
 // library has the same check.
 
-// needsCheck reports whether a migration's Down section drops the events, or the inbox just before
-// them. goose does not tell a section how far the run goes, and a refusal at the last step would
-// come after the inbox was gone.
-func needsCheck(file string, o MigrationOptions) bool {
-	if o.DropEvents || o.InboxOnly {
-		return false
+// guardDown returns a migration's Down section with what the file lacks.
+//
+// goose does not tell a section how far the run goes. The migrations 5 to 2 drop an adopted table's
+// progress, the audit log, the holds and the inbox, so a refusal at the last step would come too late.
+// Only a run that removes Postrider has a reason to undo them.
+func guardDown(t template, d Dialect, o MigrationOptions) string {
+	const first, afterProgress = "00001_", "00006_"
+	down := t.down
+	if strings.HasPrefix(t.name, first) {
+		down += dropKept
 	}
-	return strings.HasPrefix(file, "00001_") || strings.HasPrefix(file, "00002_")
+	if t.name < afterProgress && !o.DropEvents && !o.InboxOnly {
+		down = keepEvents[d] + down
+	}
+	return down
 }
+
+// dropKept removes the tables that the Down section of migration 15 keeps.
+const dropKept = `DROP TABLE IF EXISTS {{outbox_erasure}};
+DROP TABLE IF EXISTS {{outbox_rebuild_item}};
+DROP TABLE IF EXISTS {{outbox_rebuild}};
+`
 
 const eventsWait = "postrider: events or dead letters would be lost. Deliver them first. A test can set drop_events."
 

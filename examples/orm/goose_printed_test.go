@@ -62,12 +62,12 @@ func TestGoose_TakesTurnsWithTheCommand(t *testing.T) {
 		_, err := p.db.Exec("DELETE FROM outbox_schema WHERE version > 4") // the record of an earlier release
 		testutil.Must(p, err)
 		thenTheCommand(provider.Up(p.Context()))
-		thenTheCommand(provider.DownTo(p.Context(), 4))
+		thenTheCommand(provider.DownTo(p.Context(), 5))
 		thenTheCommand(provider.Up(p.Context()))
 		if _, err := provider.DownTo(p.Context(), 0); err == nil || !strings.Contains(err.Error(), "would be lost") {
 			p.Fatalf("goose goes down with %v, want a refusal", err)
 		}
-		_, err = p.db.Exec("SELECT count(*) FROM inbox")
+		_, err = p.db.Exec("SELECT count(*) FROM inbox, outbox_audit, outbox_progress, outbox_erasure")
 		testutil.Must(p, err)
 		thenTheCommand(provider.Up(p.Context()))
 		_, err = p.goose("--drop-events").DownTo(p.Context(), 0)

@@ -13,8 +13,9 @@ import (
 func TestDown_KeepsWaitingEvents(t *testing.T) {
 	each(t, servers, func(t *testing.T, db *database) {
 		db.write(t, outbox.Config{}, outbox.Event{Topic: "t"})
+		db.exec(t, db.spell("INSERT INTO {{outbox_erasure}} (key_hash, topic, erased_at) VALUES ('h', 't', 1)"))
 		downs := half(t, db, outbox.MigrationOptions{}, true)
-		later, last := downs[:len(downs)-2], downs[len(downs)-2:] // those of the inbox and the outbox
+		later, last := downs[:len(downs)-5], downs[len(downs)-5:] // those from the progress to the outbox
 		for _, down := range later {
 			db.exec(t, down)
 		}
@@ -27,10 +28,28 @@ func TestDown_KeepsWaitingEvents(t *testing.T) {
 			t.Fatal("the event is gone")
 		}
 		db.exec(t, db.spell("DELETE FROM {{outbox}}"))
-		db.exec(t, db.spell("SELECT count(*) FROM {{inbox}}"))
+		db.exec(t, db.spell("SELECT count(*) FROM {{inbox}}, {{outbox_audit}}, {{outbox_progress}}"))
+		if db.count(t, "SELECT count(*) FROM {{outbox_erasure}}") != 1 {
+			t.Fatal("the erasure is gone")
+		}
 		for _, down := range last {
 			db.exec(t, down)
 		}
+	})
+}
+
+func TestDown_KeepsAnUnfinishedRebuild(t *testing.T) {
+	each(t, servers, func(t *testing.T, db *database) {
+		db.exec(t, db.spell("INSERT INTO {{outbox_rebuild}} VALUES ('billing', 'billing', '', 1, 1, 'applying', 1, 0, '', '', '', 1, 0)"))
+		down := half(t, db, outbox.MigrationOptions{}, true)[0]
+		if _, err := db.sql.ExecContext(t.Context(), down); err == nil || !strings.Contains(err.Error(), "unfinished rebuild") {
+			t.Fatalf("got %v, want a refusal", err)
+		}
+		if version := db.count(t, "SELECT max(version) FROM {{version}}"); version != outbox.SchemaVersion {
+			t.Fatalf("version %d after the refusal", version)
+		}
+		db.exec(t, db.spell("DELETE FROM {{outbox_rebuild}}"))
+		db.exec(t, down)
 	})
 }
 

@@ -82,8 +82,11 @@ SET SESSION lock_wait_timeout = @postrider_lock_wait, sql_mode = @postrider_sql_
 UPDATE {{version}} SET version = 9 WHERE version < 9;
 
 -- +goose Down
+-- A rebuild has the only list of the events that its read model lacks. The tables of rebuilds and erasures
+-- stay until the outbox goes, so that an erased key is still known after the next upgrade.
+SET @postrider_mode = IF(EXISTS (SELECT 1 FROM {{outbox_rebuild}}),
+    'postrider: an unfinished rebuild would be lost. Finish it first.', @@session.sql_mode);
+SET SESSION sql_mode = @postrider_mode;
+
 -- The columns suit every earlier version, so they stay.
-DROP TABLE IF EXISTS {{outbox_erasure}};
-DROP TABLE IF EXISTS {{outbox_rebuild_item}};
-DROP TABLE IF EXISTS {{outbox_rebuild}};
 UPDATE {{version}} SET version = 8 WHERE version = 9;

@@ -243,8 +243,19 @@ END $postrider$;
 UPDATE {{version}} SET version = 9 WHERE version < 9;
 
 -- +goose Down
--- The function suits version 8, so it stays.
 SET LOCAL lock_timeout = '3s';
+
+-- A rebuild has the only list of the events that its read model lacks. The tables of rebuilds and erasures
+-- stay until the outbox goes, so that an erased key is still known after the next upgrade.
+-- +goose StatementBegin
+DO $postrider$ BEGIN
+    IF EXISTS (SELECT FROM {{outbox_rebuild}}) THEN
+        RAISE 'postrider: an unfinished rebuild would be lost. Finish it first.';
+    END IF;
+END $postrider$;
+-- +goose StatementEnd
+
+-- The function suits version 8, so it stays.
 -- +goose StatementBegin
 DO $postrider$ BEGIN
     BEGIN
@@ -265,7 +276,4 @@ END $postrider$;
 ALTER TABLE {{outbox}} DROP COLUMN IF EXISTS first_delivered_at, DROP COLUMN IF EXISTS first_id;
 ALTER TABLE {{dead}} DROP COLUMN IF EXISTS first_delivered_at, DROP COLUMN IF EXISTS first_id;
 ALTER TABLE {{delivered}} DROP COLUMN IF EXISTS first_delivered_at, DROP COLUMN IF EXISTS first_id, DROP COLUMN IF EXISTS ordered_by_time;
-DROP TABLE IF EXISTS {{outbox_erasure}};
-DROP TABLE IF EXISTS {{outbox_rebuild_item}};
-DROP TABLE IF EXISTS {{outbox_rebuild}};
 UPDATE {{version}} SET version = 8 WHERE version = 9;

@@ -57,10 +57,14 @@ BEGIN DELETE FROM {{name:outbox_first_delivery}} WHERE of_event = old.event_id A
 UPDATE {{version}} SET version = 9 WHERE version < 9;
 
 -- +goose Down
+-- A rebuild has the only list of the events that its read model lacks. The tables of rebuilds and erasures
+-- stay until the outbox goes, so that an erased key is still known after the next upgrade.
+CREATE TEMP TABLE IF NOT EXISTS postrider_rebuilding (
+    n INTEGER CONSTRAINT "postrider: an unfinished rebuild would be lost. Finish it first." CHECK (n = 0));
+INSERT INTO postrider_rebuilding SELECT count(*) FROM {{outbox_rebuild}};
+DROP TABLE postrider_rebuilding;
+
 DROP TRIGGER IF EXISTS {{outbox_first_discard}};
 DROP TRIGGER IF EXISTS {{outbox_first_expiry}};
 DROP TABLE IF EXISTS {{outbox_first_delivery}};
-DROP TABLE IF EXISTS {{outbox_erasure}};
-DROP TABLE IF EXISTS {{outbox_rebuild_item}};
-DROP TABLE IF EXISTS {{outbox_rebuild}};
 UPDATE {{version}} SET version = 8 WHERE version = 9;

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -50,6 +51,9 @@ func (m *Migrator) down(ctx context.Context) (ran []string, err error) {
 		if err := m.refuseLoss(ctx); err != nil {
 			return nil, err
 		}
+	}
+	if err := m.refuseRebuild(ctx, f); err != nil {
+		return nil, err
 	}
 	steps, err := m.wayDown(ctx, f, applied)
 	if err != nil {
@@ -140,6 +144,17 @@ func (m *Migrator) refuseLoss(ctx context.Context) error {
 		return errLoss(fmt.Sprintf("%d undelivered and %d dead events", pending, dead))
 	}
 	return nil
+}
+
+// refuseRebuild precedes the check of migration 15, which on MySQL would come after the outbox was gone.
+func (m *Migrator) refuseRebuild(ctx context.Context, f schema.Catalog) error {
+	if !f.Has("outbox_rebuild") {
+		return nil
+	}
+	if rebuilds, err := m.count(ctx, "outbox_rebuild"); err != nil || rebuilds == 0 {
+		return err
+	}
+	return relay.Hint(errors.New("an unfinished rebuild would be lost with the tables; nothing was changed"), `finish it first; "postrider status" shows it`)
 }
 
 func errLoss(what string) error {

@@ -35,6 +35,12 @@ _CREATE_SCHEMA = (
 )
 # The record of "postrider migrate" would still list an undone step.
 _DROP_RECORD = "DROP TABLE IF EXISTS {{outbox_schema}}"
+# Undoing step 15 keeps these tables.
+_DROP_KEPT = [
+    "DROP TABLE IF EXISTS {{outbox_erasure}}",
+    "DROP TABLE IF EXISTS {{outbox_rebuild_item}}",
+    "DROP TABLE IF EXISTS {{outbox_rebuild}}",
+]
 
 
 def statements(
@@ -68,6 +74,8 @@ def statements(
         return []
     if down:
         found = _split(sections[step][1]) + ([] if _is_inbox(step) else [_DROP_RECORD])
+        if step == 1:
+            found += _DROP_KEPT
     else:
         found = repeatable(dialect, _split(sections[step][0]), "".join(up for up, _ in sections.values()))
         if dialect == "postgres" and names.schema and step == min(sections):
