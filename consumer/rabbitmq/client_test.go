@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
+	"github.com/postrider/postrider/relay/driver"
 )
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Run(m)) }
@@ -31,6 +32,43 @@ func TestClient_ClassicQueue(t *testing.T) {
 func TestClient_StockClassicQueue(t *testing.T) {
 	tier.Full(t)
 	consumertest.Run(t, harness(nil))
+}
+
+// lockedQuorum is a queue that create_queue of schema 8 has made.
+var lockedQuorum = amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum, "x-delivery-limit": math.MaxInt32}
+
+func TestClient_LockedQuorumQueue(t *testing.T) {
+	tier.Full(t)
+	consumertest.Run(t, harness(lockedQuorum))
+}
+
+func TestClient_ALockedQueueKeepsItsOrderThroughACrash(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	server := testenv.StartRabbitMQ(t, testenv.RabbitMQConfig{})
+	declare(t, server, "billing", true, false, lockedQuorum)
+	server.Restart() // a quorum queue that is only seconds old may never answer after a crash
+	b, err := broker.New(broker.Config{URL: server.URL(), ConnectTimeout: patience, Heartbeat: patience})
+	testutil.Must(t, err)
+	defer b.Close(t.Context())
+	for _, id := range []string{"0", "1", "2", "3"} {
+		testutil.Must(t, b.Publish(t.Context(), []driver.Event{{Identity: id, Destination: "billing", Payload: []byte(id)}})[0])
+	}
+	c := open(t, rabbitmq.Config{Queue: "billing", Dial: dial(server.URL()), Prefetch: 2})
+	defer closed(t, c)
+	receive(t, c)
+	receive(t, c)
+	server.Kill()
+	server.Start()
+	var got string
+	for range 4 {
+		d := receive(t, c)
+		got += string(d.Payload)
+		testutil.Must(t, d.Receipt.Ack(t.Context()))
+	}
+	if got != "0123" {
+		t.Errorf("the order is %s", got)
+	}
 }
 
 func harness(arguments amqp.Table) consumertest.Harness {

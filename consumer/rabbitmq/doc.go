@@ -6,8 +6,8 @@
 // A queue with a single active consumer delivers to one client at a time. When that
 // client's channel closes, its unacknowledged messages return to their old positions, and
 // the next client gets them first. So the order of keys survives crashes and lost
-// connections, in quorum queues and in classic queues. A classic queue without a single active
-// consumer is read with an exclusive subscription, which has the same effect.
+// connections, in quorum queues and in classic queues. Without a single active consumer,
+// a classic queue is read with an exclusive subscription, and a quorum queue under a lock.
 //
 // This holds only for messages that return together. A message that the consumer hands
 // back therefore stays unacknowledged until [Client.Close] closes the channel.

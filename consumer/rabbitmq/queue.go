@@ -51,12 +51,10 @@ func (s *subscription) ensure(cfg Config, queue *presence) error {
 	return s.accept(cfg, found)
 }
 
-// accept decides how an existing queue is read, or returns all objections to it.
+// accept decides how an existing queue is read, or returns the objection to it.
 func (s *subscription) accept(cfg Config, found amqpqueue.Queue) error {
 	kind := found.Arguments[amqp.QueueTypeArg]
-	unordered := !cfg.Shared && slices.Contains(found.Differences, amqp.SingleActiveConsumerArg)
-	// Only a classic queue honors an exclusive subscription.
-	s.exclusive = unordered && (kind == nil || kind == amqp.QueueTypeClassic)
+	s.alone = !cfg.Shared && slices.Contains(found.Differences, amqp.SingleActiveConsumerArg)
 	var limit error
 	if kind == amqp.QueueTypeQuorum && !cfg.DeliveryLimitLifted {
 		hasDefault := amqpqueue.HasDefaultLimit(s.conn.Properties)
@@ -66,10 +64,12 @@ func (s *subscription) accept(cfg Config, found amqpqueue.Queue) error {
 			s.limitUnknown = hasDefault
 		}
 	}
-	if unordered && !s.exclusive {
-		return redelivery.RefuseUnordered(limit)
+	// Only a classic queue honors an exclusive subscription.
+	s.exclusive = s.alone && (kind == nil || kind == amqp.QueueTypeClassic)
+	if limit != nil || !s.alone || s.exclusive {
+		return limit
 	}
-	return limit
+	return s.lock(cfg.Queue)
 }
 
 // vanishedHint is a part of the error's text, because a consumer logs a hint only at the start of an outage.

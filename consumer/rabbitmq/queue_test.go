@@ -56,25 +56,42 @@ func TestQueue_MissingIsMadeAndKeepsTheOrder(t *testing.T) {
 	}
 }
 
-func TestQueue_AStockQuorumQueueGetsAllObjectionsAtOnce(t *testing.T) {
+func TestQueue_AStockQuorumQueueIsRefusedOnlyForItsDeliveryLimit(t *testing.T) {
 	t.Parallel()
 	server, queue := testenv.RabbitMQ(t), newQueue(t, amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum})
 	err := receiveOnce(t, server, queue, server.URL())
-	text := fmt.Sprint(err)
-	if !strings.Contains(text, "single active consumer") || strings.Contains(text, "delivery limit") != limitsDeliveries(t, server) {
+	if limited := limitsDeliveries(t, server); (err != nil) != limited || limited && !strings.Contains(err.Error(), "delivery limit") {
 		t.Errorf("got %v", err)
 	}
-	if hint := errclass.HintOf(err); !strings.Contains(hint, "shared=true") || !strings.Contains(hint, "deletes its messages") {
-		t.Errorf("the hint is %q", hint)
-	}
-	emptying := open(t, rabbitmq.Config{Queue: queue, Dial: dial(server.URL()), Shared: true, DeliveryLimitLifted: true})
-	defer closed(t, emptying)
-	receive(t, emptying)
+	lifted := open(t, rabbitmq.Config{Queue: queue, Dial: dial(server.URL()), DeliveryLimitLifted: true})
+	defer closed(t, lifted)
+	receive(t, lifted)
 }
 
-func TestQueue_AStockClassicQueueHasOneReaderAndHealthyStandbys(t *testing.T) {
+func TestQueue_AQuorumQueueThatCannotBeLockedIsRefused(t *testing.T) {
 	t.Parallel()
-	cfg := rabbitmq.Config{Queue: newQueue(t, nil), Dial: dial(testenv.RabbitMQ(t).URL()), Prefetch: 1}
+	server, user := testenv.RabbitMQ(t), rand.Text()
+	queue := newQueue(t, lockedQuorum)
+	server.Eval(t, fmt.Sprintf(`rabbit_auth_backend_internal:add_user(<<%[1]q>>, <<%[1]q>>, <<"test">>),
+				rabbit_auth_backend_internal:set_permissions(<<%[1]q>>, <<"/">>, <<%[2]q>>, <<"">>, <<".*">>, <<"test">>).`, user, "^"+queue+"$"))
+	reader := url.URL{Scheme: "amqp", User: url.UserPassword(user, user), Host: server.Addr()}
+	if err := receiveOnce(t, server, queue, reader.String()); !strings.Contains(errclass.HintOf(err), queue+".postrider-lock") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestQueue_WithoutASingleActiveConsumerHasOneReaderAndHealthyStandbys(t *testing.T) {
+	t.Parallel()
+	for name, arguments := range map[string]amqp.Table{"classic": nil, "quorum": lockedQuorum} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			hasOneReader(t, newQueue(t, arguments))
+		})
+	}
+}
+
+func hasOneReader(t *testing.T, queue string) {
+	cfg := rabbitmq.Config{Queue: queue, Dial: dial(testenv.RabbitMQ(t).URL()), Prefetch: 1}
 	for _, id := range []string{"first", "second"} {
 		admin(t, func(ch *amqp.Channel) error {
 			return errors.Join(ch.Publish("", cfg.Queue, false, false, amqp.Publishing{MessageId: id}), ch.Close())
@@ -285,14 +302,33 @@ func TestQueue_SingleActiveConsumerIsCheckedWhateverElseDiffers(t *testing.T) {
 					arguments[amqp.SingleActiveConsumerArg] = single
 				}
 				declare(t, server, queue, !q.transient, q.autoDelete, arguments)
-				err := receiveOnce(t, server, queue, server.URL())
-				accepted := single == true || arguments[amqp.QueueTypeArg] == nil // a classic queue is read exclusively
-				if accepted && err != nil || !accepted && !strings.Contains(fmt.Sprint(err), "no single active consumer") {
-					t.Errorf("x-single-active-consumer %v: %v", single, err)
+				sendOn(t, server, queue)
+				client := open(t, rabbitmq.Config{Queue: queue, Dial: dial(server.URL())})
+				_, err := client.Receive(t.Context(), 1)
+				testutil.Must(t, err)
+				if got, want := isGuarded(t, server, queue), single != true; got != want {
+					t.Errorf("x-single-active-consumer %v: the client keeps others out: %t", single, got)
 				}
+				closed(t, client)
 			}
 		})
 	}
+}
+
+// isGuarded reports whether a client holds a queue's lock, or has subscribed exclusively.
+func isGuarded(t *testing.T, server *testenv.RabbitMQServer, queue string) (guarded bool) {
+	adminOn(t, server, func(ch *amqp.Channel) error {
+		_, err := ch.QueueDeclare(queue+".postrider-lock", false, false, true, false, nil)
+		if err == nil {
+			_, err = ch.Consume(queue, "", false, false, false, false, nil)
+		}
+		refusal, refused := errors.AsType[*amqp.Error](err)
+		if guarded = refused && (refusal.Code == amqp.ResourceLocked || refusal.Code == amqp.AccessRefused); guarded {
+			return nil
+		}
+		return err
+	})
+	return guarded
 }
 
 // A queue that cannot be checked is used, since its owner may have declared it correctly.

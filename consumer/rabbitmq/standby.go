@@ -2,12 +2,15 @@ package rabbitmq
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/postrider/postrider/internal/contract/errclass"
 )
 
-// A classic queue without a single active consumer is read exclusively. The server keeps no line
+// A queue without a single active consumer is read exclusively, or under a lock. The server keeps no line
 // of waiting clients for it, so a client that finds it taken asks until it is free.
 
 // standbyInterval is how often a client asks for a queue that has its consumer.
@@ -34,6 +37,32 @@ func (s *subscription) beginInTurn(cfg Config, queue *presence, standby standby)
 			return err
 		}
 	}
+}
+
+// lockSuffix follows a queue's name in that of its lock, so that permissions for a prefix cover both.
+const lockSuffix = ".postrider-lock"
+
+// lock keeps other clients from a quorum queue, which ignores an exclusive subscription. The lock is an
+// empty, exclusive queue, which belongs to this connection and ends with it. The former owner's messages
+// are back in their places only when the queue has removed that consumer, so the lock alone is not enough.
+func (s *subscription) lock(queue string) error {
+	return s.aside(func(ch *amqp.Channel) error {
+		_, err := ch.QueueDeclare(queue+lockSuffix, false, false, true, false, amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeClassic})
+		switch {
+		case code(err) == amqp.ResourceLocked:
+			return errTaken
+		case code(err) == amqp.AccessRefused:
+			return errclass.Hint(errors.New("it has no single active consumer, and the user may not create the lock that keeps other processes out"),
+				fmt.Sprintf("give the user configure permission on %q, or set Shared (shared=true) if order does not matter", queue+lockSuffix))
+		case err != nil:
+			return fmt.Errorf("lock: %w", err)
+		}
+		state, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
+		if err == nil && state.Consumers > 0 {
+			return errors.Join(errTaken, ch.Close())
+		}
+		return err
+	})
 }
 
 // awaitVacancy counts the consumers, because the server logs each subscription that it refuses.

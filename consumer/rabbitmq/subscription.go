@@ -25,8 +25,9 @@ type subscription struct {
 	conn     *amqp.Connection
 	channel  *amqp.Channel
 	messages <-chan amqp.Delivery
-	// exclusive says that the queue admits no other subscription beside this one.
-	exclusive bool
+	// alone says that the queue has no single active consumer, so that it must have no other subscription
+	// beside this one. exclusive says that the server sees to that.
+	alone, exclusive bool
 	// silence is for how long the server may owe an answer.
 	silence time.Duration
 	// over is closed when the channel has ended, and with it the server's patience for
@@ -164,10 +165,10 @@ func (s *subscription) mayProbe(cfg Config, quiet time.Duration) bool {
 
 // probe subscribes once more, with a lower priority, and unsubscribes. A quorum queue needs its
 // majority for that, whereas a node that is cut off still answers a declaration.
-// Beside an exclusive subscription there can be no other, but a classic queue answers a declaration itself.
+// Beside a subscription that is alone there can be no other. A classic queue answers a declaration itself.
 func (s *subscription) probe(queue string) error {
 	return s.aside(func(ch *amqp.Channel) error {
-		if s.exclusive {
+		if s.alone {
 			_, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
 			return err
 		}
