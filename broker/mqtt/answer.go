@@ -126,8 +126,9 @@ func (b *Broker) noAnswer(ctx context.Context, l *link, e *relay.Event, err erro
 	now := time.Now().UnixNano()
 	l.silent.CompareAndSwap(0, now)
 	since := l.silent.Load() // 0 if an ack came just now
-	// It may answer pings, and yet have lost what it had of this connection.
-	if l.owed.Add(1) >= int64(l.window) || since != 0 && now-since >= int64(b.cfg.KeepAlive) {
+	// It may answer pings, and yet have lost what it had of this connection, or owe acks for its whole
+	// Receive Maximum. The number of events without an ack proves neither, because they may only have queued for a place.
+	if since != 0 && now-since >= int64(b.cfg.KeepAlive) {
 		l.socket.fail(errOwing)
 	}
 	if ctx.Err() != nil {

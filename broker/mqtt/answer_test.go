@@ -24,7 +24,7 @@ func TestNoAck_FreesTheWay(t *testing.T) {
 	t.Parallel()
 	const window = 3
 	left := window
-	b := newBroker(t, mqtt.Config{URL: "mqtt://" + answering(t, window, func() (code byte, answered bool) {
+	b := newBroker(t, mqtt.Config{KeepAlive: 2 * time.Second, URL: "mqtt://" + answering(t, window, func() (code byte, answered bool) {
 		left--
 		return 0, left < 0
 	})})
@@ -36,10 +36,33 @@ func TestNoAck_FreesTheWay(t *testing.T) {
 		cancel()
 	}
 	adaptertest.WaitFor(t, "the next event is accepted", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		return b.Publish(ctx, []relay.Event{event("e", "a", nil)})[0] == nil
 	})
+}
+
+func TestNoAck_EventsThatQueueForAPlaceLeaveTheConnectionAlone(t *testing.T) {
+	t.Parallel()
+	received, release := make(chan struct{}), make(chan struct{})
+	note := sync.OnceFunc(func() { close(received) })
+	b := newBroker(t, mqtt.Config{KeepAlive: time.Hour, URL: "mqtt://" + answering(t, 1, func() (code byte, answered bool) {
+		note()
+		<-release
+		return 0, true
+	})})
+	first := make(chan error)
+	go func() { first <- b.Publish(t.Context(), []relay.Event{event("first", "a", nil)})[0] }()
+	<-received
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	if err := b.Publish(ctx, []relay.Event{event("second", "b", nil)})[0]; err == nil {
+		t.Error("an event without a place is accepted")
+	}
+	close(release)
+	if err := <-first; err != nil {
+		t.Error(err)
+	}
 }
 
 // TestNoCause_CountsNothing: VerneMQ answers each message with 0x83 while its cluster

@@ -29,10 +29,6 @@ type link struct {
 	maxQoS            byte
 	noRetain          bool
 	trial             trial
-	// owed counts the events that were given up without an ack. Each takes a place of
-	// the server's Receive Maximum for as long as the connection lasts; when they may
-	// have taken all, it ends.
-	owed atomic.Int64
 	// silent is since when, in Unix nanoseconds, it has acknowledged nothing that it
 	// was asked to; 0 if nothing is amiss.
 	silent atomic.Int64
