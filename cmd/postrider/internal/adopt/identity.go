@@ -37,7 +37,7 @@ func (f *idFinder) find() error {
 	switch {
 	case len(key) == 0:
 		return relay.Hint(errors.New("it has no unique column and no unique key: one event could be settled for another"),
-			fmt.Sprintf("ALTER TABLE %s %s", f.table.Name, f.table.sql().addSequence(f.table.sequenceName())))
+			fmt.Sprintf("ALTER TABLE %s %s", f.table.Name, f.table.sql().addSequence(sequenceName(f.table))))
 	case len(key) == 1:
 		f.draft.ID = key[0]
 		f.pool.use(f.draft.ID)

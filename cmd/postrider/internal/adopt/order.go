@@ -22,7 +22,7 @@ func AskAboutOrder(t *Table, p Proposal, tried adopted.Preview) Questions {
 	if q.Seen == nil {
 		return nil
 	}
-	column := t.sequenceName()
+	column := sequenceName(t)
 	if t.Dialect == outbox.SQLite {
 		q.Options = []Option{option("A sequence. First make the table anew with "+column+" INTEGER PRIMARY KEY AUTOINCREMENT.", "--order-by", column), accept}
 		return Questions{q}
@@ -37,7 +37,7 @@ func AskAboutOrder(t *Table, p Proposal, tried adopted.Preview) Questions {
 }
 
 // sequenceName returns a name for a new column with a sequence. MySQL and SQLite ignore its case.
-func (t *Table) sequenceName() string {
+func sequenceName(t *Table) string {
 	name := "seq"
 	for slices.ContainsFunc(t.Columns, func(c Column) bool { return strings.EqualFold(c.Name, name) }) {
 		name = "outbox_" + name
