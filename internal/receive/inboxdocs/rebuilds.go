@@ -166,22 +166,39 @@ type erasureID struct {
 	Topic   string
 }
 
-// AddErasure implements [rebuilding.Tables].
-func (open Rebuilds) AddErasure(ctx context.Context, e rebuilding.Erasure) error {
+// AddErasures implements [rebuilding.Tables].
+func (open Rebuilds) AddErasures(ctx context.Context, erasures []rebuilding.Erasure) error {
+	var writes []mongo.WriteModel
+	for _, e := range erasures {
+		write := mongo.NewUpdateOneModel().SetFilter(bson.M{"_id": erasureID{e.KeyHash, e.Topic}})
+		writes = append(writes, write.SetUpdate(bson.M{"$set": bson.M{"erased_at": e.At}}).SetUpsert(true))
+	}
 	return open.use(ctx, func(db *mongobase.DB) error {
-		_, err := db.Erasure.UpdateOne(ctx, bson.M{"_id": erasureID{e.KeyHash, e.Topic}}, bson.M{"$set": bson.M{"erased_at": e.At}}, upsert())
+		_, err := db.Erasure.BulkWrite(ctx, writes)
 		return err
 	})
 }
 
+// withHashes selects erasures by ranges of the index of _id, whose documents compare field by field.
+func withHashes(keyHashes []string) bson.M {
+	if len(keyHashes) == 0 {
+		return bson.M{}
+	}
+	var ranges bson.A
+	for _, hash := range keyHashes {
+		ranges = append(ranges, bson.M{"_id": bson.M{"$gte": erasureID{KeyHash: hash}, "$lt": erasureID{KeyHash: hash + "0"}}})
+	}
+	return bson.M{"$or": ranges}
+}
+
 // Erasures implements [rebuilding.Tables].
-func (open Rebuilds) Erasures(ctx context.Context) (rebuilding.Erasures, error) {
+func (open Rebuilds) Erasures(ctx context.Context, keyHashes ...string) (rebuilding.Erasures, error) {
 	var docs []struct {
 		ID erasureID `bson:"_id"`
 		At int64     `bson:"erased_at"`
 	}
 	err := open.use(ctx, func(db *mongobase.DB) error {
-		cursor, err := db.Erasure.Find(ctx, bson.M{})
+		cursor, err := db.Erasure.Find(ctx, withHashes(keyHashes))
 		if err != nil {
 			return err
 		}

@@ -1,36 +1,35 @@
 package rebuilding
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/internal/contract/naming"
 )
 
 // Erasure says that the events which a key had until a time must not come again.
 type Erasure struct {
 	KeyHash string
-	// Topic is empty for every topic. As for "postrider erase", it also selects those to which a route
-	// has added a prefix, unless it comes from [Exactly].
+	// Topic is compared with [Item.Topic], and is empty for every topic.
 	Topic string
 	// At is in microseconds since 1970.
 	At int64
 }
 
-// Exactly returns the [Erasure].Topic that selects one topic and no other.
-func Exactly(topic string) string { return "=" + topic }
-
-func (e Erasure) selects(topic string) bool {
-	return e.Topic == "" || e.Topic == topic || e.Topic == Exactly(topic) || strings.HasSuffix(topic, "."+e.Topic)
-}
-
 // NewErasure returns the erasure of a key at a time.
 func NewErasure(topic, key string, at time.Time) Erasure {
-	return Erasure{KeyHash: hashKey(key), Topic: topic, At: at.UnixMicro()}
+	return Erasure{KeyHash: HashKey(key), Topic: topic, At: at.UnixMicro()}
 }
 
-func hashKey(key string) string {
+// HashKey returns [Erasure].KeyHash.
+func HashKey(key string) string {
 	sum := sha256.Sum256([]byte(key))
 	return hex.EncodeToString(sum[:])
 }
@@ -43,18 +42,70 @@ func (all Erasures) Add(e Erasure) { all[e.KeyHash] = append(all[e.KeyHash], e) 
 
 // Cover reports whether an event that was applied at a time has been erased since.
 func (all Erasures) Cover(it Item, applied time.Time) bool {
+	return all.since(it, applied, func(e Erasure) bool { return e.Topic == "" || e.Topic == it.Topic() })
+}
+
+// since reports whether an event's key has such an erasure at or after a time.
+func (all Erasures) since(it Item, at time.Time, such func(Erasure) bool) bool {
 	if len(all) == 0 {
 		return false
 	}
-	for _, key := range []string{it.Key, it.Subject} {
-		for _, e := range all[hashKey(key)] {
-			if e.selects(it.Message.Topic) && applied.UnixMicro() <= e.At {
-				return true
-			}
-		}
-	}
-	return false
+	applies := func(e Erasure) bool { return at.UnixMicro() <= e.At && such(e) }
+	return slices.ContainsFunc(all[HashKey(it.Key)], applies) || slices.ContainsFunc(all[HashKey(it.Subject)], applies)
 }
+
+// MayMean reports whether an operator who has named a topic may have meant a message that it does not
+// match. The message then does not say its producer's topic, or the name is the broker's.
+func MayMean(named, outboxTopic, brokerTopic string) bool {
+	return outboxTopic == "" || named == brokerTopic
+}
+
+// Doubts collects the topics in which an event may be an erased one, although no erasure covers it.
+type Doubts struct {
+	// Kept matches the topics of which an operator has said that their keys are somebody else's.
+	Kept []string
+
+	example map[string]string // a key, by topic
+}
+
+// Note takes an event that [Erasures.Cover] has let through.
+func (d *Doubts) Note(all Erasures, it Item, applied time.Time) {
+	mayMean := func(e Erasure) bool { return MayMean(e.Topic, it.OutboxTopic, it.Message.Topic) }
+	if IsKept(d.Kept, it.Topic()) || !all.since(it, applied, mayMean) {
+		return
+	}
+	if d.example == nil {
+		d.example = map[string]string{}
+	}
+	d.example[it.Topic()] = cmp.Or(it.Subject, it.Key)
+}
+
+// IsKept reports whether a topic matches one of the patterns that --keep-topic has given.
+func IsKept(patterns []string, topic string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool { return naming.MatchTopic(pattern, topic) })
+}
+
+// namedDoubts is how many topics a refusal names. A subject can be another for each key.
+const namedDoubts = 10
+
+// Refusal returns "" if there is no doubt. [DoubtsHint] goes with it.
+func (d *Doubts) Refusal() string {
+	topics := slices.Sorted(maps.Keys(d.example))
+	if len(topics) == 0 {
+		return ""
+	}
+	var named []string
+	for _, topic := range topics[:min(len(topics), namedDoubts)] {
+		named = append(named, fmt.Sprintf("%q (key %s)", topic, naming.HashKey(d.example[topic])))
+	}
+	if more := len(topics) - len(named); more > 0 {
+		named = append(named, fmt.Sprintf("and %d more", more))
+	}
+	return "events of erased keys would come back, from topics that no erasure has named: " + strings.Join(named, ", ")
+}
+
+// DoubtsHint says how to settle [Doubts].
+const DoubtsHint = `repeat "postrider erase" with such a topic and its keys, or add --keep-topic TOPIC if the keys mean something else there`
 
 // Sweep removes all events of the erased keys from a consumer's list.
 func (all Erasures) Sweep(ctx context.Context, s Store, consumer string) error {
@@ -66,14 +117,16 @@ func (all Erasures) Sweep(ctx context.Context, s Store, consumer string) error {
 	})
 }
 
-// Erase stores erasures, and then sweeps the lists. A rebuild does the two in the other order, so
+// Erase stores erasures that all differ, and then sweeps the lists. A rebuild does the two in the other order, so
 // one of them finds an event that is being copied.
 func Erase(ctx context.Context, t Tables, erasures []Erasure) error {
 	all := Erasures{}
-	for _, e := range erasures {
-		if err := t.AddErasure(ctx, e); err != nil {
+	for some := range slices.Chunk(erasures, BatchItems) {
+		if err := t.AddErasures(ctx, some); err != nil {
 			return err
 		}
+	}
+	for _, e := range erasures {
 		all.Add(e)
 	}
 	records, err := t.Records(ctx)

@@ -1,6 +1,7 @@
 package rebuilding
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"time"
@@ -13,16 +14,21 @@ type Item struct {
 	Place int64
 	// ID is the event's entry in the handler's inbox.
 	ID string
-	// Key orders the event. An erasure names it or the Subject, together with the message's topic.
+	// Key orders the event. An erasure names it or the Subject, together with the [Item.Topic].
 	Key, Subject, Type string
+	// OutboxTopic is the producer's topic, if the message says it.
+	OutboxTopic string
 	// Message is what the broker gave to a Go consumer, or the row that "postrider consume" made of it.
 	Message received.Delivery
 }
 
+// Topic returns the producer's topic, or else the broker's.
+func (it Item) Topic() string { return cmp.Or(it.OutboxTopic, it.Message.Topic) }
+
 func (it *Item) texts() map[string]*string {
 	m := &it.Message
 	return map[string]*string{
-		"id": &it.ID, "key": &it.Key, "subject": &it.Subject, "type": &it.Type,
+		"id": &it.ID, "key": &it.Key, "subject": &it.Subject, "type": &it.Type, "outbox_topic": &it.OutboxTopic,
 		"topic": &m.Topic, "content_type": &m.ContentType, "message_key": &m.Key, "message_id": &m.ID, "position": &m.Position,
 	}
 }

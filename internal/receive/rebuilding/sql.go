@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
@@ -144,15 +145,27 @@ func (t sqlTables) Add(ctx context.Context, consumer string, items []Item) error
 	return t.explain(err)
 }
 
-func (t sqlTables) AddErasure(ctx context.Context, e Erasure) error {
-	insert := t.render("INSERT INTO {{outbox_erasure}} (key_hash, topic, erased_at) VALUES ($1::text, $2::text, $3::bigint)")
-	_, err := t.conn.Exec(ctx, insert+t.dialect.Upsert([]string{"key_hash", "topic"}, []string{"erased_at"}), e.KeyHash, e.Topic, e.At)
+func (t sqlTables) AddErasures(ctx context.Context, erasures []Erasure) error {
+	var args []any
+	for _, e := range erasures {
+		args = append(args, e.KeyHash, e.Topic, e.At)
+	}
+	insert := t.render("INSERT INTO {{outbox_erasure}} (key_hash, topic, erased_at) VALUES ") + t.dialect.ParamLists(0, len(erasures), "text", "text", "bigint")
+	_, err := t.conn.Exec(ctx, insert+t.dialect.Upsert([]string{"key_hash", "topic"}, []string{"erased_at"}), args...)
 	return t.explain(err)
 }
 
-func (t sqlTables) Erasures(ctx context.Context) (Erasures, error) {
+func (t sqlTables) Erasures(ctx context.Context, keyHashes ...string) (Erasures, error) {
+	query := t.render("SELECT key_hash, topic, erased_at FROM {{outbox_erasure}}")
+	var args []any
+	for _, hash := range keyHashes {
+		args = append(args, hash)
+	}
+	if len(args) > 0 {
+		query += " WHERE key_hash IN " + t.dialect.ParamLists(0, 1, slices.Repeat([]string{"text"}, len(args))...)
+	}
 	all := Erasures{}
-	err := sqldialect.Each(ctx, t.db, t.render("SELECT key_hash, topic, erased_at FROM {{outbox_erasure}}"), nil, func(scan sqldialect.Scan) error {
+	err := sqldialect.Each(ctx, t.db, query, args, func(scan sqldialect.Scan) error {
 		var e Erasure
 		err := scan(&e.KeyHash, &e.Topic, &e.At)
 		all.Add(e)

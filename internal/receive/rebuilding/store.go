@@ -88,9 +88,10 @@ type Tables interface {
 	Records(ctx context.Context) ([]Record, error)
 	// Add inserts up to [BatchItems] items.
 	Add(ctx context.Context, consumer string, items []Item) error
-	// AddErasure replaces an earlier erasure of the same key and topic.
-	AddErasure(ctx context.Context, e Erasure) error
-	Erasures(ctx context.Context) (Erasures, error)
+	// AddErasures takes up to [BatchItems]. Each replaces an earlier erasure of the same key and topic.
+	AddErasures(ctx context.Context, erasures []Erasure) error
+	// Erasures returns those with one of up to [BatchItems] hashes, or without a hash all.
+	Erasures(ctx context.Context, keyHashes ...string) (Erasures, error)
 }
 
 // BatchItems bounds a call of [Tables.Add].

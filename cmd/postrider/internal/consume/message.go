@@ -26,12 +26,19 @@ import (
 // of a key can arrive on several subjects of one stream.
 const Topic = "received"
 
-// OriginalTopic returns the topic from which a stored event was read, given its headers as JSON. It is
-// empty if the headers were not kept. For an event with a key, queue says that it is a queue's name.
-func OriginalTopic(headers []byte) (topic string, queue bool) {
+// Topics are the names of a stored event's topic. Both are empty if its headers were not kept.
+type Topics struct {
+	// Outbox is the producer's, if the message has said it. Broker is the one from which it was read.
+	Outbox, Broker string
+	// IsQueue says, for an event with a key, that Broker is the name of a queue.
+	IsQueue bool
+}
+
+// TopicsOf takes the headers of a stored event as JSON.
+func TopicsOf(headers []byte) Topics {
 	var all map[string]string
 	_ = json.Unmarshal(headers, &all) // anything else has no topic
-	return all[headerTopic], all[headerKeyRule] == keyRule
+	return Topics{Outbox: all[wire.OutboxTopic], Broker: all[headerTopic], IsQueue: all[headerKeyRule] == keyRule}
 }
 
 const (

@@ -114,7 +114,7 @@ func (o Origin) formsOf(e event, d consumer.Delivery) (forms []rebuilding.Item) 
 	refused := e.Headers[headerRefused] != ""
 	switch {
 	case o.InLibrary:
-		item := rebuilding.Item{Key: e.Key, Subject: e.Headers[headerSubject], Type: e.Type, Message: d}
+		item := itemOf(e.Event, d)
 		return underEachID(item, cmp.Or(e.Headers[headerSource], d.Headers[headerSource]), e.id)
 	case refused:
 		return nil
@@ -128,8 +128,12 @@ func (o Origin) formsOf(e event, d consumer.Delivery) (forms []rebuilding.Item) 
 // rowForms takes an event as a row holds it.
 func rowForms(e consumer.Event) []rebuilding.Item {
 	row := consumer.Delivery{Topic: e.Headers[headerTopic], Message: wire.Message{ContentType: e.ContentType, Headers: e.Headers, Payload: e.Payload}}
-	item := rebuilding.Item{Key: e.Key, Subject: e.Headers[headerSubject], Type: e.Type, Message: row}
-	return underEachID(item, e.Headers[headerSource], e.Headers[headerID])
+	return underEachID(itemOf(e, row), e.Headers[headerSource], e.Headers[headerID])
+}
+
+// itemOf returns an event without its id.
+func itemOf(e consumer.Event, message consumer.Delivery) rebuilding.Item {
+	return rebuilding.Item{Key: e.Key, Subject: e.Headers[headerSubject], Type: e.Type, OutboxTopic: e.Headers[wire.OutboxTopic], Message: message}
 }
 
 // underEachID returns an item with each id by which handlers know it: with its source or alone, and

@@ -45,10 +45,10 @@ type Rewound struct {
 }
 
 // Rewind moves the consumer's positions back to a time. It returns the partitions that it has
-// finished, also after an error. It needs the Name, Source and Table of cfg. Running readers notice
-// it by themselves.
-func Rewind(ctx context.Context, cfg Config, since time.Time) (done []Rewound, _ error) {
-	r := rewinder{Config: &cfg}
+// finished, also after an error. It needs the Name, Source, Table and Decoder of cfg. Running readers
+// notice it by themselves. keepTopics is [rebuilding.Doubts].Kept.
+func Rewind(ctx context.Context, cfg Config, since time.Time, keepTopics []string) (done []Rewound, _ error) {
+	r := rewinder{Config: &cfg, erased: map[string]bool{}}
 	source, ok := r.Source.(sourcelog.Source)
 	if !ok {
 		return nil, relay.Hint(ErrQueue, `"postrider replay" sends events again from the consumer's history`)
@@ -59,8 +59,15 @@ func Rewind(ctx context.Context, cfg Config, since time.Time) (done []Rewound, _
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range all {
-		result, err := r.rewind(ctx, p, since)
+	starts, err := r.locate(ctx, all, since)
+	if err != nil {
+		return nil, err
+	}
+	if err := r.findErased(ctx, all, starts, keepTopics); err != nil {
+		return nil, err
+	}
+	for i, p := range all {
+		result, err := r.rewind(ctx, p, starts[i])
 		if err != nil {
 			return done, relay.Hint(fmt.Errorf("rewind %s: %w", p.Name, err),
 				cmp.Or(relay.HintOf(err), "this partition and the later ones may not be rewound: run the command again"))
@@ -87,6 +94,8 @@ type rewinder struct {
 	// The positions, and then the marks of the waiting rows, as they were at the beginning.
 	positions sourcelog.Positions
 	waiting   []string
+	// erased is [withdrawal].erased.
+	erased map[string]bool
 }
 
 // prepare returns the partitions, unless the rewind could not keep its promise for all of them.
@@ -119,12 +128,24 @@ func (r *rewinder) prepare(ctx context.Context) ([]sourcelog.Partition, error) {
 	return all, nil
 }
 
-func (r *rewinder) rewind(ctx context.Context, p sourcelog.Partition, since time.Time) (Rewound, error) {
+// locate returns the offset of a time in each partition.
+func (r *rewinder) locate(ctx context.Context, all []sourcelog.Partition, since time.Time) (starts []int64, _ error) {
+	for _, p := range all {
+		locating, cancel := context.WithTimeout(ctx, attemptTimeout)
+		start, err := r.log.Locate(locating, p, since)
+		if cancel(); err != nil {
+			return nil, fmt.Errorf("find the time in %s: %w", p.Name, err)
+		}
+		starts = append(starts, start)
+	}
+	return starts, nil
+}
+
+func (r *rewinder) rewind(ctx context.Context, p sourcelog.Partition, to int64) (_ Rewound, err error) {
 	locating, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	result := Rewound{Partition: p.Name}
-	to, err := r.log.Locate(locating, p, since)
-	if result.Short = p.Trimmed && to <= p.First; err == nil && result.Short {
+	if result.Short = p.Trimmed && to <= p.First; result.Short {
 		var first sourcelog.Record
 		first, _, err = oldestRecord(locating, r.log, p)
 		result.Begins = first.Delivery.Time
@@ -133,7 +154,10 @@ func (r *rewinder) rewind(ctx context.Context, p sourcelog.Partition, since time
 		return result, err
 	}
 	// Reading the log for most rows now keeps the transaction short.
-	w := &withdrawal{log: r.log, partition: p, from: to, to: r.positions[p.Name], lowest: r.positions[p.Name], read: map[int64]bool{}, present: map[mark]bool{}}
+	w := &withdrawal{
+		log: r.log, partition: p, from: to, to: r.positions[p.Name], lowest: r.positions[p.Name], erased: r.erased,
+		read: map[int64]bool{}, present: map[mark]bool{},
+	}
 	w.forget()
 	if _, err := w.choose(ctx, r.waiting); err != nil {
 		return result, err

@@ -28,6 +28,8 @@ type message struct {
 	verdict          verdict
 	followsFormerKey bool
 	stored           bool
+	// erased says that a rewind passes over the message.
+	erased bool
 }
 
 // isLost reports whether the broker has taken the message back.

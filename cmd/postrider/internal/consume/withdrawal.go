@@ -16,6 +16,8 @@ type withdrawal struct {
 	log       sourcelog.Log
 	partition sourcelog.Partition
 	from, to  int64 // the offsets that will be read again
+	// erased has the marks of the waiting rows whose messages will be passed over.
+	erased map[string]bool
 
 	read    map[int64]bool // the offsets that were looked up
 	present map[mark]bool  // what the log has there
@@ -32,7 +34,7 @@ func (w *withdrawal) choose(ctx context.Context, values []string) (chosen []int,
 	prefix, marks := markPrefix(w.partition.Name), map[int]mark{}
 	var unread []int64
 	for i, value := range values {
-		if m, ok := parseMark(value, prefix); ok && w.from <= m.offset && m.offset < w.to {
+		if m, ok := parseMark(value, prefix); ok && w.from <= m.offset && m.offset < w.to && !w.erased[value] {
 			if marks[i] = m; !w.read[m.offset] {
 				unread = append(unread, m.offset)
 			}
@@ -76,7 +78,7 @@ func (c *Config) copiesOf(p sourcelog.Positions, messages []*message) dbapi.Copi
 		named.Topics = append(named.Topics, naming.CopyTopic(Topic, branch))
 	}
 	for _, m := range messages {
-		if isRewound(p, m.place) && m.place.Offset >= firstAtRisk(p, m.place.Partition) {
+		if isRewound(p, m.place) && !m.erased && m.place.Offset >= firstAtRisk(p, m.place.Partition) {
 			named.IDs, named.Values = append(named.IDs, eventID(m.event.id)), append(named.Values, markOf(m))
 		}
 	}

@@ -110,6 +110,9 @@ func (w *writer) transact(ctx context.Context, batch []*message, rejections int)
 	if err != nil {
 		return err
 	}
+	if err := w.markErased(ctx, batch); err != nil {
+		return err
+	}
 	began, maxStored := time.Now(), dbapi.SmallPayload
 	b, events := dbapi.Batch{Consumer: w.owner(), Moves: moves, Replaces: w.copiesOf(w.positions, batch)}, make([]consumer.Event, len(batch))
 	for i, m := range batch {
@@ -117,6 +120,10 @@ func (w *writer) transact(ctx context.Context, batch []*message, rejections int)
 			if maxStored, err = w.Table.MaxPayload(ctx); err != nil {
 				return fmt.Errorf("read the size limit of a statement: %w", err)
 			}
+		}
+		if m.erased { // its entry also keeps a redelivery out
+			b.Messages = append(b.Messages, dbapi.Message{ID: m.claim()})
+			continue
 		}
 		again := isRewound(w.positions, m.place) || m.verdict == doubted
 		b.Messages = append(b.Messages, dbapi.Message{ID: m.claim(), Rows: w.rows(m, rejections, maxStored), Again: again})
@@ -131,7 +138,7 @@ func (w *writer) transact(ctx context.Context, batch []*message, rejections int)
 		m.stored = true
 		w.warnOnce(m)
 	}
-	stored = slices.DeleteFunc(stored, func(i int) bool { return i >= len(batch) })
+	stored = slices.DeleteFunc(stored, func(i int) bool { return i >= len(batch) || batch[i].erased })
 	w.applied.Add(int64(len(stored)))
 	w.repeated.Add(int64(len(batch) - len(stored)))
 	for _, i := range stored {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/dbapi"
-	"github.com/postrider/postrider/internal/receive/rebuilding"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -35,7 +34,7 @@ type Place struct {
 // Remains counts what a place has of the keys.
 type Remains struct {
 	Delivered, Dead, Waiting, Inbox int64
-	// Unsure have one of the keys, and their topic was not kept, or they came through a queue.
+	// Unsure have one of the keys, and no named topic, but may be meant: see [rebuilding.MayMean].
 	Unsure int64
 }
 
@@ -56,15 +55,16 @@ type Erasure struct {
 	matched map[Key]bool
 	// closedInboxes has the labels of the producers whose inbox the role may not read.
 	closedInboxes map[string]bool
-	// otherTopics are those in which a consumer has one of the keys, although they were not named.
-	otherTopics map[string]bool
-	// renamed has the keys under the consumers' names for their topics, which the inbox uses too.
+	// doubted has the topics of the events that count as unsure, and "" for those without one.
+	doubted map[string]bool
+	// elsewhere has, by key, a consumer's topic that has the key and is certainly not a named one.
+	elsewhere map[string]string
+	// inOtherTopics has the labels of the inboxes that have one of the keys under another topic.
+	inOtherTopics map[string]bool
+	// renamed has the keys under the brokers' names for their topics, which the inbox uses too.
 	renamed map[Key]bool
 	// unnamed has the keys that only AnyTopic has selected, under the queue from which a consumer has read them.
 	unnamed map[reading]bool
-	// readings has the topic of each consumer that a pair was taken for. ambiguous reports a second one.
-	readings  map[reading]string
-	ambiguous error
 }
 
 type reading struct {
@@ -76,7 +76,7 @@ type reading struct {
 func New(keys *Keys, waiting bool, by func() operate.Actor) *Erasure {
 	return &Erasure{
 		keys: keys, waiting: waiting, by: by,
-		matched: map[Key]bool{}, otherTopics: map[string]bool{}, renamed: map[Key]bool{}, readings: map[reading]string{},
+		matched: map[Key]bool{}, doubted: map[string]bool{}, elsewhere: map[string]string{}, inOtherTopics: map[string]bool{}, renamed: map[Key]bool{},
 		unnamed: map[reading]bool{}, closedInboxes: map[string]bool{},
 	}
 }
@@ -91,14 +91,9 @@ func (e *Erasure) Remove(ctx context.Context, p Place) (Remains, error) { return
 // a search selects, and nothing else.
 func (e *Erasure) KeepOutOfRebuilds(ctx context.Context, p Place) (Remains, error) {
 	lasting := slices.Clone(e.keys.list)
-	for i, pair := range lasting {
-		if e.keys.isSuperseded(pair) {
-			lasting[i].Topic = rebuilding.Exactly(pair.Topic)
-		}
-	}
 	for r := range e.unnamed {
 		if r.place == p.Label {
-			lasting = append(lasting, Key{rebuilding.Exactly(r.pair.Topic), r.pair.Key})
+			lasting = append(lasting, r.pair)
 		}
 	}
 	return Remains{}, p.Record(ctx, lasting)
@@ -112,11 +107,22 @@ func (e *Erasure) Unmatched() []Key {
 // ClosedInboxes names the producers at which a handler's inbox, if there is one, was not reached.
 func (e *Erasure) ClosedInboxes() []string { return slices.Sorted(maps.Keys(e.closedInboxes)) }
 
-// OtherTopics names the topics that keep one of the keys.
-func (e *Erasure) OtherTopics() []string { return slices.Sorted(maps.Keys(e.otherTopics)) }
+// OtherTopics names the topics that keep the key of an unmatched pair, and the inboxes that keep any of the keys.
+func (e *Erasure) OtherTopics() []string {
+	others := map[string]bool{}
+	for _, pair := range e.Unmatched() {
+		if topic, ok := e.elsewhere[pair.Key]; ok {
+			others[topic] = true
+		}
+	}
+	for label := range e.inOtherTopics {
+		others[label+": another topic in the inbox"] = true
+	}
+	return slices.Sorted(maps.Keys(others))
+}
 
-// Ambiguous returns an error if a pair could mean several topics of a consumer. Nothing may be removed then.
-func (e *Erasure) Ambiguous() error { return e.ambiguous }
+// Doubted returns the topics of the unsure events, with "" first if some have none.
+func (e *Erasure) Doubted() []string { return slices.Sorted(maps.Keys(e.doubted)) }
 
 // visit goes in the order in which events move, so that it misses none. A cancelled event becomes a dead letter.
 func (e *Erasure) visit(ctx context.Context, p Place, remove bool) (r Remains, _ error) {
@@ -220,7 +226,7 @@ func (e *Erasure) visitInbox(ctx context.Context, p Place, inbox dbapi.InboxEras
 		}
 	}
 	if anywhere > rows {
-		e.otherTopics[p.Label+": another topic in the inbox"] = true
+		e.inOtherTopics[p.Label] = true
 	}
 	return rows, nil
 }

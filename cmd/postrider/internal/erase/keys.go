@@ -26,6 +26,8 @@ type Key struct{ Topic, Key string }
 type Keys struct {
 	// AnyTopic permits the topic *, and selects a consumer's events whose topic is unknown.
 	AnyTopic bool
+	// KeepTopics matches the topics of a consumer in which the keys mean something else.
+	KeepTopics []string
 
 	list   []Key
 	topics map[string][]string // by key
@@ -56,11 +58,6 @@ func (k *Keys) Add(topic, key string) error {
 	}
 	k.has[pair], k.topics[key], k.list = true, append(k.topics[key], topic), append(k.list, pair)
 	return nil
-}
-
-// isSuperseded reports whether the set also has the pair under a consumer's longer name for its topic.
-func (k *Keys) isSuperseded(pair Key) bool {
-	return pair.Topic != "" && slices.ContainsFunc(k.topics[pair.Key], func(name string) bool { return strings.HasSuffix(name, "."+pair.Topic) })
 }
 
 // AddCSV adds the pairs of a file. A header with the columns topic and key may precede them.

@@ -3,15 +3,13 @@ package erase
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/consume"
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 )
 
 const (
@@ -98,7 +96,7 @@ func (s *search) take(pair Key, e operate.Event) {
 	s.found++
 }
 
-// matchReceived goes by the topic from which a consumer has read each event.
+// matchReceived goes by each event's topic at its producer, or else at the broker.
 func (s *search) matchReceived(ctx context.Context, events []operate.Event) error {
 	for len(events) > 0 {
 		refs := loadable(events)
@@ -107,8 +105,7 @@ func (s *search) matchReceived(ctx context.Context, events []operate.Event) erro
 			return err
 		}
 		for _, e := range events[:len(refs)] {
-			received, isQueue := consume.OriginalTopic(contents[e.Ref].Headers)
-			s.matchOne(e, received, isQueue)
+			s.matchOne(e, consume.TopicsOf(contents[e.Ref].Headers))
 		}
 		events = events[len(refs):]
 	}
@@ -126,56 +123,35 @@ func loadable(events []operate.Event) (refs []operate.Ref) {
 	return refs
 }
 
-func (s *search) matchOne(e operate.Event, received string, isQueue bool) {
-	pair, named := s.exactPair(received, e.Key)
-	if !named {
-		pair, named = s.pairAfterPrefix(received, e.Key)
-	}
-	switch unknown := received == "" || isQueue; { // a queue can have the events of any topic
-	case named:
-		s.noteReading(pair, received)
-	case unknown:
-		pair = Key{s.keys.topics[e.Key][0], e.Key}
-		for _, topic := range s.keys.topics[e.Key] {
-			s.matched[Key{topic, e.Key}] = true
+func (s *search) matchOne(e operate.Event, t consume.Topics) {
+	topic, named := cmp.Or(t.Outbox, t.Broker), s.keys.topics[e.Key]
+	pair, isNamed := s.exactPair(topic, e.Key)
+	mayMean := func(name string) bool { return rebuilding.MayMean(name, t.Outbox, t.Broker) }
+	hasNoTopic := topic == "" || t.Outbox == "" && t.IsQueue // a queue can have the events of any topic
+	switch {
+	case isNamed:
+	case topic != "" && rebuilding.IsKept(s.keys.KeepTopics, topic):
+		return
+	case hasNoTopic && s.keys.AnyTopic:
+		pair = Key{named[0], e.Key}
+		for _, name := range named {
+			s.matched[Key{name, e.Key}] = true
 		}
-		if !s.keys.AnyTopic {
-			s.unsure++
-			return
+		if topic != "" {
+			s.unnamed[reading{s.place.Label, Key{topic, e.Key}}] = true
 		}
-		s.unnamed[reading{s.place.Label, Key{received, e.Key}}] = true
+	case slices.ContainsFunc(named, mayMean):
+		s.unsure++
+		s.doubted[topic] = true
+		return
 	default:
-		s.otherTopics[s.place.Label+": "+strconv.Quote(received)] = true
+		s.elsewhere[e.Key] = s.place.Label + ": " + strconv.Quote(topic)
 		return
 	}
 	s.take(pair, e)
-	if pair.Topic != "" {
-		s.renamed[Key{cmp.Or(received, pair.Topic), e.Key}] = true
+	if pair.Topic != "" && t.Broker != "" {
+		s.renamed[Key{t.Broker, e.Key}] = true
 	}
-}
-
-// pairAfterPrefix finds a pair whose topic a route has given a prefix. That is a guess, so it does
-// not apply to a pair whose name at the consumer is given too.
-func (s *search) pairAfterPrefix(received, key string) (Key, bool) {
-	for _, topic := range s.keys.topics[key] {
-		if pair := (Key{topic, key}); strings.HasSuffix(received, "."+topic) && !s.keys.isSuperseded(pair) {
-			return pair, true
-		}
-	}
-	return Key{}, false
-}
-
-// noteReading notices a pair that fits two topics of the consumer, of which one has somebody else's events.
-func (s *search) noteReading(pair Key, received string) {
-	if pair.Topic == "" {
-		return
-	}
-	r := reading{s.place.Label, pair}
-	if other, seen := s.readings[r]; seen && other != received {
-		s.ambiguous = relay.Hint(fmt.Errorf("%s has a key of topic %q in both %q and %q; nothing was changed", r.place, pair.Topic, other, received),
-			"name the key with the consumer's whole name for its topic too; if that has no prefix, erase its events with cancel and prune")
-	}
-	s.readings[r] = received
 }
 
 // filters select what was found, with one or more for each key.

@@ -44,6 +44,8 @@ func (p *plan) add(event Event) *entry {
 	e := &entry{fate: listed, at: math.MaxInt64, added: true, bytes: int64(len(item.Message.Payload))}
 	if p.additions.wasErased(item.ID) || p.erasures.Cover(item, time.Time{}) {
 		e.fate = erased
+	} else {
+		p.doubts.Note(p.erasures, item, time.Time{})
 	}
 	p.entries[digestOf(item.ID)] = e
 	return e

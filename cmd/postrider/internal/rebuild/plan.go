@@ -113,6 +113,7 @@ type plan struct {
 	Preview
 	entries   map[digest]*entry
 	erasures  rebuilding.Erasures
+	doubts    rebuilding.Doubts
 	additions additions
 	// unmatched has the events without an entry.
 	unmatched map[digest]unmatchedEvent
@@ -127,6 +128,7 @@ type unmatchedEvent struct {
 // that the inbox should still have all that the handler has ever applied.
 func (j *Job) survey(ctx context.Context, earlier map[digest]fate, whole bool) (*plan, error) {
 	p := &plan{entries: map[digest]*entry{}, unmatched: map[digest]unmatchedEvent{}}
+	p.doubts.Kept = j.KeepTopics
 	if err := j.readInbox(ctx, p); err != nil {
 		return nil, err
 	}
@@ -143,6 +145,9 @@ func (j *Job) survey(ctx context.Context, earlier map[digest]fate, whole bool) (
 	}
 	if err := j.Origin.Scan(ctx, func(e Event) error { p.note(e); return nil }); err != nil {
 		return nil, err
+	}
+	if doubts := p.doubts.Refusal(); doubts != "" {
+		return nil, operate.Refuse(rebuilding.DoubtsHint, "%s", doubts)
 	}
 	p.dropWaitingAdditions()
 	list := p.count()
@@ -213,6 +218,7 @@ func (p *plan) note(event Event) {
 		e.fate = erased
 	default:
 		e.fate, e.bytes = listed, int64(len(item.Message.Payload))
+		p.doubts.Note(p.erasures, item, time.Unix(0, e.at))
 	}
 	e.trimmed, e.waiting = e.trimmed || event.Trimmed, e.waiting || event.Waiting
 	e.copies[event.Store].add(event, item.Key)

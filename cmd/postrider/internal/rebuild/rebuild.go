@@ -47,6 +47,8 @@ type Job struct {
 	AcceptMissing bool
 	// AddTypes are the types whose events the handler gets even if its inbox lacks them.
 	AddTypes []string
+	// KeepTopics is [rebuilding.Doubts].Kept.
+	KeepTopics []string
 	// Quiet is how long no process must have reported a running call. It is at least [rebuilding.Quiet].
 	Quiet time.Duration
 

@@ -22,6 +22,11 @@ func JSONFlag(cmd *cobra.Command, asJSON *bool) {
 	cmd.Flags().BoolVar(asJSON, "json", false, "print JSON")
 }
 
+// KeepTopicFlag declares --keep-topic.
+func KeepTopicFlag(cmd *cobra.Command, patterns *[]string) {
+	cmd.Flags().StringArrayVar(patterns, "keep-topic", nil, "the erased keys mean something else in this `topic` of a consumer; * matches any text; may be repeated")
+}
+
 // ActorFlags returns who acts, once the flags are read.
 func ActorFlags(cmd *cobra.Command) func() operate.Actor {
 	var by operate.Actor

@@ -37,7 +37,9 @@ func TestErase_TakesTheKeysOfTheirTopicsEverywhere(t *testing.T) {
 		clitest.Contains(t, clitest.Must(t, env, "why", "--key", "17"), `of topic "invoices": delivered at`, `of topic "orders": dead at`, "1 pending")
 
 		erase := []string{"erase", "orders", "17", "--csv", clitest.PutFile(t, t.TempDir(), "keys.csv", "\uFEFFtopic,key\r\ncustomers,17\r\n")}
-		clitest.Contains(t, clitest.Must(t, env, append(erase, "--dry-run")...), "default: found delivered=2 dead=1 waiting=1", "consume:billing: found delivered=2 dead=0", `invoices" is kept`)
+		clitest.Contains(t, clitest.Must(t, env, append(erase, "--dry-run")...), "default: found delivered=2 dead=1 waiting=1", "consume:billing: found delivered=2 dead=0 waiting=0 inbox=0 unknown_topic=0")
+		clitest.Contains(t, clitest.Must(t, env, "erase", "order", "17", "--dry-run"), `nothing matches topic "order"`, `" is kept`)
+		clitest.Contains(t, clitest.Fails(t, env, "erase", in.stream+".orders", "17", "--yes"), `topic "orders" of a consumer`, "1 events of a consumer are left")
 		clitest.Exits(t, clitest.ExitMistake, env, erase...)
 		clitest.Exits(t, clitest.ExitMistake, env, "erase", "*", "17", "--yes")
 		clitest.Contains(t, clitest.Fails(t, env, append(erase, "--yes")...), "1 waiting events are left")
@@ -95,9 +97,11 @@ func TestErase_TakesNoOtherTopicThatEndsAlike(t *testing.T) {
 	}
 	clitest.AwaitRows(t, d, r, "consume_billing_delivered", 2)
 	erase := []string{"erase", "--consumer", "billing", "--yes", "orders", "7"}
-	clitest.Contains(t, clitest.Fails(t, d.Env(), erase...), "supplier.orders", "nothing was changed")
+	clitest.Contains(t, clitest.Fails(t, d.Env(), erase...), "supplier.orders", `nothing matches topic "orders"`, "2 events of a consumer are left")
+	erase = append(erase, in.stream+".orders", "7")
+	clitest.Contains(t, clitest.Fails(t, d.Env(), erase...), "removed delivered=1", "1 events of a consumer are left", "--keep-topic")
 	for range 2 {
-		clitest.Must(t, d.Env(), append(erase, in.stream+".orders", "7")...)
+		clitest.Must(t, d.Env(), append(erase, "--keep-topic", "*.supplier.orders")...)
 	}
 	if left := d.Texts(t, "SELECT type FROM consume_billing_delivered"); !slices.Equal(left, []string{"supplier.orders"}) {
 		t.Errorf("the events %q are left", left)
@@ -114,7 +118,7 @@ func TestErase_FailsWhileAQueueHidesTheTopic(t *testing.T) {
 	d, queue, url := clitest.NewFileDB(t).Migrated(t), rand.Text(), testenv.RabbitMQ(t).URL()
 	routes := clitest.PutFile(t, t.TempDir(), "postrider.yaml", fmt.Sprintf("routes: [{destination: %q}]", queue))
 	for _, key := range []string{"17", "18", "19"} {
-		clitest.Must(t, d.Env(), "write", "--topic", "orders", "--key", key, "--payload", "{}")
+		clitest.Must(t, d.Env(), "write", "--topic", "orders", "--key", key, "--payload", "{}", "--header", "no-outboxtopic=1") // the attribute gives way
 	}
 	clitest.Must(t, d.Env(), "relay", "--once", "--config", routes, "--broker", url+"?create_queue=true")
 	clitest.AwaitRows(t, d, startConsumer(t, d.Env(), "billing", url+"?shared=true&queue="+queue, "stdout:"), "consume_billing_delivered", 3)
@@ -256,7 +260,7 @@ func TestErase_FindsTheInboxRowsOfARenamedTopic(t *testing.T) {
 	t.Parallel()
 	d, in := clitest.NewFileDB(t).Migrated(t), newInflow(t)
 	r := startConsumer(t, d.Env(), "billing", in.url, "stdout:")
-	in.publish(t, "orders", "{}", "ce-specversion", "1.0", "ce-id", "1", "ce-source", "shop", "ce-type", "placed", "ce-subject", "17")
+	in.publish(t, "orders", "{}", "ce-specversion", "1.0", "ce-id", "1", "ce-source", "shop", "ce-type", "placed", "ce-subject", "17", "ce-outboxtopic", "orders")
 	clitest.AwaitRows(t, d, r, "consume_billing_delivered", 1)
 	d.Exec(t, "INSERT INTO inbox_version VALUES ('billing', '"+in.stream+".orders', '17', 1), ('billing', 'other.invoices', '17', 1)")
 	said := clitest.Must(t, d.Env(), "erase", "--consumer", "billing", "orders", "17", "--yes")

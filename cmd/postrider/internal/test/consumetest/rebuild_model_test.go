@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -117,7 +118,8 @@ func (w *modelWorld) repeatCommand(alone bool) error {
 		p := w.newProcess(w.t.Context(), kills > 0, 60)
 		job := rebuild.Job{
 			Consumer: w.name, Handler: "billing", Branch: "billing", Concurrency: w.concurrency, AcceptMissing: w.acceptMissing, AddTypes: w.addTypes,
-			Tables: p, Inbox: p, Origin: p, Reset: p.reset, OnStep: func(string) {}, OnProgress: func(rebuilding.Record) {},
+			KeepTopics: []string{"shop.owners", "shop.visits", "supplier.*"},
+			Tables:     p, Inbox: p, Origin: p, Reset: p.reset, OnStep: func(string) {}, OnProgress: func(rebuilding.Record) {},
 		}
 		_, err := job.Run(p.ctx)
 		if p.ctx.Err() == nil && (err == nil || !w.wasUnanswered(err)) {
@@ -126,7 +128,7 @@ func (w *modelWorld) repeatCommand(alone bool) error {
 		r, err := w.tables.Record(w.t.Context(), w.name)
 		testutil.Must(w.t, err)
 		if alone && r.Phase == rebuilding.Resetting && w.chance(2) {
-			w.erase()
+			w.erase(w.keyOf(w.draw(modelKeys)), "orders", "shop.orders")
 		}
 	}
 }
@@ -234,7 +236,10 @@ func (w *modelWorld) drawPast() {
 	w.drawLosses()
 	time.Sleep(time.Second)
 	if w.chance(3) {
-		w.erase()
+		key := w.keyOf(w.draw(modelKeys))
+		w.erase(key, "orders")
+		w.checkDoubts(key)
+		w.erase(key, "shop.orders")
 	}
 	if candidate := w.model[w.draw(len(w.model))]; w.chance(5) {
 		w.poison = candidate
@@ -269,18 +274,44 @@ func (w *modelWorld) drawLosses() {
 	w.acceptMissing = w.hasLosses && w.chance(2)
 }
 
+// checkDoubts follows the erasure of a key in "orders". A rebuild must refuse, and name the broker's
+// topic, for exactly those of the key's events that it would apply and that lack the producer's topic.
+func (w *modelWorld) checkDoubts(key string) {
+	doubted := map[string]bool{"shop.orders": false, "shop.owners": false, "shop.visits": false}
+	for _, e := range w.events {
+		_, applied := w.inbox[e.id]
+		comesAgain := (applied || slices.Contains(w.addTypes, e.eventType)) && !e.isLost()
+		doubted[e.topic] = doubted[e.topic] || comesAgain && e.key == key && e.outboxTopic == ""
+	}
+	p := w.newProcess(w.t.Context(), false, 1)
+	job := rebuild.Job{Consumer: w.name, Handler: "billing", AcceptMissing: true, AddTypes: w.addTypes, Tables: p, Inbox: p, Origin: p}
+	_, err := job.Preview(p.ctx)
+	for topic, want := range doubted {
+		if got := err != nil && strings.Contains(err.Error(), strconv.Quote(topic)); got != want {
+			w.t.Fatalf("topic %q is in doubt: %t, but the preview gives %v", topic, want, err)
+		}
+	}
+}
+
 // erase removes a key as "erase --waiting" does, and checks that the list keeps nothing of it.
-func (w *modelWorld) erase() {
-	key := w.keyOf(w.draw(modelKeys))
-	testutil.Must(w.t, rebuilding.Erase(w.t.Context(), w.tables, []rebuilding.Erasure{rebuilding.NewErasure("orders", key, time.Now())}))
+func (w *modelWorld) erase(key string, topics ...string) {
+	var erasures []rebuilding.Erasure
+	for _, topic := range topics {
+		erasures = append(erasures, rebuilding.NewErasure(topic, key, time.Now()))
+	}
+	testutil.Must(w.t, rebuilding.Erase(w.t.Context(), w.tables, erasures))
+	isNamed := func(e *modelEvent) bool {
+		return e.key == key && slices.Contains(topics, cmp.Or(e.outboxTopic, e.topic))
+	}
 	w.mu.Lock()
 	for _, e := range w.events {
-		e.erased = e.erased || e.key == key && e.topic == "shop.orders" && (e.turn > 0 || e.settled)
+		e.erased = e.erased || isNamed(e) && (e.turn > 0 || e.settled)
 		e.settled = e.settled || e.erased // it may still wait, because its call has outlived a process
 	}
+	byID := maps.Clone(w.byID)
 	w.mu.Unlock()
 	testutil.Must(w.t, rebuilding.Each(w.t.Context(), w.tables, w.name, func(it rebuilding.Item) error {
-		if it.Key == key && it.Message.Topic == "shop.orders" {
+		if isNamed(byID[it.ID]) {
 			return fmt.Errorf("the list keeps the erased event %s", it.ID)
 		}
 		return nil

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -30,6 +31,8 @@ const unwanted = "unwanted"
 
 type modelEvent struct {
 	id, topic, key, eventType string
+	// outboxTopic is empty if the message has only the broker's topic.
+	outboxTopic string
 	// number is its place in the origin, and turn that among the handler's ordinary calls.
 	number, turn int
 	// settled says that the consumer will not deliver it again.
@@ -102,6 +105,11 @@ func (w *modelWorld) write() {
 	e := &modelEvent{id: fmt.Sprint("e", n), topic: topic, key: w.keyOf(w.draw(modelKeys)), number: n, inLog: true, inHistory: true}
 	if w.chance(8) && n > 3 {
 		e.eventType = unwanted
+	}
+	if !w.chance(4) {
+		e.outboxTopic = strings.TrimPrefix(topic, "shop.")
+	} else if w.chance(4) { // it shares a subject, and ends like another topic
+		e.outboxTopic = "supplier.orders"
 	}
 	w.events, w.byID[e.id] = append(w.events, e), e
 }
@@ -343,7 +351,7 @@ func (p *modelProcess) Scan(_ context.Context, visit func(rebuild.Event) error) 
 	var log, replays, history []rebuild.Event
 	err := p.change(func() {
 		for _, e := range p.w.events {
-			item := rebuilding.Item{ID: e.id, Key: e.key, Type: e.eventType}
+			item := rebuilding.Item{ID: e.id, Key: e.key, Type: e.eventType, OutboxTopic: e.outboxTopic}
 			item.Message.Topic, item.Message.Payload = e.topic, []byte(e.id)
 			forms, rank := []rebuilding.Item{item}, rebuild.Rank{int64(e.number)}
 			if e.inLog {
