@@ -48,8 +48,11 @@ var ErrInboxClosed = errors.New("this role may not read the inbox's tables")
 
 // InboxKeys selects the versions of keys, or the dead letters. An empty field selects all.
 type InboxKeys struct {
-	Consumer, Topic, Key string
-	Dead                 bool
+	Consumer, Topic string
+	Keys            []string
+	Dead            bool
+	// Visit, if set, is called for each selected row.
+	Visit func(topic, key string)
 	// DryRun only counts.
 	DryRun bool
 }

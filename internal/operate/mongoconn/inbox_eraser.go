@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/db/mongodb/mongobase"
@@ -22,13 +23,16 @@ func (c *Conn) EraseInInbox(ctx context.Context, s dbapi.InboxKeys) (rows int64,
 			collection, fields = db.InboxDead, ""
 		}
 		conditions := bson.A{bson.M{fields + "topic": bson.M{"$exists": true, "$ne": sourcelog.PositionTopic}}}
-		for field, value := range map[string]string{"_id.consumer": s.Consumer, fields + "topic": s.Topic, fields + "key": s.Key} {
+		for field, value := range map[string]string{"_id.consumer": s.Consumer, fields + "topic": s.Topic} {
 			if value != "" {
 				conditions = append(conditions, bson.M{field: value})
 			}
 		}
+		if len(s.Keys) > 0 {
+			conditions = append(conditions, bson.M{fields + "key": bson.M{"$in": s.Keys}})
+		}
 		filter := bson.M{"$and": conditions}
-		if rows, err = collection.CountDocuments(ctx, filter); err != nil || rows == 0 || s.DryRun {
+		if rows, err = visitKeys(ctx, collection, filter, fields, s.Visit); err != nil || rows == 0 || s.DryRun {
 			closed = mongobase.HasCode(err, mongobase.CodeUnauthorized)
 			return err
 		}
@@ -44,6 +48,25 @@ func (c *Conn) EraseInInbox(ctx context.Context, s dbapi.InboxKeys) (rows int64,
 		return 0, dbapi.ErrInboxClosed
 	}
 	return rows, err
+}
+
+// visitKeys counts the documents. fields is the path before their topic and key, and visit may be nil.
+func visitKeys(ctx context.Context, c *mongo.Collection, filter bson.M, fields string, visit func(topic, key string)) (int64, error) {
+	if visit == nil {
+		return c.CountDocuments(ctx, filter)
+	}
+	var pairs []struct{ Topic, Key string }
+	cursor, err := c.Aggregate(ctx, bson.A{
+		bson.M{"$match": filter},
+		bson.M{"$project": bson.M{"_id": 0, "topic": "$" + fields + "topic", "key": "$" + fields + "key"}},
+	})
+	if err == nil {
+		err = cursor.All(ctx, &pairs)
+	}
+	for _, p := range pairs {
+		visit(p.Topic, p.Key)
+	}
+	return int64(len(pairs)), err
 }
 
 // eraseParts removes the further documents of large dead letters. They go first, because only the

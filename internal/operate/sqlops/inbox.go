@@ -68,13 +68,21 @@ func (db Database) EraseInInbox(ctx context.Context, s dbapi.InboxKeys) (rows in
 		table = "{{inbox_dead}}"
 	}
 	from, args := " FROM "+table+" WHERE topic <> $1", []any{sourcelog.PositionTopic}
-	for _, filter := range [][2]string{{"consumer", s.Consumer}, {"topic", s.Topic}, {db.sql().Quote("key"), s.Key}} {
+	for _, filter := range [][2]string{{"consumer", s.Consumer}, {"topic", s.Topic}} {
 		if filter[1] != "" {
 			args = append(args, filter[1])
 			from += " AND " + filter[0] + " = $" + strconv.Itoa(len(args))
 		}
 	}
-	err = db.on(db.DB).Row(ctx, "SELECT count(*)"+from, args...)(&rows)
+	var places []string
+	for _, key := range s.Keys {
+		args = append(args, key)
+		places = append(places, "$"+strconv.Itoa(len(args)))
+	}
+	if len(places) > 0 {
+		from += " AND " + db.sql().Quote("key") + " IN (" + strings.Join(places, ", ") + ")"
+	}
+	rows, err = db.visitInboxRows(ctx, from, args, s.Visit)
 	if sqldialect.IsMissing(err) {
 		return 0, nil
 	}
@@ -88,4 +96,18 @@ func (db Database) EraseInInbox(ctx context.Context, s dbapi.InboxKeys) (rows in
 		return rows, err
 	}
 	return db.exec(ctx, db.DB, "DELETE"+from, args...)
+}
+
+// visitInboxRows counts the rows. visit may be nil.
+func (db Database) visitInboxRows(ctx context.Context, from string, args []any, visit func(topic, key string)) (rows int64, _ error) {
+	if visit == nil {
+		err := db.on(db.DB).Row(ctx, "SELECT count(*)"+from, args...)(&rows)
+		return rows, err
+	}
+	type pair struct{ topic, key string }
+	pairs, err := collect(ctx, db, db.DB, func(p *pair) []any { return []any{&p.topic, &p.key} }, "SELECT topic, "+db.sql().Quote("key")+from, args...)
+	for _, p := range pairs {
+		visit(p.topic, p.key)
+	}
+	return int64(len(pairs)), err
 }

@@ -198,46 +198,56 @@ func (e *Erasure) act(ctx context.Context, o operate.Outbox, action operate.Acti
 	return op.Done, err
 }
 
+// inboxKeys is how many keys one statement names. An inbox has no index of keys, so each statement reads it.
+const inboxKeys = 2000
+
 func (e *Erasure) visitInbox(ctx context.Context, p Place, inbox dbapi.InboxEraser, remove bool) (rows int64, _ error) {
-	if e.keys.Len() > fewKeys { // most inboxes keep no key at all
-		if all, err := eraseInInbox(ctx, inbox, Key{}, false); err != nil || all == 0 {
-			return 0, err
+	for keys := range slices.Chunk(slices.Collect(maps.Keys(e.keys.topics)), inboxKeys) {
+		for _, dead := range []bool{true, false} {
+			n, err := e.visitInboxTable(ctx, p, inbox, dbapi.InboxKeys{Keys: keys, Dead: dead}, remove)
+			if rows += n; err != nil {
+				return rows, relay.Hint(fmt.Errorf("inbox: %w", err), "run the command as the owner of the tables")
+			}
 		}
-	}
-	named := maps.Clone(e.renamed)
-	maps.Copy(named, e.keys.has)
-	for key := range named {
-		n, err := eraseInInbox(ctx, inbox, key, remove)
-		if rows += n; err != nil {
-			return rows, err
-		}
-		if n > 0 {
-			e.matched[key] = true
-		}
-	}
-	if remove {
-		return rows, nil
-	}
-	var anywhere int64
-	for key := range e.keys.topics {
-		n, err := eraseInInbox(ctx, inbox, Key{Key: key}, false)
-		if anywhere += n; err != nil {
-			return rows, err
-		}
-	}
-	if anywhere > rows {
-		e.inOtherTopics[p.Label] = true
 	}
 	return rows, nil
 }
 
-func eraseInInbox(ctx context.Context, inbox dbapi.InboxEraser, key Key, remove bool) (rows int64, _ error) {
-	for _, dead := range []bool{true, false} {
-		n, err := inbox.EraseInInbox(ctx, dbapi.InboxKeys{Topic: key.Topic, Key: key.Key, Dead: dead, DryRun: !remove})
-		if err != nil {
-			return rows, relay.Hint(fmt.Errorf("inbox: %w", err), "run the command as the owner of the tables")
+// visitInboxTable looks at some keys in all topics, and counts or removes the rows of the named ones.
+func (e *Erasure) visitInboxTable(ctx context.Context, p Place, inbox dbapi.InboxEraser, some dbapi.InboxKeys, remove bool) (rows int64, _ error) {
+	keysOf := map[string]map[string]bool{} // by topic
+	some.DryRun = true
+	some.Visit = func(topic, key string) {
+		pair, isNamed := e.exactPair(topic, key)
+		if !isNamed && !e.renamed[Key{topic, key}] {
+			e.inOtherTopics[p.Label] = true
+			return
 		}
-		rows += n
+		if keysOf[pair.Topic] == nil {
+			keysOf[pair.Topic] = map[string]bool{}
+		}
+		keysOf[pair.Topic][key], e.matched[pair] = true, true
+		rows++
+	}
+	if _, err := inbox.EraseInInbox(ctx, some); err != nil || !remove {
+		return rows, err
+	}
+	rows = 0
+	for topic, keys := range keysOf {
+		n, err := inbox.EraseInInbox(ctx, dbapi.InboxKeys{Topic: topic, Keys: slices.Collect(maps.Keys(keys)), Dead: some.Dead})
+		if rows += n; err != nil {
+			return rows, err
+		}
 	}
 	return rows, nil
+}
+
+// exactPair returns the pair that names a topic and a key, or else reports false with just those.
+func (e *Erasure) exactPair(topic, key string) (Key, bool) {
+	for _, pair := range []Key{{topic, key}, {Key: key}} {
+		if e.keys.has[pair] {
+			return pair, true
+		}
+	}
+	return Key{topic, key}, false
 }

@@ -81,15 +81,6 @@ func (s *search) matchWritten(events []operate.Event) {
 	}
 }
 
-func (s *search) exactPair(topic, key string) (Key, bool) {
-	for _, pair := range []Key{{topic, key}, {Key: key}} {
-		if s.keys.has[pair] {
-			return pair, true
-		}
-	}
-	return Key{}, false
-}
-
 func (s *search) take(pair Key, e operate.Event) {
 	row, _ := strconv.ParseInt(e.Row, 10, 64) // only a consumer's rows are used, which have numbers
 	s.matches[pair], s.matched[pair] = append(s.matches[pair], match{row, e.At}), true
