@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
@@ -301,4 +302,12 @@ func TestARewindKeepsTheIDsOfTheFourthRelease(t *testing.T) {
 	if c.receive(t, log...); c.handled(t) != want {
 		t.Errorf("applied %q before the rewind, and %q after it", want, c.handled(t))
 	}
+}
+
+func (*memoryTable) Rebuilds() rebuilding.Tables { return noErasures{} }
+
+type noErasures struct{ rebuilding.Tables }
+
+func (noErasures) Erasures(context.Context, ...string) (rebuilding.Erasures, error) {
+	return rebuilding.Erasures{}, nil
 }
