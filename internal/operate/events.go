@@ -225,7 +225,7 @@ func (r Reader) walk(ctx context.Context, s Search, visit func(Event) bool) (err
 	directory := r.directoryFor(ctx, s)
 	s.Headers = directory != nil || r.sharedTopic != ""
 	original := "*"
-	if r.IsOriginalTopic(s.Topic) {
+	if IsOriginalTopic(r, s.Topic) {
 		original, s.Topic = s.Topic, ""
 	}
 	for {

@@ -15,12 +15,12 @@ import (
 func (o *Outbox) UseOriginalTopics(shared string) { o.sharedTopic = shared }
 
 // IsOriginalTopic reports whether a filter's topic selects a consumer's events by their original topic.
-func (r Reader) IsOriginalTopic(pattern string) bool {
+func IsOriginalTopic(r Reader, pattern string) bool {
 	return r.sharedTopic != "" && pattern != "" && !naming.MatchTopic(pattern, r.sharedTopic)
 }
 
 // OriginalTopicOf returns [Event].OriginalTopic for an event that a [Finder] has found.
-func (r Reader) OriginalTopicOf(ctx context.Context, e EventStatus) (string, error) {
+func OriginalTopicOf(ctx context.Context, r Reader, e EventStatus) (string, error) {
 	if r.sharedTopic == "" {
 		return "", nil
 	}

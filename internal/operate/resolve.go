@@ -22,7 +22,7 @@ func (r Reader) Select(ctx context.Context, f *Filter, ids []string) (err error)
 		return errManyIDs
 	}
 	stored := f.Topic
-	if r.IsOriginalTopic(stored) {
+	if IsOriginalTopic(r, stored) {
 		stored = r.sharedTopic
 	}
 	if err := r.CheckBranch(ctx, stored, f.Branch); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/consume/sqlconsume"
 	"github.com/postrider/postrider/cmd/postrider/internal/migrate"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/operate/doctor"
@@ -104,7 +105,7 @@ func adoptedGrant(dialect outbox.Dialect, d config.Database, role string) (strin
 
 func (k SQLDriver) open(d config.Database, o OpenOptions) (dbapi.Conn, error) {
 	connect := func() (*sql.DB, error) { return k.connect(d, o) }
-	shared := o.Pool != nil && k.dialect != outbox.SQLite // a file's pool has one connection
+	shared := o.Pool != nil && !sqldialect.For(k.dialect).SingleWriter // a file's pool has one connection
 	var db *sql.DB
 	var err error
 	if shared {
