@@ -21,8 +21,9 @@ const (
 	// FormatAtlas is a file of an Atlas migration directory, up only; run
 	// "atlas migrate hash" after saving it.
 	FormatAtlas Format = "atlas"
-	// FormatSQL is plain SQL in transactions, up only, for psql, mysql and sqlite3.
-	// It can be run again, and it upgrades the tables of an earlier release.
+	// FormatSQL is plain SQL, up only, for psql, mysql, sqlite3 and any migration tool.
+	// It can be run again, and it upgrades the tables of an earlier release. On PostgreSQL
+	// and SQLite, each migration is atomic, and leaves the caller's transaction open.
 	FormatSQL Format = "sql"
 )
 

@@ -51,13 +51,21 @@ func (s *repeatable) forGoose(up string) string {
 	return head + gooseUp + rewritten
 }
 
-// forClient returns the next Up section as a script for a SQL client.
+// forClient returns the next Up section as a script that is atomic by itself, and that leaves a
+// migration tool's transaction open.
 func (s *repeatable) forClient(up string) string {
 	head, statements := splitComment(withoutAnnotations(up))
-	if s.dialect == MySQL { // Its DDL has no transactions.
-		return head + s.rewrite(statements)
+	statements = s.rewrite(statements)
+	switch s.dialect {
+	case MySQL: // Its DDL has no transactions.
+	case SQLite: // Outside a transaction, a savepoint begins one.
+		statements = "SAVEPOINT postrider;\n" + statements + "RELEASE postrider;\n"
+	case Postgres: // A block is one statement.
+		if isBlock := strings.HasPrefix(statements, "DO "); !isBlock {
+			statements = beginOnce + statements + endOnce
+		}
 	}
-	return head + "BEGIN;\n" + s.rewrite(statements) + "COMMIT;\n"
+	return head + statements
 }
 
 // columnsOf returns the columns in a table's definition. They tell the table from an
@@ -87,7 +95,7 @@ func (s *repeatable) rewrite(statements string) string {
 	return statements
 }
 
-const beginOnce = "DO $postrider_once$ BEGIN\n"
+const beginOnce, endOnce = "DO $postrider_once$ BEGIN\n", "END $postrider_once$;\n"
 
 // unlessApplied skips a whole PostgreSQL migration, because CREATE INDEX IF NOT EXISTS would
 // still lock writers out. A migration is recognized by the last table that it creates. One that
@@ -108,5 +116,5 @@ func (s *repeatable) unlessApplied(statements string) string {
 		return statements
 	}
 	return beginOnce + "IF " + applied + " THEN\n    RETURN; -- already applied\nEND IF;\n" +
-		statements + "END $postrider_once$;\n"
+		statements + endOnce
 }

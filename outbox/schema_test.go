@@ -72,7 +72,7 @@ func TestPrint(t *testing.T) {
 		FormatGoose:  {"-- file: 00001_outbox.sql\n", "-- file: 00002_inbox.sql\n", "-- +goose Up", "-- +goose Down", "-- +goose StatementBegin"},
 		FormatFlyway: {"-- file: V1__outbox.sql\n", "-- file: V2__inbox.sql\n"},
 		FormatAtlas:  {"-- file: 00001_outbox.sql\n", "-- file: 00002_inbox.sql\n"},
-		FormatSQL:    {"-- file: 00001_outbox.sql\n", "BEGIN;\n", "COMMIT;\n"},
+		FormatSQL:    {"-- file: 00001_outbox.sql\n", "SAVEPOINT postrider;\n", "RELEASE postrider;\n"},
 	} {
 		for _, d := range []Dialect{Postgres, MySQL, SQLite} {
 			var b strings.Builder
@@ -81,7 +81,7 @@ func TestPrint(t *testing.T) {
 			}
 			text := b.String()
 			for _, w := range want {
-				if d != Postgres && w == "-- +goose StatementBegin" || d == MySQL && (w == "BEGIN;\n" || w == "COMMIT;\n") {
+				if d != Postgres && w == "-- +goose StatementBegin" || d != SQLite && strings.HasSuffix(w, " postrider;\n") {
 					continue
 				}
 				if !strings.Contains(text, w) {

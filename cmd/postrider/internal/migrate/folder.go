@@ -100,9 +100,8 @@ func (f *Folder) Add(printed string, names outbox.Names, now time.Time) (paths [
 	for _, file := range strings.Split("\n"+printed, "\n-- file: ")[1:] {
 		name, text, _ := strings.Cut(file, "\n")
 		title := labelOf(names) + "_" + name
-		if f.format == FormatGolangMigrate { // it runs each file in a transaction, which SQLite cannot nest
+		if f.format == FormatGolangMigrate {
 			title = strings.TrimSuffix(title, ".sql") + ".up.sql"
-			text = transactionLine.ReplaceAllString(text, "")
 		}
 		present, err := f.has(name, title, text)
 		if err != nil {
@@ -122,8 +121,6 @@ func (f *Folder) Add(printed string, names outbox.Names, now time.Time) (paths [
 	}
 	return paths, nil
 }
-
-var transactionLine = regexp.MustCompile(`(?m)^(BEGIN|COMMIT);\n`)
 
 // has reports whether the folder has a migration. One without a number of its own applies a
 // setting, such as the triggers, and is needed again when that changes.

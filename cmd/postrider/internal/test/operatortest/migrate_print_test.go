@@ -3,6 +3,7 @@ package operatortest
 import (
 	"net/url"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -56,6 +57,56 @@ func TestMigratePrint_NoFormatHarmsExistingTables(t *testing.T) {
 		}
 		deliversAnEvent(t, d)
 	})
+}
+
+// Rails and Laravel run a migration in their own transaction. MySQL's DDL ends every transaction.
+func TestMigratePrint_LeavesTheTransactionToItsCaller(t *testing.T) {
+	t.Parallel()
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+		d.CreateFile(t)
+		for _, format := range []string{"goose", "flyway", "atlas", "sql"} {
+			script := clitest.Must(t, d.Env(), "migrate", "print", "--format", format)
+			if control := transactionControl.FindString(script); control != "" {
+				t.Errorf("%s has %q", format, control)
+			}
+			if d.MySQL == nil {
+				out := pipeSQL(t, d, "BEGIN;\n"+script+"\nROLLBACK;\nCREATE TABLE outbox (id int);\nDROP TABLE outbox;\n")
+				if failed(out) {
+					t.Fatalf("%s in a transaction that is rolled back: %s", format, out)
+				}
+			}
+		}
+	})
+}
+
+var transactionControl = regexp.MustCompile(`(?mi)^\s*(BEGIN;|COMMIT\b|START TRANSACTION)`)
+
+func failed(output string) bool {
+	return strings.Contains(strings.ToLower(output), "error") || strings.Contains(output, "WARNING")
+}
+
+// Each migration fails at its last statement, which records its version.
+func TestMigratePrint_EachMigrationIsAtomicInPsql(t *testing.T) {
+	tier.CI(t)
+	t.Parallel()
+	d := clitest.NewPG(t)
+	const catalog = `SELECT (SELECT count(*) FROM pg_attribute) || ' ' || (SELECT md5(string_agg(prosrc, '' ORDER BY oid)) FROM pg_proc)`
+	files := strings.Split(clitest.Must(t, d.Env(), "migrate", "print", "--format", "sql"), "-- file: ")[1:]
+	for _, file := range files {
+		name, script, _ := strings.Cut(file, "\n")
+		if strings.Contains(script, `UPDATE "public"."outbox_version"`) {
+			d.Exec(t, "ALTER TABLE outbox_version ADD CONSTRAINT frozen CHECK (false) NOT VALID")
+			before := d.Texts(t, catalog)
+			if out := pipeSQL(t, d, script); !strings.Contains(out, "frozen") || !slices.Equal(d.Texts(t, catalog), before) {
+				t.Fatalf("%s should have failed, and changed nothing: %s", name, out)
+			}
+			d.Exec(t, "ALTER TABLE outbox_version DROP CONSTRAINT frozen")
+		}
+		if out := pipeSQL(t, d, script); failed(out) { // psql warns of a SET LOCAL outside a transaction
+			t.Fatalf("%s: %s", name, out)
+		}
+	}
+	isCurrent(t, d)
 }
 
 func TestMigratePrint_PlainSQLUpgradesAndCanBeRepeated(t *testing.T) {
