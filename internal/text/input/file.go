@@ -133,9 +133,15 @@ func readText(name string, limit int64) ([]byte, error) {
 	// The decoder of UTF-16 reports no damage, but puts U+FFFD in its place.
 	replaced := bytes.ContainsRune(text, utf8.RuneError) && !bytes.HasSuffix(raw, text)
 	if err != nil || replaced || !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
-		return nil, &fs.PathError{Op: "read", Path: name, Err: errNotText}
+		return nil, &fs.PathError{Op: "read", Path: name, Err: fmt.Errorf("line %d: %w", damagedLine(text), errNotText)}
 	}
 	return text, nil
+}
+
+// damagedLine returns the number of the first line with a NUL or an invalid character.
+func damagedLine(text []byte) int {
+	at := bytes.IndexFunc(text, func(r rune) bool { return r == 0 || r == utf8.RuneError })
+	return 1 + bytes.Count(text[:max(at, 0)], []byte("\n"))
 }
 
 // ReadSecret returns the one value in a file without the white space around it. Quotes stay,

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"maps"
 	"regexp"
 	"slices"
@@ -93,21 +94,56 @@ func parseProperties(text string) (Options, error) {
 	if strings.Count(text, "\n") > maxItems {
 		return nil, errTooMany
 	}
-	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
-	parsed, err := loader.LoadBytes([]byte(text + "\n")) // the last line may end in a backslash
-	if err != nil {
-		// The library's error may quote a value.
-		return nil, errors.New(`not valid properties: a line has no name, or \u lacks its four hexadecimal digits`)
-	}
 	options := Options{}
-	for name, value := range parsed.Map() {
-		// The library turns each half of an escaped surrogate pair into U+FFFD.
-		if strings.ContainsRune(name+value, utf8.RuneError) && !strings.ContainsRune(text, utf8.RuneError) {
-			return nil, fmt.Errorf(`option %s has an escape from \uD800 to \uDFFF: write the character itself, in UTF-8`, input.Quote(name))
+	for number, line := range logicalLines(text) {
+		if err := options.addProperty(line); err != nil {
+			return nil, fmt.Errorf("line %d: %w", number, err)
 		}
-		options[strings.TrimSpace(name)] = strings.TrimSpace(value)
 	}
 	return options, nil
+}
+
+// logicalLines joins continued lines, which the library does only within a value. It yields each
+// with the number of its first line, and leaves out comments, which cannot be continued.
+func logicalLines(text string) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) {
+		var joined strings.Builder
+		var first int
+		for i, line := range strings.Split(text+"\n", "\n") { // the last line may end in a backslash
+			line = strings.TrimLeft(line, " \t\f")
+			if joined.Len() == 0 {
+				if line == "" || line[0] == '#' || line[0] == '!' {
+					continue
+				}
+				first = i + 1
+			}
+			if backslashes := len(line) - len(strings.TrimRight(line, `\`)); backslashes%2 == 1 {
+				joined.WriteString(line[:len(line)-1])
+				continue
+			}
+			if !yield(first, joined.String()+line) {
+				return
+			}
+			joined.Reset()
+		}
+	}
+}
+
+func (o Options) addProperty(line string) error {
+	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
+	parsed, err := loader.LoadBytes([]byte(line + "\n"))
+	if err != nil {
+		// The library's error may quote a value.
+		return errors.New(`not valid properties: the line has no name, or \u lacks its four hexadecimal digits`)
+	}
+	for name, value := range parsed.Map() {
+		// The library turns each half of an escaped surrogate pair into U+FFFD.
+		if strings.ContainsRune(name+value, utf8.RuneError) && !strings.ContainsRune(line, utf8.RuneError) {
+			return fmt.Errorf(`option %s has an escape from \uD800 to \uDFFF: write the character itself, in UTF-8`, input.Quote(name))
+		}
+		o[strings.TrimSpace(name)] = strings.TrimSpace(value)
+	}
+	return nil
 }
 
 func parseJSON(text, kind string) (Options, error) {

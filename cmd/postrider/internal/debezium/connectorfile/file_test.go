@@ -23,6 +23,7 @@ var forms = []string{
 	"\ufeff" + `{"name": "x", "config": {"connector.class": " C", "n": "10000000", "r": "ë\\.${v}"}, "tasks": []}`,
 	"# a comment \\\nconnector.class : C \r\n! another\rn 1000\\\r\n   0000\nr=\\u00eb\\\\.${v}",
 	"connector.class=C\nn=1\nn=10000000\nr=ë\\\\.${v}\\",
+	"connector.\\\n  class \\\n  = C\n  # a comment \\\nn=10000\\\n000\\\n\nr=\\\\\nr=ë\\\\.${v}",
 	strimzi,
 }
 
@@ -63,6 +64,10 @@ func TestReadConnector_NamesWhatIsWrong(t *testing.T) {
 		"save the file as UTF-8": "password=hunter2\xeb",
 		"the character itself":   `password=hunter2\uD83D\uDE00`,
 		"has no name":            "=hunter2",
+		"line 4: not valid prop": "a=1\\\n2\n\n=====\nb=hunter2",
+		"line 2: not valid pro":  "a=1\npath=C:\\users\\hunter2",
+		"line 3: option":         "\n\npassword=hunter2\\uD83D\\uDE00",
+		"line 2: not a text":     "password=hunter2\n# Zo\xeb",
 		"documents":              strimzi + strings.Repeat("---\n", 1000),
 	} {
 		if _, err := ReadConnector(file(t, text)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
