@@ -8,13 +8,12 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
+	"github.com/postrider/postrider/internal/db/sql/schema"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 )
 
 // ownTokens stand for all of Postrider's tables, which no pattern selects.
-const ownTokens = "outbox delivered dead relay lane control version hold outbox_schema outbox_audit outbox_operation outbox_operation_item " +
-	"outbox_progress outbox_tracked outbox_release outbox_history_gap outbox_condition outbox_failure outbox_first_delivery outbox_origin outbox_place " +
-	"outbox_rebuild outbox_rebuild_item outbox_erasure outbox_note inbox inbox_version inbox_crash inbox_dead"
+const ownTokens = schema.OutboxTables + " " + schema.InboxTables
 
 // Coverage knows which tables of a database should be captured, and when they were not.
 type Coverage struct{ *Database }

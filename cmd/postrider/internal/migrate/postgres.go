@@ -16,6 +16,8 @@ import (
 var postgresKind = kind{
 	lock:         lockPostgres,
 	lockEvents:   "SET LOCAL lock_timeout = '3s'; LOCK TABLE {{outbox}}, {{dead}} IN ACCESS EXCLUSIVE MODE",
+	lockTables:   lockPostgresTables,
+	revokeAgain:  revokeOrderFunction,
 	makeSchema:   (*Migrator).makeSchema,
 	holders:      (*Migrator).holders,
 	laterTraces:  (*Migrator).traceLater,
@@ -24,6 +26,16 @@ var postgresKind = kind{
 	afterDown:    (*Migrator).unpublish,
 	checkVisible: pgpolicy.CheckVisible,
 	exposure:     sqldoctor.Exposure,
+}
+
+const revokeOrderFunction = `DO $postrider$ BEGIN
+    IF EXISTS (SELECT FROM pg_proc WHERE oid = to_regproc($name${{outbox_commit_order}}$name$) AND pg_has_role(proowner, 'USAGE')) THEN
+        REVOKE ALL ON FUNCTION {{outbox_commit_order}}() FROM PUBLIC;
+    END IF;
+END $postrider$`
+
+func lockPostgresTables(tables []string) string {
+	return "SET LOCAL lock_timeout = '3s'; LOCK TABLE " + strings.Join(tables, ", ") + " IN ACCESS EXCLUSIVE MODE"
 }
 
 // makeSchema looks first, because IF NOT EXISTS needs the privilege to create a schema too.

@@ -146,6 +146,11 @@ func (m *Migrator) restoreSeeds(ctx context.Context) (restored bool, err error) 
 			return false, fmt.Errorf("%s of %s: %w", seedRows, m.bare("outbox_origin"), err)
 		}
 	}
+	if version && m.kind.revokeAgain != "" {
+		if _, err := m.db.ExecContext(ctx, m.names.Expand(m.dialect, m.kind.revokeAgain)); err != nil {
+			return false, fmt.Errorf("privileges of %s: %w", m.bare("outbox_commit_order"), err)
+		}
+	}
 	if version {
 		_, newest, err := m.traced(ctx, f)
 		if err != nil {

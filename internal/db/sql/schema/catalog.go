@@ -62,6 +62,15 @@ func (c Catalog) hasWholeInbox(applied map[int]bool) bool {
 	return c.HasOurInbox() && !interrupted
 }
 
+// OutboxTables and InboxTables list the tables that any dialect can have, with each partition before its parent.
+const (
+	OutboxTables = "outbox dead delivered_0 delivered_1 delivered_2 delivered_3 delivered_4 delivered_5 delivered_6 delivered_7 delivered " +
+		"relay lane control version hold outbox_schema outbox_audit outbox_operation outbox_operation_item outbox_progress outbox_tracked " +
+		"outbox_release outbox_history_gap outbox_condition outbox_failure outbox_first_delivery outbox_origin outbox_place " +
+		"outbox_rebuild outbox_rebuild_item outbox_erasure outbox_note"
+	InboxTables = "inbox inbox_version inbox_crash inbox_dead"
+)
+
 // firstTables are the tables that the first migration creates.
 var firstTables = []string{"outbox", "delivered", "dead", "relay", "lane", "control", "version"}
 

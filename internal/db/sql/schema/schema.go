@@ -8,6 +8,7 @@ package schema
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"strconv"
@@ -162,6 +163,11 @@ const IsCopy = "topic LIKE '%\x1f@_%'"
 func CheckVersion(version int) error {
 	if version == outbox.SchemaVersion || version == outbox.SchemaVersion+1 {
 		return nil
+	}
+	if version == 0 {
+		return errclass.Misconfigured(errclass.Hint(
+			errors.New("the tables lack their seed rows, as after loading a schema dump or truncating all tables"),
+			`run "postrider migrate up", which restores them`))
 	}
 	hint := `run "postrider migrate up"`
 	if version > outbox.SchemaVersion {

@@ -31,6 +31,9 @@ func TestMigrateUp_RestoresSeedRows(t *testing.T) {
 				t.Errorf("status after %s: exit %d\n%s", loss, r.Code, r.Shown())
 			}
 			clitest.Contains(t, clitest.Program(t, d.Env(), "doctor").Out, `postrider migrate up`)
+			if strings.HasPrefix(loss, emptySeeds) {
+				namesTheDump(t, d)
+			}
 			if out := clitest.Must(t, d.Env(), "migrate", "up"); len(clitest.Lines(out)) != 1 || !strings.Contains(out, "seed rows") {
 				t.Errorf("up after %s: %s", loss, out)
 			}
@@ -43,6 +46,55 @@ func TestMigrateUp_RestoresSeedRows(t *testing.T) {
 		}
 		d.Exec(t, "DELETE FROM outbox_schema")
 		clitest.Contains(t, clitest.Must(t, d.Env(), "migrate", "down"), "00001_outbox.sql")
+	})
+}
+
+// namesTheDump checks that a relay and doctor give the cause and the step.
+func namesTheDump(t *testing.T, d clitest.Database) {
+	t.Helper()
+	for _, command := range [][]string{{"relay", "--once", "--broker=stdout:"}, {"doctor"}} {
+		r := clitest.Program(t, d.Env(), command...)
+		if text := r.Out + r.Errors; r.Code == clitest.ExitFine || !strings.Contains(text, "schema dump") || !strings.Contains(text, "postrider migrate up") {
+			t.Errorf("%s: exit %d\n%s", command[0], r.Code, r.Shown())
+		}
+	}
+}
+
+// bareTables leaves the tables as a dump does that has nothing else, such as Rails' schema.rb.
+func bareTables(t *testing.T, d clitest.Database) {
+	t.Helper()
+	d.Exec(t, emptySeeds+"DELETE FROM outbox_schema;\nDELETE FROM outbox_origin;\nDELETE FROM outbox_history_gap;\nDROP VIEW outbox_health")
+	switch {
+	case d.PG != nil:
+		functions := d.Texts(t, "SELECT oid::regprocedure::text FROM pg_proc WHERE pronamespace = 'public'::regnamespace")
+		d.Exec(t, "DROP FUNCTION "+strings.Join(functions, ", ")+" CASCADE; DROP SEQUENCE outbox_bell")
+	case d.MySQL == nil:
+		d.Exec(t, "DELETE FROM outbox_first_delivery")
+	}
+}
+
+func TestMigrateUp_ReplacesBareTablesOnlyIfTheyAreEmpty(t *testing.T) {
+	t.Parallel()
+	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
+		d.Migrated(t)
+		clitest.Must(t, d.Env(), "write", "--topic", "t", "--payload", "x")
+		bareTables(t, d)
+		namesTheDump(t, d)
+		clitest.Contains(t, clitest.Program(t, d.Env(), "migrate", "up").Errors, "table outbox has rows")
+		clitest.Contains(t, clitest.ValueOf(t, d.Connect(t), "SELECT count(*) FROM outbox"), "1")
+
+		d.Exec(t, "DELETE FROM outbox")
+		clitest.Contains(t, clitest.Must(t, d.Env(), "migrate", "up"), "00001_outbox.sql")
+		d.Exec(t, "SELECT 1 FROM outbox_health")
+		if d.PG != nil {
+			d.Exec(t, "SELECT inbox_claim('billing', '0'); DELETE FROM inbox; ALTER TABLE outbox ENABLE TRIGGER outbox_commit_order")
+		}
+
+		d.Exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '1')")
+		bareTables(t, d)
+		clitest.Must(t, d.Env(), "migrate", "up")
+		clitest.Contains(t, clitest.ValueOf(t, d.Connect(t), "SELECT count(*) FROM inbox"), "1")
+		deliversAnEvent(t, d)
 	})
 }
 
