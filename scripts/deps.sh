@@ -18,7 +18,7 @@ conda=$(command -v micromamba || command -v mamba || command -v conda || true)
 need() {
 	for name; do
 		case $name in
-		all) need ci postgis pg-upgrade writers spring avro asyncapi recipes deploy rehearsal ;;
+		all) need ci postgis pg-upgrade writers spring avro asyncapi recipes frameworks deploy rehearsal ;;
 		ci) need cc servers cloudevents browser lint site ;;
 		servers) need clients postgres pgbouncer mariadb mysql mongodb kafka nats rabbitmq artemis valkey mosquitto moto ;;
 		soak)
@@ -76,6 +76,14 @@ need() {
 			;;
 		asyncapi) npm_tools asyncapi cmd/postrider/internal/catalog/testdata/asyncapi ;;
 		recipes) need venv; cached recipes "$(digest internal/test/manual/requirements.txt)" from_pypi -r internal/test/manual/requirements.txt ;;
+		frameworks) # for the guides to Rails and Laravel, and Doctrine's filter
+			[ -e /usr/bin/rails ] || packages="$packages ruby-railties ruby-activerecord"
+			/usr/bin/ruby -rpg -rwebrick -e '' 2>/dev/null || packages="$packages ruby-pg ruby-webrick"
+			php -m 2>/dev/null | grep -q pdo_pgsql || packages="$packages php-cli php-pgsql"
+			[ -e /usr/share/php/Illuminate/autoload.php ] || packages="$packages php-laravel-framework php-mockery"
+			[ -e /usr/share/php/Doctrine/DBAL/autoload.php ] || packages="$packages php-doctrine-dbal"
+			debian phpunit
+			;;
 		python) need venv; library python ;;
 		java) need maven; library java ;;
 		node) forge nodejs "$NODE" nodejs; [ -z "$conda" ] || cached nodejs/path linked link_node ;;

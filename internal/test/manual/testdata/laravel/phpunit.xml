@@ -1,0 +1,4 @@
+<phpunit bootstrap="bootstrap/autoload.php">
+  <testsuites><testsuite name="Feature"><directory>tests/Feature</directory></testsuite></testsuites>
+  <php><server name="APP_ENV" value="testing"/></php>
+</phpunit>

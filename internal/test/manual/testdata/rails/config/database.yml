@@ -1,0 +1,4 @@
+development:
+  url: <%= ENV["SHOP_URL"] %>
+test:
+  url: <%= ENV["SHOP_TEST_URL"] %>
