@@ -1,12 +1,12 @@
 package daemon
 
 import (
+	"context"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 )
@@ -15,12 +15,7 @@ import (
 // heap grow to twice what is alive, so a full budget of payloads would cost two. The limit
 // is soft: above it the collector works harder and nothing fails
 // (https://go.dev/doc/gc-guide#Memory_limit).
-func limitMemory(env []string, cfg *config.Config) {
-	SetMemoryLimit(env, cfg.MemoryLimit())
-	if !isSet(env, "GOGC") && !isSet(env, "GOMEMLIMIT") {
-		pacing.Do(paceCollector)
-	}
-}
+func limitMemory(env []string, cfg *config.Config) { SetMemoryLimit(env, cfg.MemoryLimit()) }
 
 // SetMemoryLimit leaves a limit that the user has set.
 func SetMemoryLimit(env []string, limit int64) {
@@ -38,10 +33,12 @@ func isSet(env []string, name string) bool {
 // multiply a large heap too.
 const leastGarbage = 16 << 20
 
-var pacing sync.Once
-
-// paceCollector sets the collector's target, and again after each collection. The memory limit still holds.
-func paceCollector() {
+// paceCollector sets the collector's target, and again after each collection until ctx ends. It leaves
+// a collector that the user has tuned. The memory limit still holds.
+func paceCollector(ctx context.Context, env []string) {
+	if isSet(env, "GOGC") || isSet(env, "GOMEMLIMIT") || ctx.Err() != nil {
+		return
+	}
 	// The target is a percentage of these three.
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}, {Name: "/gc/scan/globals:bytes"}}
 	metrics.Read(samples)
@@ -50,7 +47,7 @@ func paceCollector() {
 		alive += s.Value.Uint64()
 	}
 	debug.SetGCPercent(gcPercent(alive))
-	runtime.AddCleanup(new([64]byte), func(struct{}) { paceCollector() }, struct{}{})
+	runtime.AddCleanup(new([64]byte), func(struct{}) { paceCollector(ctx, env) }, struct{}{})
 }
 
 // gcPercent is at most 300, because the percentage also scales Go's smallest heap of 4 MiB.
