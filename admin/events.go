@@ -147,7 +147,9 @@ func (v eventViews) story(ctx context.Context, r request) (any, error) {
 	}
 	heads := []object{}
 	for _, head := range story.Heads[:min(len(story.Heads), shownHeads)] {
-		reasons, err := r.outbox.why(ctx, inspect.EventOf(head.Event, now))
+		e := inspect.EventOf(head.Event, now)
+		e.IsHead = !head.AtLeast
+		reasons, err := r.outbox.why(ctx, e)
 		if err != nil {
 			return nil, err
 		}

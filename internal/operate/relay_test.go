@@ -227,8 +227,12 @@ func TestWhy_S18_NamesTheHeadInOurTablesAndInAdoptedOnes(t *testing.T) {
 				w.t.Errorf("row %d: %s, want %s", i+1, reasons, want)
 			}
 		}
-		w.equal("topics", ok(o.Finder().TopicsOf(ctx, "a"))(w), "[orders]")
-		w.equal("pending and dead", fmt.Sprint(o.Finder().Waiting(ctx, "orders", "a")), "2 1 <nil>")
+		backlogs := ok(o.Finder().Backlogs(ctx, "", "a"))(w)
+		w.equal("topics", len(backlogs), "1")
+		b := backlogs[0]
+		w.equal("topic, pending and dead", []any{b.StoredTopic, b.Pending, b.Dead}, "[orders 2 1]")
+		w.equal("head", b.Head.ID, fmt.Sprint(w.row(3)))
+		w.equal("in another topic", len(ok(o.Finder().Backlogs(ctx, "order", "a"))(w)), "0")
 		if w.mapping != nil {
 			w.exec("UPDATE outbox_hold SET held = 'sent'")
 			for row, want := range map[string]string{"3": "unmarked", "4": "lane_free"} {

@@ -92,13 +92,21 @@ func (r Reader) FullKey(ctx context.Context, f Filter) (string, error) {
 		return key, err
 	}
 	f.Key = ""
-	err := r.everywhere(ctx, f, func(e Event) bool {
-		if found = naming.HashKey(e.Key) == hash; found {
-			key = e.Key
+	// A hash mostly comes from a failure or from a recent delivery, so those are searched first. The
+	// dead letters come again after the outbox, whose events may have died meanwhile.
+	for _, state := range []State{Held, Dead, Scheduled, Pending, Dead, Delivered} {
+		search := Search{State: state, Filter: f, Limit: 100, Newest: state == Dead || state == Delivered, KeyHash: hash}
+		err := r.walkKept(ctx, search, func(e Event) bool {
+			if found = naming.HashKey(e.Key) == hash; found {
+				key = e.Key
+			}
+			return !found
+		})
+		if found || err != nil {
+			return key, err
 		}
-		return !found
-	})
-	return key, err
+	}
+	return key, nil
 }
 
 // everywhere visits the selected events of all states until visit returns false.

@@ -3,6 +3,8 @@ package operate
 import (
 	"cmp"
 	"context"
+	"maps"
+	"reflect"
 	"slices"
 	"time"
 
@@ -43,45 +45,82 @@ const (
 // ReadStory reads the selected events of a key. It looks in the order in which events move, so that
 // it misses none.
 func ReadStory(ctx context.Context, r Reader, f Filter) (Story, error) {
+	s, err := newStory(f)
+	if err == nil {
+		err = s.readWaiting(ctx, r, f)
+	}
+	if err == nil {
+		err = s.readPast(ctx, r, f)
+	}
+	return s, err
+}
+
+// ReadPast is [ReadStory] for the dead and delivered events alone, which spares the outbox a search.
+func ReadPast(ctx context.Context, r Reader, f Filter) (Story, error) {
+	s, err := newStory(f)
+	if err == nil {
+		err = s.readPast(ctx, r, f)
+	}
+	return s, err
+}
+
+func newStory(f Filter) (Story, error) {
 	if f.Key == "" {
 		return Story{}, Refuse("name it with --key", "only a key has an order across all states")
 	}
-	if err := f.validate(); err != nil {
-		return Story{}, err
+	return Story{Counts: map[State]Count{}}, f.validate()
+}
+
+// readWaiting searches the outbox for the key once, or twice if the filter could hide a head.
+func (s *Story) readWaiting(ctx context.Context, r Reader, f Filter) error {
+	if err := s.read(ctx, r, Scheduled, f, nil); err != nil {
+		return err
 	}
-	s := Story{Counts: map[State]Count{}}
-	for _, state := range []State{Scheduled, Pending, Dead} {
-		if err := s.read(ctx, r, state, f); err != nil {
-			return Story{}, err
-		}
+	ofKey := Filter{Key: f.Key, Topic: f.Topic, Branch: f.Branch, Literal: f.Literal}
+	waiting := Story{Counts: map[State]Count{}}
+	if err := waiting.read(ctx, r, Pending, ofKey, s.addWaiting); err != nil {
+		return err
 	}
-	if err := s.readHeads(ctx, r, Filter{Key: f.Key, Topic: f.Topic, Branch: f.Branch, Literal: f.Literal}); err != nil {
-		return Story{}, err
+	for i := range s.Heads {
+		s.Heads[i].AtLeast = waiting.Counts[Pending].AtLeast
+	}
+	if reflect.DeepEqual(f, ofKey) {
+		s.Events = append(s.Events, waiting.Events...)
+		maps.Copy(s.Counts, waiting.Counts)
+	} else if err := s.read(ctx, r, Pending, f, nil); err != nil {
+		return err
+	}
+	for _, state := range []State{Held, Blocked} {
+		s.Counts[state] = Count{s.Counts[state].Events, s.Counts[Pending].AtLeast}
+	}
+	return nil
+}
+
+// readPast also sorts the events.
+func (s *Story) readPast(ctx context.Context, r Reader, f Filter) error {
+	if err := s.read(ctx, r, Dead, f, nil); err != nil {
+		return err
 	}
 	bounded, cancel := context.WithTimeout(ctx, storyHistoryTime)
 	defer cancel()
-	if err := s.read(bounded, r, Delivered, f); bounded.Err() != nil {
+	if err := s.read(bounded, r, Delivered, f, nil); bounded.Err() != nil {
 		s.Counts[Delivered] = Count{s.Counts[Delivered].Events, true}
 	} else if err != nil {
-		return Story{}, err
-	}
-	pending := s.Counts[Pending]
-	for _, state := range []State{Held, Blocked} {
-		s.Counts[state] = Count{s.Counts[state].Events, pending.AtLeast}
+		return err
 	}
 	last := map[State]int{Scheduled: 1}
 	slices.SortStableFunc(s.Events, func(a, b Event) int {
 		return cmp.Or(cmp.Compare(a.StoredTopic(), b.StoredTopic()), cmp.Compare(last[a.State], last[b.State]), inKeyOrder(a, b))
 	})
-	return s, nil
+	return nil
 }
 
 func inKeyOrder(a, b Event) int {
 	return cmp.Or(cmp.Compare(a.Place, b.Place), cmp.Compare(a.Row, b.Row))
 }
 
-// read adds the events of one state.
-func (s *Story) read(ctx context.Context, r Reader, state State, f Filter) error {
+// read adds the events of one state. counted, which may be nil, gets each that is counted.
+func (s *Story) read(ctx context.Context, r Reader, state State, f Filter, counted func(Event)) error {
 	count := func(state State) { s.Counts[state] = Count{Events: s.Counts[state].Events + 1} }
 	s.Counts[state] = Count{}
 	search := Search{State: state, Filter: f, Limit: storyRows + 1, Newest: state == Dead || state == Delivered, shown: true}
@@ -91,6 +130,9 @@ func (s *Story) read(ctx context.Context, r Reader, state State, f Filter) error
 			return false
 		}
 		count(state)
+		if counted != nil {
+			counted(e)
+		}
 		if s.Counts[state].Events <= storyRows {
 			s.Events = append(s.Events, e)
 		}
@@ -102,20 +144,6 @@ func (s *Story) read(ctx context.Context, r Reader, state State, f Filter) error
 		}
 		return true
 	})
-}
-
-func (s *Story) readHeads(ctx context.Context, r Reader, f Filter) error {
-	seen := 0
-	err := r.walkKept(ctx, Search{State: Pending, Filter: f, Limit: storyRows + 1, shown: true}, func(e Event) bool {
-		if seen++; seen <= pageRows {
-			s.addWaiting(e)
-		}
-		return seen <= pageRows
-	})
-	for i := range s.Heads {
-		s.Heads[i].AtLeast = seen > pageRows
-	}
-	return err
 }
 
 func (s *Story) addWaiting(e Event) {

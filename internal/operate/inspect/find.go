@@ -3,7 +3,6 @@ package inspect
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -140,15 +139,19 @@ func (l listFinder) Head(ctx context.Context, topic, key string) (head Event, ok
 	return head, ok, err
 }
 
-func (l listFinder) TopicsOf(ctx context.Context, key string) ([]string, error) {
-	topics := map[string]bool{}
-	err := l.eachOfKey(ctx, "", key, func(e Event) { topics[storedTopic(e)] = true }, operate.Scheduled, operate.Pending, operate.Dead)
-	return slices.Sorted(maps.Keys(topics)), err
-}
-
-func (l listFinder) Waiting(ctx context.Context, topic, key string) (pending, dead int64, err error) {
-	err = errors.Join(
-		l.eachOfKey(ctx, topic, key, func(Event) { pending++ }, operate.Scheduled, operate.Pending),
-		l.eachOfKey(ctx, topic, key, func(Event) { dead++ }, operate.Dead))
-	return pending, dead, err
+func (l listFinder) Backlogs(ctx context.Context, topic, key string) ([]operate.KeyBacklog, error) {
+	all := operate.KeyBacklogs{}
+	err := l.eachOfKey(ctx, "", key, func(e Event) {
+		b := all.Of(storedTopic(e))
+		if e.State == string(operate.Dead) {
+			b.Dead++
+			return
+		}
+		b.Pending++
+		due := e.State != string(operate.Scheduled) && e.Held != heldSent
+		if due && (b.Head == nil || e.Place < b.Head.Place) {
+			b.Head = &e
+		}
+	}, operate.Scheduled, operate.Pending, operate.Dead)
+	return all.Sorted(topic), err
 }

@@ -114,7 +114,7 @@ func (o Outbox) Why(ctx context.Context, e Event, routed Routed) ([]Reason, erro
 
 // headOf returns the event that e waits for, e itself if it waits for none.
 func (o Outbox) headOf(ctx context.Context, e Event) (Event, error) {
-	if e.Key == "" {
+	if e.Key == "" || e.IsHead {
 		return e, nil
 	}
 	head, ok, err := o.Finder().Head(ctx, storedTopic(e), e.Key)

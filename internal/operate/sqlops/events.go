@@ -265,6 +265,10 @@ func (o ownTables) narrow(s operate.Search) (where string, args []any) {
 			and(true, "%s = $%d", c[0], len(args))
 		}
 	}
+	if s.KeyHash != "" && o.sql().KeyHash != "" {
+		args = append(args, s.KeyHash)
+		and(true, "%s = $%d", o.sql().KeyHash, len(args))
+	}
 	if len(s.Except) > 0 {
 		// Servers look one text up in a long list, but would compare three columns with each entry.
 		kind := o.sql().Concat([]string{"coalesce(schema_version, 0)", "'|'", "coalesce(type, '')", "'|'", "topic"})

@@ -82,10 +82,13 @@ func (f finder) Find(ctx context.Context, named operate.Filter) ([]operate.Event
 	return events, nil
 }
 
+// due is the condition for the rows of the outbox that are not scheduled for later.
+func (f finder) due() string {
+	return "(held IS NOT NULL OR available_at IS NULL OR " + f.until("available_at") + " <= 0)"
+}
+
 func (f finder) Head(ctx context.Context, topic, key string) (head operate.EventStatus, ok bool, err error) {
-	query := f.fromOutbox() + ` WHERE topic = $1 AND key = $2
-		AND (held IS NOT NULL OR available_at IS NULL OR ` + f.until("available_at") + ` <= 0)
-		ORDER BY id LIMIT 1`
+	query := f.fromOutbox() + " WHERE topic = $1 AND key = $2 AND " + f.due() + " ORDER BY id LIMIT 1"
 	events, err := f.events(ctx, f.DB, query, topic, key)
 	if err != nil || len(events) == 0 {
 		return operate.EventStatus{}, false, err
@@ -93,33 +96,53 @@ func (f finder) Head(ctx context.Context, topic, key string) (head operate.Event
 	return events[0], true, nil
 }
 
-func (f finder) TopicsOf(ctx context.Context, key string) ([]string, error) {
+func (f finder) Backlogs(ctx context.Context, topic, key string) ([]operate.KeyBacklog, error) {
 	if err := f.checkVisible(ctx, "{{outbox}}", "{{dead}}"); err != nil {
 		return nil, err
 	}
-	var topics []string
-	err := f.each(ctx, "topics of a key", `
-		SELECT topic FROM {{outbox}} WHERE key = $1 UNION SELECT topic FROM {{dead}} WHERE key = $1 ORDER BY 1 LIMIT 1000`,
+	all, firstDue := operate.KeyBacklogs{}, map[string]int64{}
+	err := f.each(ctx, "events of a key", `
+		SELECT topic, count(*), 0, coalesce(min(CASE WHEN `+f.due()+` THEN id END), 0) FROM {{outbox}} WHERE key = $1 GROUP BY topic
+		UNION ALL SELECT topic, 0, count(*), 0 FROM {{dead}} WHERE key = $1 GROUP BY topic`,
 		[]any{key}, func(scan sqldialect.Scan) error {
-			var topic string
-			err := scan(&topic)
-			topics = append(topics, topic)
+			var stored string
+			var pending, dead, first int64
+			err := scan(&stored, &pending, &dead, &first)
+			all.Of(stored).Pending += pending
+			all.Of(stored).Dead += dead
+			if first != 0 {
+				firstDue[stored] = first
+			}
 			return err
 		})
-	return topics, err
+	if err != nil {
+		return nil, err
+	}
+	backlogs := all.Sorted(topic)
+	for i, b := range backlogs {
+		if id, ok := firstDue[b.StoredTopic]; ok {
+			if backlogs[i].Head, err = f.headAt(ctx, b.StoredTopic, key, id); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return backlogs, nil
 }
 
-func (f finder) Waiting(ctx context.Context, topic, key string) (pending, dead int64, err error) {
-	if err := f.checkVisible(ctx, "{{outbox}}", "{{dead}}"); err != nil {
-		return 0, 0, err
-	}
-	err = f.on(f.DB).Row(ctx, `
-		SELECT (SELECT count(*) FROM (SELECT 1 FROM {{outbox}} WHERE topic = $1 AND key = $2 LIMIT 10000) p),
-		       (SELECT count(*) FROM (SELECT 1 FROM {{dead}} WHERE topic = $1 AND key = $2 LIMIT 10000) d)`, topic, key)(&pending, &dead)
+// headAt returns the head of a key, and searches for it only if the row id has left meanwhile.
+func (f finder) headAt(ctx context.Context, topic, key string, id int64) (*operate.EventStatus, error) {
+	events, err := f.events(ctx, f.DB, f.fromOutbox()+" WHERE id = $1", id)
 	if err != nil {
-		return 0, 0, fmt.Errorf("events of a key: %w", err)
+		return nil, err
 	}
-	return pending, dead, nil
+	if len(events) > 0 {
+		return &events[0], nil
+	}
+	head, ok, err := f.Head(ctx, topic, key)
+	if !ok {
+		return nil, err
+	}
+	return &head, nil
 }
 
 func (f finder) events(ctx context.Context, q sqldialect.Conn, query string, args ...any) ([]operate.EventStatus, error) {

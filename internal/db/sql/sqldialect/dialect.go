@@ -78,6 +78,8 @@ type Dialect struct {
 	JSONText Template
 	// Header is the value of the named header in the column headers, or the empty text.
 	Header Template
+	// KeyHash computes naming.HashKey of the column key. It is empty if the database cannot.
+	KeyHash string
 	// HeadersOmitted is the condition that the column headers holds the marker of an erased payload.
 	HeadersOmitted string
 	// Failures is the storeapi.Failures of a row of {{outbox}}, as stored, or NULL.

@@ -32,6 +32,7 @@ var MySQL = &Dialect{
 	JSONText: "CAST({} AS CHAR)",
 	// MariaDB's JSON_UNQUOTE loses characters of four bytes, and only MariaDB runs the comment.
 	Header:         `coalesce(/*M! JSON_VALUE(headers, '$."{}"'), */ JSON_UNQUOTE(JSON_EXTRACT(headers, '$."{}"')), '')`,
+	KeyHash:        "LEFT(SHA2(key, 256), 12)",
 	HeadersOmitted: "JSON_TYPE(headers) = 'STRING'",
 	Failures:       "failures",
 	OrderedByTime:  "ordered_by_time",

@@ -31,6 +31,7 @@ var Postgres = &Dialect{
 	Concat:         concatWithPipes,
 	JSONText:       "{}::text",
 	Header:         "coalesce(headers ->> '{}', '')",
+	KeyHash:        "left(encode(sha256(convert_to(key, 'UTF8')), 'hex'), 12)",
 	HeadersOmitted: "jsonb_typeof(headers) = 'string'",
 	Failures:       "failures",
 	OrderedByTime:  "ordered_by_time",
