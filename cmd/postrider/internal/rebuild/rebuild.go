@@ -282,10 +282,13 @@ func (r *run) copy(ctx context.Context, p *plan) error {
 			}
 		}
 		e.copied, item.Place = true, before+e.place
-		batch, size, copied = append(batch, item), size+bytes, copied+1
+		batch, size = append(batch, item), size+bytes
+		if copied++; copied == p.Listed {
+			return errFound // which usually saves reading the history
+		}
 		return nil
 	})
-	if err == nil {
+	if err == nil || errors.Is(err, errFound) {
 		err = flush()
 	}
 	if err != nil {
