@@ -1,6 +1,7 @@
 package mqtt_test
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -52,6 +53,19 @@ func TestNoSubscriber_WithRetain(t *testing.T) {
 			t.Errorf("require_subscriber %v: %v", required, err)
 		}
 	}
+}
+
+// EMQX says "no matching subscribers" also if a rule has taken the message.
+func TestNoSubscriber_TheMessageOffersAcceptDropsForRules(t *testing.T) {
+	t.Parallel()
+	url, db := "mqtt://"+answering(t, 10, func() (byte, bool) { return 0x10, true }), memory.New(memory.Config{})
+	db.Insert(relay.Row{Key: relay.Key{Topic: "doors"}, Type: "opened"})
+	var log testutil.Buffer
+	cfg := adaptertest.PatientConfig(relay.Route{Destination: "site/{topic}/{type}"})
+	cfg.Logger = log.Logger()
+	adaptertest.RunRelay(t, db, newBroker(t, mqtt.Config{URL: url}), cfg)
+	message := regexp.MustCompile(`site/doors/opened.*a rule or a bridge.*accept_drops`)
+	adaptertest.WaitFor(t, "the message", func() bool { return message.MatchString(log.String()) })
 }
 
 func TestNoSubscriber_DelaysNoOtherDestinationOfTheTopic(t *testing.T) {
