@@ -142,3 +142,15 @@ func TestAServiceBusKeyIsNotShownInAnyPlace(t *testing.T) {
 		}
 	}
 }
+
+func TestScrubber_ShowsACommandWithADatabasesUser(t *testing.T) {
+	const hint = `run "postrider doctor --database postgres://app@db:5432/shop"`
+	var s Scrubber
+	s.AddArguments([]string{"--database=postgres://app@db:5432/shop", "nats://t0ken@broker", "mysql://me@corp:hunter2@db/shop"})
+	if got := s.Scrub(hint); got != hint {
+		t.Errorf("got %s", got)
+	}
+	if got := s.Scrub("nats://t0ken@broker mysql://me@corp:hunter2@db/shop"); strings.Contains(got, "t0ken") || strings.Contains(got, "hunter2") {
+		t.Errorf("got %s", got)
+	}
+}

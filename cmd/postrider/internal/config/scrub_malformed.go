@@ -30,10 +30,16 @@ func passwordIn(text string) string {
 	return text[min(start, end):end]
 }
 
+// loneUser captures the scheme of a URL, and a user who has no password. A database's user is no token.
+var loneUser = regexp.MustCompile(`([a-z+]+)://([\w.-]+@)`)
+
 // AddArguments remembers the passwords in the arguments of a command. An error about an
 // argument or a flag quotes it, and that may be a connection string in the wrong place.
 func (s *Scrubber) AddArguments(args []string) {
 	for _, arg := range args {
+		if m := loneUser.FindStringSubmatch(arg); m != nil && userIsName(m[1]) && strings.Count(arg, "@") == 1 {
+			arg = strings.Replace(arg, m[2], "", 1)
+		}
 		if password := passwordIn(arg); password != "" {
 			s.addSpellings(password)
 		}
