@@ -58,5 +58,5 @@
 //
 // A Service only connects the packages outbox, relay and consumer. Use them directly for
 // several databases in one relay, for an adopted table, or for one outbox per schema.
-// docs/guides/embedding.md is the guide.
+// docs/guides/go.md is the guide.
 package postrider

@@ -33,5 +33,5 @@
 //
 // A [Client] receives messages in one protocol. The packages below this one implement it.
 // If you already have a consumer framework, package outbox/inbox alone removes duplicates;
-// see docs/guides/consumers.md.
+// see docs/guides/go-consumer.md.
 package consumer

@@ -2,7 +2,7 @@
 // in one transaction with a document that holds the event's id.
 //
 // [Handler] connects package consumer to MongoDB. [Inbox] is for a receiving loop of your own.
-// "postrider migrate up" creates the collections, and docs/guides/mongodb.md has the set-up.
+// "postrider migrate up" creates the collections, and docs/databases/mongodb.md has the set-up.
 package mongoinbox
 
 import (

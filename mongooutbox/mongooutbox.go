@@ -1,7 +1,7 @@
 // Package mongooutbox writes events in a MongoDB transaction of the application. It is
 // [outbox.Writer] for the official driver, and does not link the relay.
 //
-// "postrider migrate up" creates the collections, and docs/guides/mongodb.md has the set-up.
+// "postrider migrate up" creates the collections, and docs/databases/mongodb.md has the set-up.
 package mongooutbox
 
 import (

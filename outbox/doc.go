@@ -18,6 +18,6 @@
 // the event would be written outside the transaction of its change.
 //
 // The package needs only the standard library. Package inbox is for consumers, and package
-// outboxtest is for an application's tests. docs/guides/writing-events.md covers headers,
+// outboxtest is for an application's tests. docs/guides/sql.md covers headers,
 // limits, ORMs and SQL for other languages.
 package outbox

@@ -30,7 +30,7 @@ type Event struct {
 	Payload []byte
 	// ContentType is the media type of Payload. Default "application/json".
 	ContentType string
-	// Headers travel with the event under their own names; docs/guides/writing-events.md
+	// Headers travel with the event under their own names; docs/guides/sql.md
 	// lists which names are reserved. May be nil.
 	Headers map[string]string
 	// SchemaVersion is the version of the payload's schema; 0 is none.

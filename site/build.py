@@ -21,7 +21,7 @@ import pages
 REPOSITORY = Path(__file__).resolve().parent.parent
 SOURCE_URL = os.environ.get("SITE_SOURCE_URL", "https://github.com/postrider/postrider/blob/main")
 # These pages only keep a path alive that a released version names.
-STUBS = {"docs/acting.md"}
+STUBS = {"docs/guides/operator-commands.md"}
 # These pages name many features, so their hits would push the features' own pages down.
 UNSEARCHED = ("CHANGELOG.md", "docs/internals/")
 NO_SEARCH = "---\nsearch:\n  exclude: true\n---\n"

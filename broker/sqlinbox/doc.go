@@ -16,7 +16,7 @@
 //   - SQLite: a table or a view with the columns (topic, key, type, payload, headers,
 //     identity). The event is inserted into it, and a trigger applies the event.
 //
-// docs/reference/brokers/sqlinbox.md has examples with accounts on several shards.
+// docs/brokers/sqlinbox.md has examples with accounts on several shards.
 //
 // # One transaction per event
 //

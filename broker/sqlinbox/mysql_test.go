@@ -115,10 +115,10 @@ ALTER TABLE inbox ADD CHECK (identity <> 'checked'), ADD FOREIGN KEY (identity) 
 	})
 }
 
-// TestMySQL_TheFunctionOfTheDocs runs the script of docs/reference/brokers/sqlinbox.md.
+// TestMySQL_TheFunctionOfTheDocs runs the script of docs/brokers/sqlinbox.md.
 func TestMySQL_TheFunctionOfTheDocs(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/reference/brokers/sqlinbox.md")
+	page, err := os.ReadFile("../../docs/brokers/sqlinbox.md")
 	testutil.Must(t, err)
 	_, script, _ := strings.Cut(string(page), "DELIMITER //\n")
 	script, _, _ = strings.Cut(script, "DELIMITER ;")

@@ -289,7 +289,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.consumer }} cannot read its source."
-          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#consumersourcedown
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#consumersourcedown
 
       - alert: ConsumerAbsent
         expr: |
@@ -299,7 +299,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No process of {{ $labels.consumer }} reports: its events may be waiting in the broker."
-          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#consumerabsent
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#consumerabsent
 
       - alert: ConsumerDatabaseDown
         expr: |
@@ -311,7 +311,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.consumer }} cannot use its database."
-          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#consumerdatabasedown
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#consumerdatabasedown
 
       # A process can count before its first scrape, which is no increase.
       - alert: ConsumerMessagesRemoved
@@ -323,7 +323,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The broker has removed messages before {{ $labels.consumer }} read them."
-          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#consumermessagesremoved
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#consumermessagesremoved
 
       - alert: ConsumerDeadLetters
         expr: |
@@ -334,7 +334,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumer }} has made dead letters in the last hour."
-          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#consumerdeadletters
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#consumerdeadletters
 
       - alert: ConsumerEventsLate
         expr: |
@@ -344,7 +344,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Events reach {{ $labels.consumer }} after {{ $value | humanizeDuration }} on average."
-          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#consumereventslate
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#consumereventslate
 
       # Each process reports the whole backlog.
       - alert: ConsumerBacklogLarge
@@ -353,7 +353,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} messages wait for {{ $labels.consumer }} in the broker."
-          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#consumerbackloglarge
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#consumerbackloglarge
 
   # These cover "postrider reconcile --watch", and are silent where it has never run.
   - name: postrider-reconcile
@@ -364,7 +364,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.consumer }} is missing {{ $value }} events of {{ $labels.database }}."
-          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#reconcileeventsmissing
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#reconcileeventsmissing
 
       - alert: ReconcileEventsUnknown
         expr: max by (job, database, consumer) (postrider_reconcile_unknown_events) > 0
@@ -372,7 +372,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "It is unknown whether {{ $labels.consumer }} has applied {{ $value }} events of {{ $labels.database }}."
-          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#reconcileeventsunknown
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#reconcileeventsunknown
 
       # The time is 0 until a new process has proven something.
       - alert: ReconcileProofOld
@@ -381,7 +381,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Nothing proves that {{ $labels.consumer }} has received the last hour's events of {{ $labels.database }}."
-          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#reconcileproofold
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#reconcileproofold
 
       - alert: ReconcileAbsent
         expr: |
@@ -391,4 +391,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "No check of {{ $labels.consumer }} reports: events may be missing without an alert."
-          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations-consumers.md#reconcileabsent
+          runbook_url: https://github.com/postrider/postrider/blob/main/docs/operations.md#reconcileabsent

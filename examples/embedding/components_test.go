@@ -56,7 +56,7 @@ func TestGuide_TheWritersEventReachesTheConsumer(t *testing.T) {
 	}
 }
 
-// placeOrder is the example of docs/guides/writing-events.md.
+// placeOrder is the example of docs/guides/sql.md.
 func placeOrder(ctx context.Context, t *testing.T, db *sql.DB) {
 	w, err := outbox.NewWriter(outbox.Postgres, outbox.Config{}) // create it once
 	testutil.Must(t, err)
@@ -74,7 +74,7 @@ func placeOrder(ctx context.Context, t *testing.T, db *sql.DB) {
 	testutil.Must(t, err)
 }
 
-// newBilling is the example of docs/guides/consumers.md.
+// newBilling is the example of docs/guides/go-consumer.md.
 func newBilling(t *testing.T, db *sql.DB, url string) (*nats.Client, *consumer.Consumer) {
 	client, err := nats.New(nats.Config{URL: url, Stream: "orders", Consumer: "billing"})
 	testutil.Must(t, err)

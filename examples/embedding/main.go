@@ -1,4 +1,4 @@
-// Command embedding is the program of docs/guides/embedding.md. It writes an event and handles it,
+// Command embedding is the program of docs/guides/go.md. It writes an event and handles it,
 // and needs only the PostgreSQL database in DATABASE_URL.
 package main
 

@@ -51,7 +51,7 @@ func TestNew_NamesEveryBadField(t *testing.T) {
 
 func TestThePlainInsertOfTheManual(t *testing.T) {
 	s := full(t)
-	page, err := os.ReadFile("../../docs/reference/stores/mongodb.md")
+	page, err := os.ReadFile("../../docs/databases/mongodb.md")
 	testutil.Must(t, err)
 	_, example, _ := strings.Cut(string(page), "```json")
 	example, _, _ = strings.Cut(example, "```")

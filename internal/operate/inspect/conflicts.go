@@ -114,7 +114,7 @@ func (s *Status) unready() (all []Concern) {
 		}
 		c := Concern{
 			Kind: "note", Text: "The relay on " + r.name() + " is not ready", Cause: r.NotReady,
-			Hint: "A rolling update waits for it. If that lasts, see docs/guides/relays.md#rollouts.",
+			Hint: "A rolling update waits for it. If that lasts, see docs/guides/high-availability.md#rollouts.",
 		}
 		if r.report.Fleet.Failed != "" && len(r.report.Outages) == 0 { // an outage has a concern of its own
 			c.Kind = kindOfLack(s, r)

@@ -45,7 +45,7 @@ func TestAPI_IsAsRecorded(t *testing.T) {
 	recorded := strings.Split(strings.TrimSpace(string(text)), "\n")
 	for _, line := range recorded {
 		if !slices.Contains(api, line) {
-			t.Errorf("gone or changed, which may break users' programs (docs/compatibility.md): %s", line)
+			t.Errorf("gone or changed, which may break users' programs (docs/guides/upgrading.md): %s", line)
 		}
 	}
 	for _, line := range api {

@@ -66,7 +66,7 @@ func TestMapping(t *testing.T) {
 
 func TestWritingEvents(t *testing.T) {
 	t.Parallel()
-	r := openOnPostgres(t, "docs/guides/writing-events.md")
+	r := openOnPostgres(t, "docs/guides/sql.md")
 	r.run("postrider migrate up")
 	r.psql("CREATE TABLE orders (id int, state text);" + r.block("BEGIN;"))
 	r.follow()
@@ -115,7 +115,7 @@ func TestConsume(t *testing.T) {
 func TestMongoDB(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	r := open(t, "docs/guides/mongodb.md")
+	r := open(t, "docs/databases/mongodb.md")
 	setUp, _, _ := strings.Cut(r.block("postrider init"), "mongosh")
 	r.run(strings.ReplaceAll(setUp, "mongodb://localhost/shop", testenv.MongoDB(t).Database(t)))
 	r.follow()

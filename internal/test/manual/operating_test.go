@@ -17,7 +17,7 @@ import (
 
 func TestActing(t *testing.T) {
 	t.Parallel()
-	r := open(t, "docs/guides/acting.md")
+	r := open(t, "docs/guides/operator-commands.md")
 	r.run(`export POSTRIDER_DATABASE=sqlite:app.db POSTRIDER_BROKER=file:events.jsonl
 		postrider migrate up
 		postrider write --topic orders --key o-17 --payload '{}'`)
@@ -80,7 +80,7 @@ func TestReconcile(t *testing.T) {
 func TestBackfill(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	r := open(t, "docs/guides/backfill.md")
+	r := open(t, "docs/guides/capture.md")
 	r.save("postrider.yaml", `databases: [{url: "${DATABASE_URL}", capture: [{table: events, id: id, topic: topic, key: key, payload: payload}]}]`)
 	r.run(fmt.Sprintf(`export DATABASE_URL='%s'
 		postrider migrate up

@@ -20,7 +20,7 @@ import (
 // whose transcript another test follows.
 func openRecipe(t *testing.T, page string) *reader {
 	t.Helper()
-	r := openOnPostgres(t, "docs/guides/writing-events.md")
+	r := openOnPostgres(t, "docs/guides/sql.md")
 	text, err := os.ReadFile(filepath.Join(repository, page))
 	testutil.Must(t, err)
 	r.page, r.steps = string(text), nil
@@ -49,7 +49,7 @@ func (r *reader) python(program, want string) {
 
 func TestRecipe_WriteOnlyOnce(t *testing.T) {
 	t.Parallel()
-	r := openRecipe(t, "docs/guides/writing-events.md")
+	r := openRecipe(t, "docs/guides/sql.md")
 	const sixWriters = `seq 6 | xargs -P6 -I{} psql "$DATABASE_URL" -q -v ON_ERROR_STOP=1 -f welcome.sql`
 	r.psql("BEGIN;\n" + r.block("inbox_claim") + "ROLLBACK")
 	r.run(sixWriters + "\npostrider relay --once --broker stdout:\n" + sixWriters)
@@ -65,7 +65,7 @@ func TestRecipe_WriteOnlyOnce(t *testing.T) {
 
 func TestRecipe_Encryption(t *testing.T) {
 	t.Parallel()
-	r := openRecipe(t, "docs/guides/writing-events.md")
+	r := openRecipe(t, "docs/guides/sql.md")
 	r.python("try_sealed.py", "[b'card old', b'card new']")
 	if got := r.psql("SELECT count(*) FROM outbox_delivered WHERE position('card ' IN payload) = 0"); got != "2" {
 		t.Errorf("%s of 2 delivered events are without their plain text", got)
@@ -79,7 +79,7 @@ func TestRecipe_Protobuf(t *testing.T) {
 
 func TestRecipe_Dramatiq(t *testing.T) {
 	t.Parallel()
-	r := openRecipe(t, "docs/guides/python-relay.md")
+	r := openRecipe(t, "docs/guides/python.md")
 	r.python("try_jobs.py", "['committed']")
 	if used := r.psql("SELECT attempts FROM outbox_delivered"); used != "0" {
 		t.Errorf("the broker's outage used %q attempts", used)
@@ -111,7 +111,7 @@ func TestRecipe_SnapshotOfExistingRows(t *testing.T) {
 
 func TestRecipe_CorrectADeadLetter(t *testing.T) {
 	t.Parallel()
-	r := openRecipe(t, "docs/guides/acting.md")
+	r := openRecipe(t, "docs/guides/operator-commands.md")
 	id := r.psql(`SELECT outbox_write('orders', '17', 'order.paid', '{"cents":"many"}')`)
 	r.run("postrider cancel --all --yes")
 	r.psql(strings.Replace(r.block("UPDATE outbox_dead"), "EVENT_ID", id, 1))

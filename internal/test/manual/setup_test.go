@@ -16,14 +16,14 @@ func TestTables(t *testing.T) {
 
 func TestConsumers(t *testing.T) {
 	t.Parallel()
-	r := openOnPostgres(t, "docs/guides/consumers.md")
+	r := openOnPostgres(t, "docs/guides/go-consumer.md")
 	r.run("postrider migrate up")
 	r.follow()
 }
 
 func TestSchemas(t *testing.T) {
 	t.Parallel()
-	r := openOnPostgres(t, "docs/guides/schemas.md")
+	r := openOnPostgres(t, "docs/guides/tenants.md")
 	r.save("postrider.yaml", r.block("databases:"))
 	r.psql("CREATE SCHEMA tenant_a")
 	r.run("postrider migrate up")

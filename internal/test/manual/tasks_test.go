@@ -58,7 +58,7 @@ func TestPostgresUpgrade(t *testing.T) {
 	if testenv.DefaultPostgres() <= from {
 		t.Skipf("the upgrade needs a version above %d", from)
 	}
-	r := open(t, "docs/guides/postgres-upgrade.md")
+	r := open(t, "docs/guides/restores.md")
 	_, port, err := net.SplitHostPort(testenv.UnusedAddr(t))
 	testutil.Must(t, err)
 	r.save("settings.conf", "listen_addresses = '127.0.0.1'\nunix_socket_directories = ''\nwal_level = logical\nfsync = off\n")
@@ -147,7 +147,7 @@ func TestKafka_APIKey(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	kafka := testenv.StartKafka(t)
-	r := openOnPostgres(t, "docs/reference/brokers/kafka.md", "pkc-abc12.eu-west-1.aws.confluent.cloud:9092", kafka.Login(true),
+	r := openOnPostgres(t, "docs/brokers/kafka.md", "pkc-abc12.eu-west-1.aws.confluent.cloud:9092", kafka.Login(true),
 		"sasl: PLAIN", "sasl: PLAIN, create_topic: true")
 	r.run(fmt.Sprintf(`export API_KEY=plain API_SECRET=plain-secret POSTRIDER_BROKERS__0__TLS__CA_FILE='%s'
 		postrider migrate up`, kafka.CAFile()))

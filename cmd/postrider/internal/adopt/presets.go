@@ -8,7 +8,7 @@ import (
 	"github.com/postrider/postrider/store/adopted"
 )
 
-// preset is what is known about the table of a framework. docs/reference/presets.md describes each.
+// preset is what is known about the table of a framework. docs/guides/adopting.md describes each.
 type preset struct {
 	name, title string
 	columns     words // the table has all of these
@@ -266,7 +266,7 @@ func (p *presetRules) watermill() {
 	if topic, ok := strings.CutPrefix(p.table.Name, "watermill_"); ok {
 		m.Topic = "=" + topic
 	}
-	p.report.note("If a forwarder reads this table, each payload is its envelope, with the real topic and a base64 message inside. docs/guides/migrate/watermill.md describes that case.")
+	p.report.note("If a forwarder reads this table, each payload is its envelope, with the real topic and a base64 message inside. docs/guides/other-outboxes.md describes that case.")
 	a := p.answers
 	// The queue schema marks or deletes rows, and the general rules apply.
 	if p.table.columnLike("acked") != nil || a.Start != "" || a.StartAfter != "" || !a.ReadOnly && !p.answers.leavesProgress() {
@@ -304,7 +304,7 @@ func (p *presetRules) watermill() {
 const (
 	modulithListener = "Keep the listener: without it Spring writes no rows. Start the relay, let Spring complete all older publications, and only then empty the listener's body. " +
 		"Events are LOST unless spring.modulith.events.completion-mode is update and completed rows are kept until the relay has sent them."
-	modulithRepository = "Remove the listener, and write its rows with EventPublicationRepository.create, as docs/reference/presets.md shows. " +
+	modulithRepository = "Remove the listener, and write its rows with EventPublicationRepository.create, as docs/guides/adopting.md shows. " +
 		"If the listener stays, even with an empty body, Spring completes each row first and the event is LOST."
 )
 

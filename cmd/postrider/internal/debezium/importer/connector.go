@@ -48,7 +48,7 @@ func Read(file connectorfile.Connector, workerFile connectorfile.Options) (*Conn
 	class, known := c.class("connector.class"), false
 	if c.source, known = sources[class]; !known {
 		if c.unsupported("connector.class"); class == "MongoDbConnector" {
-			c.refuse("MongoDB's outbox router cannot be imported, because MongoDB has no triggers: see docs/guides/mongodb.md")
+			c.refuse("MongoDB's outbox router cannot be imported, because MongoDB has no triggers: see docs/databases/mongodb.md")
 		}
 		return nil, c.err()
 	}

@@ -66,7 +66,7 @@ func command(r *run, args ...string) string {
 	return string(out)
 }
 
-// TestSwitch follows docs/guides/migrate/debezium.md beside Kafka Connect, there and back.
+// TestSwitch follows docs/guides/debezium.md beside Kafka Connect, there and back.
 func TestSwitch(t *testing.T) {
 	if *debeziumFlag == "" {
 		t.Skip(`"make test-debezium" runs it`)

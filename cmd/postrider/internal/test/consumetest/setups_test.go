@@ -20,7 +20,7 @@ import (
 // This suite plays ordinary set-ups through "relay" and "consume". Events must flow unaided, unless
 // the table in setUpsPage has a step. Then the log and "doctor" must print that step, and it must be enough.
 
-const setUpsPage = "docs/reference/brokers/README.md"
+const setUpsPage = "docs/guides/publishing.md"
 
 // stockBroker is a broker with its stock settings, and the first example of its page in the manual.
 type stockBroker struct {
@@ -275,7 +275,7 @@ func declareBinding(t *testing.T, url, topic string) {
 	testutil.Must(t, err)
 	testutil.Must(t, ch.ExchangeDeclare("shop", "topic", true, false, false, false, nil))
 	var arguments amqp.Table
-	clitest.DecodeJSON(t, regexp.MustCompile(`arguments='(.+)'`).FindStringSubmatch(clitest.Shipped(t, "docs/reference/brokers/rabbitmq.md"))[1], &arguments)
+	clitest.DecodeJSON(t, regexp.MustCompile(`arguments='(.+)'`).FindStringSubmatch(clitest.Shipped(t, "docs/brokers/rabbitmq.md"))[1], &arguments)
 	arguments["x-delivery-limit"] = int64(arguments["x-delivery-limit"].(float64))
 	_, err = ch.QueueDeclare(topic, true, false, false, false, arguments)
 	testutil.Must(t, err)

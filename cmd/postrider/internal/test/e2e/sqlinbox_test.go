@@ -90,7 +90,7 @@ func consumeSQLInbox(ctx context.Context, db *sql.DB, got func(message)) {
 	}
 }
 
-// TestSQLInbox_ShardsConserveMoney runs the script of docs/reference/brokers/sqlinbox.md on
+// TestSQLInbox_ShardsConserveMoney runs the script of docs/brokers/sqlinbox.md on
 // two shards: one relay moves transfers between them, both ways, while their
 // server is killed.
 func TestSQLInbox_ShardsConserveMoney(t *testing.T) {
@@ -200,7 +200,7 @@ func (bank) await(t *testing.T, try func() error) {
 // bankScript is the SQL of the broker's page.
 func bankScript(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile("../../../../../docs/reference/brokers/sqlinbox.md")
+	text, err := os.ReadFile("../../../../../docs/brokers/sqlinbox.md")
 	testutil.Must(t, err)
 	_, rest, found := strings.Cut(string(text), "```sql\n")
 	script, _, closed := strings.Cut(rest, "```")

@@ -48,7 +48,7 @@ func TestGuides_ProductionAndUpgrade(t *testing.T) {
 	clitest.PutFile(t, dir, "broker-url", "stdout:")
 	clitest.PutFile(t, dir, "admin-token", "a-long-random-text")
 	clitest.PutFile(t, dir, "read-token", "another-long-random-text")
-	for _, steps := range []string{page, "docs/compatibility.md"} {
+	for _, steps := range []string{page, "docs/guides/upgrading.md"} {
 		writerURL, relayURL := pasteWithGrants(t, d, t.TempDir(), clitest.CodeBlock(t, steps, "migrate up"))
 		clitest.PutFile(t, dir, "database-url", relayURL)
 		writeOrder(t, []string{"POSTRIDER_DATABASE=" + writerURL}, "{}")
@@ -61,8 +61,8 @@ func TestGuides_TablesAndWritingInSQL(t *testing.T) {
 	d := clitest.NewPG(t)
 	d.Exec(t, clitest.Paste(t, t.TempDir(), clitest.CodeBlock(t, "docs/guides/tables.md", "migrate print --dialect postgres --format sql")))
 	d.Exec(t, "CREATE TABLE orders (id int, state text)")
-	d.Exec(t, clitest.CodeBlock(t, "docs/guides/writing-events.md", "BEGIN;"))
-	d.Exec(t, clitest.CodeBlock(t, "docs/guides/writing-events.md", "outbox_write('orders'"))
+	d.Exec(t, clitest.CodeBlock(t, "docs/guides/sql.md", "BEGIN;"))
+	d.Exec(t, clitest.CodeBlock(t, "docs/guides/sql.md", "outbox_write('orders'"))
 	clitest.Contains(t, relayToStdout(t, d.Env()), `"order.paid"`, `"x-tenant":"7"`)
 }
 
@@ -120,7 +120,7 @@ func TestGuides_Resolve(t *testing.T) {
 func TestGuides_Schemas(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	const page = "docs/guides/schemas.md"
+	const page = "docs/guides/tenants.md"
 	d, dir := clitest.NewPG(t), t.TempDir()
 	d.Exec(t, "CREATE SCHEMA tenant_a")
 	config := clitest.PutFile(t, dir, "postrider.yaml", clitest.CodeBlock(t, page, "databases:"))

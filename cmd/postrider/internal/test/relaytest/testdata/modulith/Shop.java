@@ -11,7 +11,7 @@ import org.springframework.modulith.events.core.TargetEventPublication;
 import org.springframework.stereotype.Component;
 import org.springframework.transaction.support.TransactionTemplate;
 
-/** Commits 20 orders and rolls one back. Each profile is a recipe of docs/reference/presets.md. */
+/** Commits 20 orders and rolls one back. Each profile is a recipe of docs/guides/adopting.md. */
 @SpringBootApplication
 public class Shop {
   static final String LISTENER_ID = "shop.Shop$Listener.on(shop.Shop$OrderPlaced)";
