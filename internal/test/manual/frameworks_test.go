@@ -196,7 +196,9 @@ func TestRails(t *testing.T) {
 
 	a.run(`sed -i /schema_format/d config/application.rb
 		bin/rails db:schema:dump db:test:prepare`)
-	a.checkDump() // and now schema.rb
+	if out := a.run(`! postrider migrate up --config dumped.yaml 2>&1`); !strings.Contains(out, "schema.rb") {
+		t.Errorf("the refusal should name schema.rb:\n%s", out)
+	}
 }
 
 func TestLaravel(t *testing.T) {

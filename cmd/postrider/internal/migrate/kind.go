@@ -22,8 +22,8 @@ type kind struct {
 	// lockEvents keeps writers out of the outbox and the dead letters. If that lock would not last
 	// through the way down, dropEvents drops both tables under it, and unlockEvents ends it.
 	lockEvents, dropEvents, unlockEvents string
-	// lockTables returns the statement that keeps all other sessions out of some tables. unlockEvents ends that lock too.
-	lockTables func(tables []string) string
+	// refuseBare returns an error for tables from a dump that has lost what no migration restores.
+	refuseBare func(*Migrator, context.Context) error
 	// revokeAgain repeats what the migrations revoke, because a schema dump can leave privileges out.
 	revokeAgain string
 	// split cuts a script into the parts that a command's connection accepts.

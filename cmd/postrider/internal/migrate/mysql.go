@@ -17,7 +17,6 @@ var mysqlKind = kind{
 	lockEvents:   "LOCK TABLES {{outbox}} WRITE, {{dead}} WRITE",
 	dropEvents:   "DROP TABLE {{outbox}}, {{dead}}",
 	unlockEvents: "UNLOCK TABLES",
-	lockTables:   func(tables []string) string { return "LOCK TABLES " + strings.Join(tables, " WRITE, ") + " WRITE" },
 	split:        splitStatements,
 	explain:      mysqlserver.Explain,
 	fitsVersion5: hasKeyIndex,

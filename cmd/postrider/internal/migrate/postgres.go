@@ -16,7 +16,7 @@ import (
 var postgresKind = kind{
 	lock:         lockPostgres,
 	lockEvents:   "SET LOCAL lock_timeout = '3s'; LOCK TABLE {{outbox}}, {{dead}} IN ACCESS EXCLUSIVE MODE",
-	lockTables:   lockPostgresTables,
+	refuseBare:   (*Migrator).refuseBare,
 	revokeAgain:  revokeOrderFunction,
 	makeSchema:   (*Migrator).makeSchema,
 	holders:      (*Migrator).holders,
@@ -34,8 +34,19 @@ const revokeOrderFunction = `DO $postrider$ BEGIN
     END IF;
 END $postrider$`
 
-func lockPostgresTables(tables []string) string {
-	return "SET LOCAL lock_timeout = '3s'; LOCK TABLE " + strings.Join(tables, ", ") + " IN ACCESS EXCLUSIVE MODE"
+// refuseBare recognizes a dump that has only tables by what the first migration creates. If it was
+// loaded over an outbox, the sequence is left. No relay runs without that or the schema version.
+func (m *Migrator) refuseBare(ctx context.Context) error {
+	f, err := m.look(ctx)
+	if err != nil || !f.Has("hold") || f.Has("health") {
+		return err
+	}
+	const query = `SELECT to_regclass($name${{bell}}$name$) IS NULL OR NOT EXISTS (SELECT FROM {{version}})`
+	var bare bool
+	if err := m.db.QueryRowContext(ctx, m.names.Expand(m.dialect, query)).Scan(&bare); err != nil || !bare {
+		return err
+	}
+	return schema.BareTables(m.bare("outbox"))
 }
 
 // makeSchema looks first, because IF NOT EXISTS needs the privilege to create a schema too.

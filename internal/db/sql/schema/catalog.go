@@ -62,7 +62,7 @@ func (c Catalog) hasWholeInbox(applied map[int]bool) bool {
 	return c.HasOurInbox() && !interrupted
 }
 
-// OutboxTables and InboxTables list the tables that any dialect can have, with each partition before its parent.
+// OutboxTables and InboxTables list the tables that any dialect can have.
 const (
 	OutboxTables = "outbox dead delivered_0 delivered_1 delivered_2 delivered_3 delivered_4 delivered_5 delivered_6 delivered_7 delivered " +
 		"relay lane control version hold outbox_schema outbox_audit outbox_operation outbox_operation_item outbox_progress outbox_tracked " +
@@ -70,6 +70,12 @@ const (
 		"outbox_rebuild outbox_rebuild_item outbox_erasure outbox_note"
 	InboxTables = "inbox inbox_version inbox_crash inbox_dead"
 )
+
+// BareTables returns the error of an outbox on PostgreSQL that comes from a dump which has only tables.
+func BareTables(table string) error {
+	return errclass.Hint(fmt.Errorf("table %s: it comes from a schema dump without functions and triggers, such as Rails' schema.rb", table),
+		`load a whole dump instead (in Rails, set schema_format to :sql), or run "postrider migrate up" on a database without these tables`)
+}
 
 // firstTables are the tables that the first migration creates.
 var firstTables = []string{"outbox", "delivered", "dead", "relay", "lane", "control", "version"}

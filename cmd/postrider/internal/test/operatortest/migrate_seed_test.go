@@ -73,28 +73,26 @@ func bareTables(t *testing.T, d clitest.Database) {
 	}
 }
 
-func TestMigrateUp_ReplacesBareTablesOnlyIfTheyAreEmpty(t *testing.T) {
+// On PostgreSQL, the relay needs the functions. The other databases deliver without the view.
+func TestMigrateUp_KeepsTheEventsOfBareTables(t *testing.T) {
 	t.Parallel()
 	clitest.EachKind(t, func(t *testing.T, d clitest.Database) {
 		d.Migrated(t)
 		clitest.Must(t, d.Env(), "write", "--topic", "t", "--payload", "x")
 		bareTables(t, d)
 		namesTheDump(t, d)
-		clitest.Contains(t, clitest.Program(t, d.Env(), "migrate", "up").Errors, "table outbox has rows")
-		clitest.Contains(t, clitest.ValueOf(t, d.Connect(t), "SELECT count(*) FROM outbox"), "1")
-
-		d.Exec(t, "DELETE FROM outbox")
-		clitest.Contains(t, clitest.Must(t, d.Env(), "migrate", "up"), "00001_outbox.sql")
-		d.Exec(t, "SELECT 1 FROM outbox_health")
-		if d.PG != nil {
-			d.Exec(t, "SELECT inbox_claim('billing', '0'); DELETE FROM inbox; ALTER TABLE outbox ENABLE TRIGGER outbox_commit_order")
+		if d.PG == nil {
+			clitest.Must(t, d.Env(), "migrate", "up")
+			clitest.Contains(t, clitest.Must(t, d.Env(), "relay", "--once", "--broker=stdout:"), `"topic":"t"`)
+			return
 		}
-
-		d.Exec(t, "INSERT INTO inbox (consumer, identity) VALUES ('billing', '1')")
-		bareTables(t, d)
-		clitest.Must(t, d.Env(), "migrate", "up")
-		clitest.Contains(t, clitest.ValueOf(t, d.Connect(t), "SELECT count(*) FROM inbox"), "1")
-		deliversAnEvent(t, d)
+		for _, state := range []string{"CREATE SEQUENCE outbox_bell", "DROP SEQUENCE outbox_bell; INSERT INTO outbox_version VALUES (9)"} {
+			d.Exec(t, state)
+			clitest.Contains(t, clitest.Fails(t, d.Env(), "migrate", "up"), "schema.rb", "whole dump")
+		}
+		if rows := d.Texts(t, "SELECT id FROM outbox"); len(rows) != 1 {
+			t.Errorf("the outbox has the rows %v", rows)
+		}
 	})
 }
 
