@@ -56,7 +56,7 @@ func TestGuide_TheWritersEventReachesTheConsumer(t *testing.T) {
 	}
 }
 
-// placeOrder is the example of docs/guides/sql.md.
+// placeOrder is the example of docs/guides/go.md.
 func placeOrder(ctx context.Context, t *testing.T, db *sql.DB) {
 	w, err := outbox.NewWriter(outbox.Postgres, outbox.Config{}) // create it once
 	testutil.Must(t, err)

@@ -79,7 +79,7 @@ func TestRecipe_Protobuf(t *testing.T) {
 
 func TestRecipe_Dramatiq(t *testing.T) {
 	t.Parallel()
-	r := openRecipe(t, "docs/guides/python.md")
+	r := openRecipe(t, "docs/guides/celery.md")
 	r.python("try_jobs.py", "['committed']")
 	if used := r.psql("SELECT attempts FROM outbox_delivered"); used != "0" {
 		t.Errorf("the broker's outage used %q attempts", used)

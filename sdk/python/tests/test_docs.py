@@ -37,6 +37,7 @@ from test_webhooks import SECRET, post_asgi, post_wsgi, signed
 
 SDK = Path(__file__).parents[1]
 GUIDES = SDK.parents[1] / "docs" / "guides"
+REFERENCE = GUIDES.parent / "reference" / "python.md"
 ATTRIBUTES = {"ce-specversion": "1.0", "ce-id": "1"}
 
 
@@ -59,7 +60,10 @@ def run_snippets(page, names):
 
 @pytest.fixture
 def guide():
-    return run_snippets(GUIDES / "python-consuming.md", run_snippets(GUIDES / "python.md", {"Order": Order}))
+    names = {"Order": Order}
+    for page in GUIDES / "python.md", REFERENCE, GUIDES / "inbox.md":
+        run_snippets(page, names)
+    return names
 
 
 def test_the_way_from_nothing_to_a_handled_event(command, tmp_path):
@@ -88,9 +92,7 @@ def test_the_relays_page(shop):
         "INSERT INTO outbox (topic, payload) VALUES ('order.placed', '{\"id\": 17}')"
     )
     sessions = orm.sessionmaker(sqlalchemy.create_engine(shop.alchemy_url(), poolclass=sqlalchemy.NullPool))
-    page = run_snippets(
-        GUIDES / "python-relay.md", {"DATABASE_URL": f"sqlite:{shop.url}", "sessions": sessions}
-    )
+    page = run_snippets(GUIDES / "python.md", {"DATABASE_URL": f"sqlite:{shop.url}", "sessions": sessions})
     asyncio.run(serve())
     assert shop.column("SELECT order_id FROM invoices, inbox") == [17]
     shop.sql("DELETE FROM invoices")

@@ -29,7 +29,7 @@ from postrider import (
     webhooks,
 )
 from postrider.mongodb import Inbox, Outbox
-from test_docs import SDK, run_snippets
+from test_docs import GUIDES, REFERENCE, run_snippets
 from test_vectors import assert_refused, data, event, fields, load, text, texts
 from test_webhooks import SECRET, post_asgi, post_wsgi, signed
 
@@ -451,7 +451,7 @@ def test_the_views_commit_for_themselves(mongodb, databases):
 
 
 def test_the_guides_snippets(mongodb, databases):
-    guide = run_snippets(SDK.parents[1] / "docs" / "guides" / "python.md", {})
+    guide = run_snippets(REFERENCE, run_snippets(GUIDES / "python.md", {}))
     mongodb.orders.insert_one({"_id": 17})
     guide["pay_with_pymongo"](mongodb, Outbox(mongodb), 17)
     guide["bill_with_pymongo"](mongodb, Inbox(mongodb, "billing"), Received(id="1", key="17"))

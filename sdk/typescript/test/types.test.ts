@@ -8,8 +8,8 @@ import { fullTier, scratch, sdk } from "./world.js";
 test.runIf(fullTier)("the guide's snippets, the example and types.ts compile against the built declarations", async () => {
   const directory = scratch();
   symlinkSync(join(sdk, "node_modules"), join(directory, "node_modules"));
-  const pages = ["typescript", "typescript-relay", "typescript-inbox", "bullmq"];
-  const guide = pages.map((page) => readFileSync(join(sdk, `../../docs/guides/${page}.md`), "utf8")).join("");
+  const pages = ["guides/typescript", "reference/typescript", "guides/inbox", "guides/bullmq"];
+  const guide = pages.map((page) => readFileSync(join(sdk, `../../docs/${page}.md`), "utf8")).join("");
   const snippets = Array.from(guide.matchAll(/^```ts\n([^]*?)^```/gm), ([, code], i) => {
     writeFileSync(join(directory, `snippet${i}.mts`), code!);
     return `snippet${i}.mts`;
