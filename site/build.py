@@ -20,8 +20,6 @@ import pages
 
 REPOSITORY = Path(__file__).resolve().parent.parent
 SOURCE_URL = os.environ.get("SITE_SOURCE_URL", "https://github.com/postrider/postrider/blob/main")
-# These pages only keep a path alive that a released version names.
-STUBS = {"docs/guides/operator-commands.md"}
 # These pages name many features, so their hits would push the features' own pages down.
 UNSEARCHED = ("CHANGELOG.md", "docs/internals/")
 NO_SEARCH = "---\nsearch:\n  exclude: true\n---\n"
@@ -37,13 +35,14 @@ class Site:
     def __init__(self, repository: Path) -> None:
         self.repository = repository
         self.menu = navigation.read_index(self.read(navigation.INDEX))
+        for overview in self.menu.overviews():
+            navigation.add_listed(overview, self.read(overview.page or ""))
         listed = {entry.page for entry in self.menu.walk() if entry.page}
         manual = {
             path.relative_to(repository).as_posix()
             for path in (repository / "docs").rglob("[!.]*")
             if path.is_file()
         }
-        manual -= STUBS
         self.files = listed | manual
         for name in sorted(manual - listed):
             if name.endswith(".md"):

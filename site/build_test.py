@@ -58,6 +58,12 @@ class BuildTest(unittest.TestCase):
         brokers = ["docs/brokers/README.md", {"Kafka": "docs/brokers/kafka.md"}]
         assert reference["Reference"] == [{"Servers": [{"Brokers": brokers}]}]
 
+    def test_an_overview_takes_the_pages_that_it_lists(self) -> None:
+        overview = {"docs/brokers/README.md": "# Brokers\n\n- [Map](../map.md)\n", "docs/map.md": "# A map\n"}
+        reference = build.Site(self.repository(overview)).menu.children[3].setting()
+        brokers = ["docs/brokers/README.md", {"Map": "docs/map.md"}, {"Kafka": "docs/brokers/kafka.md"}]
+        assert reference["Reference"] == [{"Servers": [{"Brokers": brokers}]}]
+
     def test_a_page_reads_as_on_github(self) -> None:
         root = self.repository({})
         assert build.build(root) == []

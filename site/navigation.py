@@ -1,7 +1,8 @@
 """Derives the site's navigation from the manual's index, docs/README.md.
 
 Each "##" heading of the index is a section, each "###" heading a group within it, and each list
-item that begins with a link a page. A page that the index does not list still gets a place:
+item that begins with a link a page. If that page is the README.md of a folder in docs, the pages
+that it lists in the same way go below it. A page that is listed nowhere still gets a place:
 
 - If the index lists the README.md of its folder, it goes below that page.
 - Otherwise it goes under "More", in the section that lists the most pages of its folder.
@@ -29,6 +30,10 @@ class Entry:
         for child in self.children:
             yield from child.walk()
 
+    def overviews(self) -> list[Entry]:
+        """Returns the entries whose page is the README.md of a folder in docs."""
+        return [e for e in self.walk() if re.fullmatch(r"docs/.+/README\.md", e.page or "")]
+
     def setting(self) -> dict[str, object]:
         """Returns the entry as an item of the generator's setting "nav"."""
         if not self.children:
@@ -47,12 +52,24 @@ def read_index(text: str) -> Entry:
         elif line.startswith("### "):
             group = Entry(line.removeprefix("### "))
             section.children.append(group)
-        elif link := re.match(r"- \[(.+?)\]\(([^)#:]+)\)", line):
-            page = posixpath.normpath(posixpath.join("docs", link[2]))
-            if not page.endswith(".md"):
-                page += "/README.md"
-            group.children.append(Entry(plain(link[1]), page))
+        elif item := read_item(line, "docs"):
+            group.children.append(item)
     return root
+
+
+def read_item(line: str, folder: str) -> Entry | None:
+    """Returns the page of a list item that begins with a link, on a page of the folder."""
+    link = re.match(r"- \[(.+?)\]\(([^)#:]+)\)", line)
+    if not link:
+        return None
+    page = posixpath.normpath(posixpath.join(folder, link[2]))
+    return Entry(plain(link[1]), page if page.endswith(".md") else f"{page}/README.md")
+
+
+def add_listed(overview: Entry, text: str) -> None:
+    """Adds the pages that the text of a folder's README.md lists."""
+    folder = posixpath.dirname(overview.page or "")
+    overview.children += [item for line in text.splitlines() if (item := read_item(line, folder))]
 
 
 def place(root: Entry, page: str, text: str) -> None:
