@@ -35,12 +35,12 @@ import (
 	"github.com/postrider/postrider/wire"
 )
 
-// TestPages: what a page of docs/reference/consumers prints is what runs here.
+// TestPages: what a page of docs/brokers prints is what runs here.
 func TestPages(t *testing.T) {
 	t.Parallel()
 	const ownClient = "## With your own client\n"
-	for name, heading := range map[string]string{"mqtt": "# ", "nats": "# ", "pubsub": ownClient, "redis": ownClient, "apply": "## The inbox alone\n"} {
-		file := "../../docs/reference/consumers/" + name + ".md"
+	for name, heading := range map[string]string{"mqtt": "## Consuming from MQTT\n", "nats": "## Your own JetStream loop\n", "pubsub": ownClient, "redis": ownClient, "apply": "## The inbox alone\n"} {
+		file := "../../docs/brokers/" + name + ".md"
 		if name == "apply" {
 			file = "../../docs/guides/inbox.md"
 		}

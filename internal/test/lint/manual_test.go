@@ -11,8 +11,7 @@ import (
 // repository or as the end of the repository's URL.
 var manualPath = regexp.MustCompile(`(?:[^\w/]|postrider/blob/main/)(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
 
-// Messages, alerts, comments and the web page name pages outside Markdown links. Released
-// versions cannot be corrected, so testdata/released-links.txt keeps their links in this check.
+// Messages, alerts, comments and the web page name pages outside Markdown links.
 func TestManual_LinksFromTheProductResolve(t *testing.T) {
 	files, found := repositoryFiles(t), 0
 	for name, text := range files {

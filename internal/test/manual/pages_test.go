@@ -29,6 +29,14 @@ func TestTutorial(t *testing.T) {
 	open(t, "docs/tutorial.md", ports...).follow()
 }
 
+func TestPublishing(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	r := openOnPostgres(t, "docs/guides/publishing.md", "localhost:9092", testenv.StartKafka(t).Addr())
+	r.run(fmt.Sprintf(`unset POSTRIDER_DATABASE; export PATH='%s':"$PATH"`, filepath.Dir(testenv.Cached(t, "recipes/bin/python3"))))
+	r.follow()
+}
+
 func TestTopicsAndKeys(t *testing.T) {
 	t.Parallel()
 	open(t, "docs/guides/topics-and-keys.md").follow()

@@ -24,9 +24,9 @@ import (
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
-const consumerPages = "../../../../../docs/reference/consumers/"
+const consumerPages = "../../../../../docs/brokers/"
 
-// pageExample is what the first Go example of a consumer's page needs around it.
+// pageExample is what the first Go example of a broker's page needs around it.
 type pageExample struct {
 	// imports are its packages, of which Postrider's own begin with a slash.
 	imports []string
@@ -92,7 +92,7 @@ func TestPages_TheFirstExampleReceivesAnEvent(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(page), ".md")
 		if e, ok := examples[name]; ok {
 			files = append(files, clitest.PutFile(t, dir, name+".go", e.source(t, name)))
-		} else if !slices.Contains([]string{"README", "mqtt", "nats"}, name) {
+		} else if !slices.Contains([]string{"README", "eventbridge", "file", "kinesis", "mqtt", "sqlinbox"}, name) { // no client
 			t.Errorf("no test runs the example of %s", page)
 		}
 	}
@@ -115,12 +115,13 @@ func TestPages_TheFirstExampleReceivesAnEvent(t *testing.T) {
 	}
 }
 
-// firstBlock returns a page's first block of code in a language.
+// firstBlock returns the first block of code in a language of a page's section on consuming.
 func firstBlock(t *testing.T, page, language string) string {
 	t.Helper()
 	text, err := os.ReadFile(consumerPages + page + ".md")
 	testutil.Must(t, err)
-	_, block, _ := strings.Cut(string(text), "```"+language+"\n")
+	_, consuming, _ := strings.Cut(string(text), "\n## Consuming ")
+	_, block, _ := strings.Cut(consuming, "```"+language+"\n")
 	block, _, found := strings.Cut(block, "```")
 	if !found {
 		t.Fatalf("the page %s has no %s block", page, language)
@@ -182,8 +183,8 @@ func pageExamples(t *testing.T, dir string) map[string]pageExample {
 	hook, redis := testenv.UnusedAddr(t), testenv.StartRedis(t, testenv.RedisConfig{}).URL()
 	artemis, rabbit := testenv.Artemis(t).URL(), testenv.RabbitMQ(t).URL()
 	return map[string]pageExample{
-		"amqp10":    {imports: []string{`"/consumer/amqp10"`}, server: artemis, broker: artemis, topic: "billing"},
-		"jetstream": {imports: []string{`"/consumer/nats"`}, host: "nats://localhost", server: natsURL, broker: natsURL, topic: "orders"},
+		"amqp10": {imports: []string{`"/consumer/amqp10"`}, server: artemis, broker: artemis, topic: "billing"},
+		"nats":   {imports: []string{`"/consumer/nats"`}, host: "nats://localhost", server: natsURL, broker: natsURL, topic: "orders"},
 		"kafka": {
 			imports: []string{`"/consumer/kafka"`, `broker "/broker/kafka"`},
 			host:    "kafka://kafka-1:9092,kafka-2:9092", server: kafkaURL, broker: kafkaURL, topic: "orders",
@@ -191,7 +192,7 @@ func pageExamples(t *testing.T, dir string) map[string]pageExample {
 		"pubsub":   {imports: []string{`"/broker/pubsub/consumer/pubsub"`, `broker "/broker/pubsub"`}, broker: "pubsub://shop", topic: "orders"},
 		"rabbitmq": {imports: []string{`"/consumer/rabbitmq"`, `amqp "github.com/rabbitmq/amqp091-go"`}, server: rabbit, broker: rabbit, topic: "billing"},
 		"redis":    {imports: []string{`"/consumer/redis"`, `broker "/broker/redis"`}, host: "redis://localhost", server: redis, broker: redis, topic: "orders"},
-		"sqs":      {imports: []string{`"/broker/aws/consumer/sqs"`, `"/broker/aws"`}, broker: "sqs://eu-west-1?fifo=true", topic: "billing"},
+		"sqs-sns":  {imports: []string{`"/broker/aws/consumer/sqs"`, `"/broker/aws"`}, broker: "sqs://eu-west-1?fifo=true", topic: "billing"},
 		"webhook": {
 			imports: []string{`"/consumer/webhook"`, `"net/http"`},
 			server:  hook, broker: "http://" + hook + "/hook?allow_private=127.0.0.1&secret_file=" + secret, topic: "orders",

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"crypto/tls"
 	"fmt"
+	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -23,21 +23,21 @@ import (
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
-// pageExample is the first example of a broker's page, in a folder with the files that it names.
+// pageExample is an example of a broker's page, in a folder with the files that it names.
 // A test replaces only its addresses, its logins and the absolute paths of its secrets.
 type pageExample struct {
 	t         *testing.T
-	dir, yaml string
+	dir, text string
 	topic     string
 	env       []string
 }
 
 func (e *pageExample) replace(printed, actual string) {
 	e.t.Helper()
-	if !strings.Contains(e.yaml, printed) {
-		e.t.Fatalf("the example has no %q:\n%s", printed, e.yaml)
+	if !strings.Contains(e.text, printed) {
+		e.t.Fatalf("the example has no %q:\n%s", printed, e.text)
 	}
-	e.yaml = strings.ReplaceAll(e.yaml, printed, actual)
+	e.text = strings.ReplaceAll(e.text, printed, actual)
 }
 
 func (e *pageExample) put(name, text string) string { return clitest.PutFile(e.t, e.dir, name, text) }
@@ -76,7 +76,32 @@ func (e *pageExample) onMoto(service string) (call func(target, body string)) {
 	}
 }
 
-// brokerPages prepares a server for each page.
+// onPubSub starts a fake Pub/Sub with a topic and a subscription.
+func (e *pageExample) onPubSub(name string) {
+	t, topic := e.t, "projects/my-project/topics/"+name
+	server := pstest.NewServer()
+	t.Cleanup(func() { _ = server.Close() })
+	_, err := server.GServer.CreateTopic(t.Context(), &pubsubpb.Topic{Name: topic})
+	testutil.Must(t, err)
+	_, err = server.GServer.CreateSubscription(t.Context(), &pubsubpb.Subscription{Name: "projects/my-project/subscriptions/billing", Topic: topic})
+	testutil.Must(t, err)
+	e.env = append(e.env, "PUBSUB_EMULATOR_HOST="+server.Addr)
+}
+
+// leaveSession subscribes a persistent MQTT session to a topic, and disconnects.
+func leaveSession(t *testing.T, conn net.Conn, topic string) {
+	t.Helper()
+	client := paho.NewClient(paho.ClientConfig{Conn: conn})
+	_, err := client.Connect(t.Context(), &paho.Connect{
+		ClientID: "doors", Username: "user", UsernameFlag: true, Password: []byte("password"), PasswordFlag: true,
+		Properties: &paho.ConnectProperties{SessionExpiryInterval: new(uint32(3600))},
+	})
+	testutil.Must(t, err)
+	_, err = client.Subscribe(t.Context(), &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: topic, QoS: 1}}})
+	testutil.Must(t, cmp.Or(err, client.Disconnect(&paho.Disconnect{})))
+}
+
+// brokerPages prepares a server for the first configuration of each broker.
 var brokerPages = map[string]func(t *testing.T, e *pageExample){
 	"amqp10": func(t *testing.T, e *pageExample) {
 		tier.Full(t)
@@ -111,29 +136,15 @@ var brokerPages = map[string]func(t *testing.T, e *pageExample){
 		testutil.Must(t, err)
 		conn, err := (&tls.Dialer{Config: trust}).DialContext(t.Context(), "tcp", server.Addr())
 		testutil.Must(t, err)
-		client := paho.NewClient(paho.ClientConfig{Conn: conn})
-		_, err = client.Connect(t.Context(), &paho.Connect{
-			ClientID: "doors", Username: "user", UsernameFlag: true, Password: []byte("password"), PasswordFlag: true,
-			Properties: &paho.ConnectProperties{SessionExpiryInterval: new(uint32(3600))},
-		})
-		testutil.Must(t, err)
-		_, err = client.Subscribe(t.Context(), &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: "site/north/doors/17", QoS: 1}}})
-		testutil.Must(t, cmp.Or(err, client.Disconnect(&paho.Disconnect{})))
+		leaveSession(t, conn, "site/north/doors/17")
 	},
 	"nats": func(t *testing.T, e *pageExample) {
 		server := testenv.StartNATS(t, testenv.NATSConfig{User: "user", Password: "password", TLS: true, VerifyClients: true})
 		e.putCertificates(server)
 		e.replace("nats-1:4222,nats-2,nats-3", server.Addr())
 	},
-	"pubsub": func(t *testing.T, e *pageExample) {
-		const topic = "projects/my-project/topics/orders.created"
-		server := pstest.NewServer()
-		t.Cleanup(func() { _ = server.Close() })
-		_, err := server.GServer.CreateTopic(t.Context(), &pubsubpb.Topic{Name: topic})
-		testutil.Must(t, err)
-		_, err = server.GServer.CreateSubscription(t.Context(), &pubsubpb.Subscription{Name: "projects/my-project/subscriptions/billing", Topic: topic})
-		testutil.Must(t, err)
-		e.env = append(e.env, "PUBSUB_EMULATOR_HOST="+server.Addr)
+	"pubsub": func(_ *testing.T, e *pageExample) {
+		e.onPubSub("orders.created")
 	},
 	"rabbitmq": func(t *testing.T, e *pageExample) {
 		tier.Full(t)
@@ -183,30 +194,99 @@ var brokerPages = map[string]func(t *testing.T, e *pageExample){
 	},
 }
 
-func TestBrokerPages_TheFirstExampleDeliversAnEvent(t *testing.T) {
-	t.Parallel()
-	const folder = "docs/reference/brokers"
-	pages, err := os.ReadDir(filepath.Join(clitest.Repository, folder))
+// eachBrokerPage runs a test for each broker, with the text of its page. SNS has a section on the page of SQS.
+func eachBrokerPage(t *testing.T, test func(t *testing.T, name, page string)) {
+	t.Helper()
+	files, err := filepath.Glob(filepath.Join(clitest.Repository, "docs/brokers/*.md"))
 	testutil.Must(t, err)
-	for _, page := range pages {
-		name := strings.TrimSuffix(page.Name(), ".md")
-		if name == "README" {
-			continue
-		}
+	pages := map[string]string{}
+	for _, file := range files {
+		pages[strings.TrimSuffix(filepath.Base(file), ".md")] = clitest.ReadFile(t, file)
+	}
+	pages["sqs"], pages["sns"], _ = strings.Cut(pages["sqs-sns"], "\n## Amazon SNS\n")
+	delete(pages, "sqs-sns")
+	delete(pages, "README")
+	for name, page := range pages {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			first := regexp.MustCompile("(?s)```([a-z]*)\n(.*?)```").FindStringSubmatch(clitest.Shipped(t, filepath.Join(folder, page.Name())))
-			if first == nil || first[1] != "yaml" || brokerPages[name] == nil {
-				t.Fatal("the page does not begin with a configuration, or this test has no server for it")
-			}
-			e := &pageExample{t: t, dir: t.TempDir(), yaml: first[2], topic: "orders.created", env: []string{"POSTRIDER_DATABASE=sqlite:outbox.db"}}
-			brokerPages[name](t, e)
-			e.put("postrider.yaml", e.yaml)
-			out := clitest.Paste(t, e.dir, fmt.Sprintf(`: >outbox.db
-				postrider migrate up
-				postrider write --topic %s --key 17 --header site=north --payload '{}'
-				postrider relay --once`, e.topic), e.env...)
-			clitest.Contains(t, out, "delivered 1 event")
+			test(t, name, page)
 		})
 	}
+}
+
+func TestBrokerPages_TheFirstConfigurationDeliversAnEvent(t *testing.T) {
+	t.Parallel()
+	eachBrokerPage(t, func(t *testing.T, name, page string) {
+		first := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(page)
+		if first == nil || brokerPages[name] == nil {
+			t.Fatal("the page has no configuration, or this test has no server for it")
+		}
+		e := &pageExample{t: t, dir: t.TempDir(), text: first[1], topic: "orders.created", env: []string{"POSTRIDER_DATABASE=sqlite:outbox.db"}}
+		brokerPages[name](t, e)
+		e.put("postrider.yaml", e.text)
+		out := clitest.Paste(t, e.dir, fmt.Sprintf(`: >outbox.db
+			postrider migrate up
+			postrider write --topic %s --key 17 --header site=north --payload '{}'
+			postrider relay --once`, e.topic), e.env...)
+		clitest.Contains(t, out, "delivered 1 event")
+	})
+}
+
+// firstSteps prepares a server as the steps at the top of each page ask.
+var firstSteps = map[string]func(t *testing.T, e *pageExample){
+	"amqp10": func(t *testing.T, e *pageExample) {
+		e.replace("amqp10://user:password@localhost", testenv.Artemis(t).URL())
+	},
+	"eventbridge": func(_ *testing.T, e *pageExample) {
+		call := e.onMoto("events")
+		call("AWSEvents.CreateEventBus", `{"Name":"orders"}`)
+		call("AWSEvents.PutRule", `{"Name":"shop","EventBusName":"orders","EventPattern":"{\"source\":[\"com.example.shop\"]}"}`)
+	},
+	"file":    func(*testing.T, *pageExample) {},
+	"kafka":   func(t *testing.T, e *pageExample) { e.replace("kafka://localhost:9092", testenv.Kafka(t).URL()) },
+	"kinesis": brokerPages["kinesis"],
+	"mqtt": func(t *testing.T, e *pageExample) {
+		server := testenv.StartMosquitto(t, testenv.MosquittoConfig{})
+		e.replace("localhost", server.Addr())
+		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", server.Addr())
+		testutil.Must(t, err)
+		leaveSession(t, conn, "orders")
+	},
+	"nats": func(t *testing.T, e *pageExample) {
+		e.replace("nats://localhost", testenv.StartNATS(t, testenv.NATSConfig{}).URL())
+	},
+	"pubsub": func(_ *testing.T, e *pageExample) { e.onPubSub("orders") },
+	"rabbitmq": func(t *testing.T, e *pageExample) {
+		e.replace("amqp://guest:guest@localhost", testenv.RabbitMQ(t).URL())
+	},
+	"redis": func(t *testing.T, e *pageExample) {
+		e.replace("redis://localhost", testenv.StartRedis(t, testenv.RedisConfig{}).URL())
+	},
+	"sns":      brokerPages["sns"],
+	"sqlinbox": brokerPages["sqlinbox"],
+	"sqs":      brokerPages["sqs"],
+	"webhook": func(t *testing.T, e *pageExample) {
+		e.replace("127.0.0.1:3000", testenv.StartWebhook(t, testenv.WebhookConfig{}).Addr())
+	},
+}
+
+func TestBrokerPages_TheFirstStepsDeliverAnEvent(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	eachBrokerPage(t, func(t *testing.T, name, page string) {
+		e := &pageExample{t: t, dir: t.TempDir(), env: []string{"DATABASE_URL=sqlite:outbox.db"}}
+		stepsPage := page
+		if name == "sns" { // its section gives only another URL
+			url := regexp.MustCompile("`(sns://.*?)`").FindStringSubmatch(page)[1]
+			stepsPage = strings.Replace(clitest.Shipped(t, "docs/brokers/sqs-sns.md"), "sqs://eu-west-1?fifo=true", url, 1)
+		}
+		steps := regexp.MustCompile("(?s)\n   ```sh\n(.*?)```").FindAllStringSubmatch(stepsPage, 3)
+		if len(steps) != 3 || firstSteps[name] == nil {
+			t.Fatal("the page lacks the three steps, or this test has no server for it")
+		}
+		e.text = steps[0][1] + steps[1][1]
+		firstSteps[name](t, e)
+		clitest.Contains(t, clitest.Paste(t, e.dir, e.text, e.env...), "delivered 1 event")
+		clitest.Contains(t, clitest.Paste(t, e.dir, steps[2][1], e.env...), "order.paid")
+	})
 }
