@@ -242,9 +242,12 @@ var firstSteps = map[string]func(t *testing.T, e *pageExample){
 		call("AWSEvents.CreateEventBus", `{"Name":"orders"}`)
 		call("AWSEvents.PutRule", `{"Name":"shop","EventBusName":"orders","EventPattern":"{\"source\":[\"com.example.shop\"]}"}`)
 	},
-	"file":    func(*testing.T, *pageExample) {},
-	"kafka":   func(t *testing.T, e *pageExample) { e.replace("kafka://localhost:9092", testenv.Kafka(t).URL()) },
-	"kinesis": brokerPages["kinesis"],
+	"file":  func(*testing.T, *pageExample) {},
+	"kafka": func(t *testing.T, e *pageExample) { e.replace("kafka://localhost:9092", testenv.Kafka(t).URL()) },
+	"kinesis": func(_ *testing.T, e *pageExample) {
+		e.replace("--topic orders", "--topic steps") // the other test creates "orders" on the same emulator
+		e.onMoto("kinesis")("Kinesis_20131202.CreateStream", `{"StreamName":"steps","ShardCount":1}`)
+	},
 	"mqtt": func(t *testing.T, e *pageExample) {
 		server := testenv.StartMosquitto(t, testenv.MosquittoConfig{})
 		e.replace("localhost", server.Addr())
@@ -284,9 +287,9 @@ func TestBrokerPages_TheFirstStepsDeliverAnEvent(t *testing.T) {
 		if len(steps) != 3 || firstSteps[name] == nil {
 			t.Fatal("the page lacks the three steps, or this test has no server for it")
 		}
-		e.text = steps[0][1] + steps[1][1]
+		e.text = steps[0][1] + steps[1][1] + steps[2][1]
 		firstSteps[name](t, e)
-		clitest.Contains(t, clitest.Paste(t, e.dir, e.text, e.env...), "delivered 1 event")
-		clitest.Contains(t, clitest.Paste(t, e.dir, steps[2][1], e.env...), "order.paid")
+		out := clitest.Paste(t, e.dir, e.text, e.env...)
+		clitest.Contains(t, out, "delivered 1 event", "order.paid  delivered")
 	})
 }
