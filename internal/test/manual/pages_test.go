@@ -3,6 +3,7 @@
 package manual
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -33,8 +34,18 @@ func TestPublishing(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	r := openOnPostgres(t, "docs/guides/publishing.md", "localhost:9092", testenv.StartKafka(t).Addr())
-	r.run(fmt.Sprintf(`unset POSTRIDER_DATABASE; export PATH='%s':"$PATH"`, filepath.Dir(testenv.Cached(t, "recipes/bin/python3"))))
-	r.follow()
+	r.run("unset POSTRIDER_DATABASE")
+	r.followUpTo("python3 read.py")
+
+	// As in the recipes, Python runs outside the shell, whose user may not be able to read it.
+	read := r.steps[0]
+	r.steps = r.steps[1:]
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, testenv.Cached(t, "recipes/bin/python3"), filepath.Join(r.dir, "read.py")).CombinedOutput()
+	if !read.accepts(string(out), err == nil) {
+		t.Errorf("$ %s%s%v\nThe page shows:\n%s", read.command, out, err, read.output)
+	}
 }
 
 func TestTopicsAndKeys(t *testing.T) {
