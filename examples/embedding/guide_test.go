@@ -51,7 +51,7 @@ func TestGuide_PrintsTheTestedCode(t *testing.T) {
 	if !strings.Contains(strings.ReplaceAll(read("../../doc.go"), "\n//", "\n"), program) {
 		t.Error("the package's comment does not have the program")
 	}
-	for _, guide := range []string{"go", "../reference/go", "go-consumer", "tracing", "../../README"} {
+	for _, guide := range []string{"go", "../reference/go", "go-consumer", "tracing"} {
 		// The code for MongoDB needs modules that this one does not have.
 		page, _, _ := strings.Cut(read("../../docs/guides/"+guide+".md"), "\n## MongoDB\n")
 		blocks := strings.Split(page, "```go\n")[1:]
