@@ -17,7 +17,8 @@ import (
 // hold their keys. So once one MQTT topic of a family has been heard, its unheard ones count as delivered. A family
 // has the names that differ only in the route's {type}, so a name for each key still waits by itself.
 //
-// If a name that was heard is not any more, its subscriber has gone, and the family must be heard anew.
+// A name that was ever heard is wanted, and always waits. If nobody hears it any more, or the connection
+// is new, subscribers may have gone, and the family must be heard anew.
 //
 // The wanted type may come only behind an unheard one. An unheard event has reached nobody, so
 // a probe goes on with the key's next types. The one that is heard is not sent again in its turn.
@@ -28,37 +29,50 @@ var errUnheard = errors.New("no matching subscribers")
 // audience remembers what has been heard. It is safe for concurrent use.
 type audience struct {
 	mu sync.Mutex
-	// heard has the names that were heard, by their family.
-	heard map[string]map[string]bool
+	// wanted has the names that were ever heard.
+	wanted map[string]bool
+	// heard has the families that were heard on link.
+	heard map[string]bool
+	link  *link
 	// ahead has the dedup ids of the events that a probe has sent before their turn.
 	ahead map[string]bool
 }
 
-// mostRemembered bounds the families, the names of each, and the events ahead. Forgetting costs probes or a duplicate.
+// mostRemembered bounds the names, the families, and the events ahead. Forgetting costs probes or a duplicate.
 const mostRemembered = 10_000
 
-func (a *audience) noteHeard(family, name string) {
+func (a *audience) noteHeard(l *link, family, name string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.heard[family] == nil {
-		if a.heard == nil || len(a.heard) >= mostRemembered {
-			a.heard = map[string]map[string]bool{}
-		}
-		a.heard[family] = map[string]bool{}
+	if a.wanted == nil || len(a.wanted) >= mostRemembered {
+		a.wanted, a.heard = map[string]bool{}, nil
 	}
-	if names := a.heard[family]; len(names) < mostRemembered {
-		names[name] = true
+	if a.heard == nil || a.link != l {
+		a.heard, a.link = map[string]bool{}, l
 	}
+	a.wanted[name], a.heard[family] = true, true
 }
 
-// noteUnheard reports whether a subscriber wants other names of the family.
-func (a *audience) noteUnheard(family, name string) (unwanted bool) {
+// A demand is what is known about the subscribers of a name that nobody hears.
+type demand int
+
+const (
+	unknown demand = iota
+	wanted
+	unwanted
+)
+
+func (a *audience) noteUnheard(l *link, family, name string) demand {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.heard[family][name] {
+	switch {
+	case a.wanted[name]:
 		delete(a.heard, family)
+		return wanted
+	case a.link == l && a.heard[family]:
+		return unwanted
 	}
-	return a.heard[family] != nil
+	return unknown
 }
 
 func (a *audience) noteAhead(id string) {
@@ -97,12 +111,17 @@ func (b *Broker) deliver(ctx context.Context, l *link, e *relay.Event) error {
 	case alone:
 		return nil
 	case !unheard:
-		b.audience.noteHeard(family, e.Destination)
-		return nil
-	case b.audience.noteUnheard(family, e.Destination):
+		b.audience.noteHeard(l, family, e.Destination)
 		return nil
 	}
-	return b.tryNextTypes(ctx, l, e, family)
+	switch b.audience.noteUnheard(l, family, e.Destination) {
+	case unwanted:
+		return nil
+	case wanted:
+		return noSubscriber(call, e)
+	default:
+		return b.tryNextTypes(ctx, l, e, family)
+	}
 }
 
 // tryNextTypes returns the result of an unheard event whose family has not been heard.
@@ -113,12 +132,12 @@ func (b *Broker) tryNextTypes(ctx context.Context, l *link, e *relay.Event, fami
 	}
 	for _, next := range call.NextTypes() {
 		err := b.send(ctx, l, &next)
-		if errors.Is(err, errUnheard) {
+		if errors.Is(err, errUnheard) && b.audience.noteUnheard(l, family, next.Destination) != wanted {
 			continue
 		} else if err != nil {
 			break
 		}
-		b.audience.noteHeard(family, next.Destination)
+		b.audience.noteHeard(l, family, next.Destination)
 		// The subscriber may have come just now, and want the earlier types too. It then gets next again, behind them.
 		if err := b.send(ctx, l, e); !errors.Is(err, errUnheard) {
 			return err
