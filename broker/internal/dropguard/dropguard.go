@@ -188,7 +188,7 @@ func (g *Guard) renew(ctx context.Context, end time.Time, name string, e *relay.
 	ctx, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
 	if rule, err := g.check(ctx, e); err == nil {
-		v = verdict{rule: rule, expires: time.Now().Add(lifetime)}
+		v, name = verdict{rule: rule, expires: time.Now().Add(lifetime)}, g.name(e) // the check may have changed it
 	} else {
 		v.expires, v.retry = time.Now().Add(v.retry), min(2*v.retry+time.Second, lifetime)
 	}
