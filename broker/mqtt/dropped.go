@@ -2,6 +2,7 @@ package mqtt
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"sync"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/relay"
 )
 
 const (
@@ -16,31 +18,38 @@ const (
 	droppedTopic = "$SYS/broker/publish/messages/dropped"
 	// countTime bounds the wait for that message, which other servers lack.
 	countTime = 2 * time.Second
-	// refusalRest is the pause after a refused subscription, for which some servers end the connection.
-	refusalRest = time.Hour
+	// These bound the pause after a failed subscription, for which some servers end the connection.
+	firstRest, longestRest = 10 * time.Second, time.Hour
 )
+
+var errNoCount = relay.Hint(errors.New("the server does not tell how many messages it has dropped"),
+	"on Mosquitto, let the relay's user read "+droppedTopic)
 
 // dropCount is the state of [Broker.Dropped].
 type dropCount struct {
 	mu      sync.Mutex // held for a whole question
 	restsTo time.Time
+	rest    time.Duration
 }
 
 var _ brokerapi.DropCounter = (*Broker)(nil)
 
-// Dropped tells the relay how many messages Mosquitto has dropped from full queues. The count is
-// unknown with AcceptDrops, on another server, and without the permission to read it.
-func (b *Broker) Dropped(ctx context.Context) (count int64, known bool) {
+// Dropped tells the relay how many messages Mosquitto has dropped from full queues. It fails on another
+// server and without the permission to read the count, and returns [errors.ErrUnsupported] with AcceptDrops.
+func (b *Broker) Dropped(ctx context.Context) (int64, error) {
 	b.dropCount.mu.Lock()
 	defer b.dropCount.mu.Unlock()
-	if b.cfg.AcceptDrops || time.Now().Before(b.dropCount.restsTo) {
-		return 0, false
+	switch {
+	case b.cfg.AcceptDrops:
+		return 0, errors.ErrUnsupported
+	case time.Now().Before(b.dropCount.restsTo):
+		return 0, errNoCount
 	}
 	ctx, cancel := context.WithTimeout(ctx, countTime)
 	defer cancel()
 	l, err := b.connect(ctx)
 	if err != nil {
-		return 0, false
+		return 0, err
 	}
 	defer l.socket.cutAfter(ctx)()
 	counts := make(chan int64, 1)
@@ -56,14 +65,16 @@ func (b *Broker) Dropped(ctx context.Context) (count int64, known bool) {
 	// Each subscription, even a repeated one, gets the retained message.
 	if _, err := l.client.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: droppedTopic}}}); err != nil {
 		if ctx.Err() == nil {
-			b.dropCount.restsTo = time.Now().Add(refusalRest)
+			b.dropCount.rest = min(max(8*b.dropCount.rest, firstRest), longestRest)
+			b.dropCount.restsTo = time.Now().Add(b.dropCount.rest)
 		}
-		return 0, false
+		return 0, errNoCount
 	}
 	select {
-	case count = <-counts:
-		return count, true
+	case count := <-counts:
+		b.dropCount.rest = 0
+		return count, nil
 	case <-ctx.Done():
-		return 0, false
+		return 0, errNoCount
 	}
 }

@@ -2,6 +2,7 @@ package mqtt_test
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"net"
 	"sync/atomic"
@@ -36,7 +37,7 @@ func TestDropped_CountsWhatAFullQueueDrops(t *testing.T) {
 		count, _ := b.Dropped(t.Context())
 		return count == 7
 	})
-	if _, known := newBroker(t, mqtt.Config{URL: server.URL(), AcceptDrops: true}).Dropped(t.Context()); known {
+	if _, err := newBroker(t, mqtt.Config{URL: server.URL(), AcceptDrops: true}).Dropped(t.Context()); !errors.Is(err, errors.ErrUnsupported) {
 		t.Error("drops are counted although they are accepted")
 	}
 }

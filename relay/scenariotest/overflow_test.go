@@ -20,8 +20,8 @@ type queueServer struct {
 	room, dropped atomic.Int64
 }
 
-func (*queueServer) Close(context.Context) error             { return nil }
-func (s *queueServer) Dropped(context.Context) (int64, bool) { return s.dropped.Load(), true }
+func (*queueServer) Close(context.Context) error              { return nil }
+func (s *queueServer) Dropped(context.Context) (int64, error) { return s.dropped.Load(), nil }
 
 func (s *queueServer) Publish(_ context.Context, events []relay.Event) []error {
 	time.Sleep(time.Millisecond)

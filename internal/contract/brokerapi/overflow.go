@@ -6,6 +6,7 @@ import "context"
 // full queue drops it, as Mosquitto does. The relay asks only while it drains a backlog.
 type DropCounter interface {
 	// Dropped returns the server's last published count of such messages, whoever has sent them.
-	// It starts again at 0 with the server, and can be some seconds old.
-	Dropped(ctx context.Context) (count int64, known bool)
+	// It starts again at 0 with the server, and can be some seconds old. The error is
+	// [errors.ErrUnsupported] if the user accepts such drops.
+	Dropped(ctx context.Context) (int64, error)
 }

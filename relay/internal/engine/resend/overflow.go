@@ -2,6 +2,7 @@ package resend
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -28,6 +29,8 @@ type overflowWatch struct {
 	// count is the server's last one during the present backlog, if counted is set.
 	count   int64
 	counted bool
+	// uncounted is why the last question for the count has failed.
+	uncounted error
 }
 
 const (
@@ -68,9 +71,16 @@ func (o *overflowWatch) round(ctx context.Context, d demand, periodic bool) erro
 		return err
 	}
 	if o.backlog.endIfBefore(asked.Add(-countDelay)) {
-		o.counted = false
+		o.warnIfUncounted()
+		o.counted, o.uncounted = false, nil
 	}
 	return nil
+}
+
+func (o *overflowWatch) warnIfUncounted() {
+	if o.uncounted != nil && !errors.Is(o.uncounted, errors.ErrUnsupported) {
+		o.logger.Warn("the relay cannot tell whether a backlog has overflowed a subscriber's queue", "error", o.uncounted, errclass.HintAttr(errclass.HintOf(o.uncounted)))
+	}
 }
 
 func (o *overflowWatch) compareCount(ctx context.Context) error {
@@ -78,9 +88,9 @@ func (o *overflowWatch) compareCount(ctx context.Context) error {
 	if !found { // a reload has removed it
 		return nil
 	}
-	count, known := broker.Dropped(ctx)
-	if !known {
-		return nil
+	var count int64
+	if count, o.uncounted = broker.Dropped(ctx); o.uncounted != nil {
+		return nil //nolint:nilerr // delivery goes on, and the end of the backlog reports it
 	}
 	// A count that has fallen is that of a restarted server.
 	if rose := o.counted && count != o.count && count > 0; rose {
@@ -113,6 +123,7 @@ func (o *overflowWatch) last(ctx context.Context) error {
 			break
 		}
 	}
+	o.warnIfUncounted()
 	return o.ownGapError()
 }
 
