@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/dbapi"
+	"github.com/postrider/postrider/internal/receive/rebuilding"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -59,8 +60,6 @@ type Erasure struct {
 	doubted map[string]bool
 	// elsewhere has, by key, a consumer's topic that has the key and is certainly not a named one.
 	elsewhere map[string]string
-	// inOtherTopics has the labels of the inboxes that have one of the keys under another topic.
-	inOtherTopics map[string]bool
 	// renamed has the keys under the brokers' names for their topics, which the inbox uses too.
 	renamed map[Key]bool
 	// unnamed has the keys that only AnyTopic has selected, under the queue from which a consumer has read them.
@@ -76,7 +75,7 @@ type reading struct {
 func New(keys *Keys, waiting bool, by func() operate.Actor) *Erasure {
 	return &Erasure{
 		keys: keys, waiting: waiting, by: by,
-		matched: map[Key]bool{}, doubted: map[string]bool{}, elsewhere: map[string]string{}, inOtherTopics: map[string]bool{}, renamed: map[Key]bool{},
+		matched: map[Key]bool{}, doubted: map[string]bool{}, elsewhere: map[string]string{}, renamed: map[Key]bool{},
 		unnamed: map[reading]bool{}, closedInboxes: map[string]bool{},
 	}
 }
@@ -107,16 +106,13 @@ func (e *Erasure) Unmatched() []Key {
 // ClosedInboxes names the producers at which a handler's inbox, if there is one, was not reached.
 func (e *Erasure) ClosedInboxes() []string { return slices.Sorted(maps.Keys(e.closedInboxes)) }
 
-// OtherTopics names the topics that keep the key of an unmatched pair, and the inboxes that keep any of the keys.
+// OtherTopics names the topics that keep the key of an unmatched pair.
 func (e *Erasure) OtherTopics() []string {
 	others := map[string]bool{}
 	for _, pair := range e.Unmatched() {
 		if topic, ok := e.elsewhere[pair.Key]; ok {
 			others[topic] = true
 		}
-	}
-	for label := range e.inOtherTopics {
-		others[label+": another topic in the inbox"] = true
 	}
 	return slices.Sorted(maps.Keys(others))
 }
@@ -161,8 +157,9 @@ func (e *Erasure) visit(ctx context.Context, p Place, remove bool) (r Remains, _
 		r.Dead = max(r.Dead-r.Waiting, 0)
 	}
 	if err == nil && p.WithInbox != nil {
-		err = p.WithInbox(ctx, func(inbox dbapi.InboxEraser) (err error) {
-			r.Inbox, err = e.visitInbox(ctx, p, inbox, remove)
+		err = p.WithInbox(ctx, func(inbox dbapi.InboxEraser) error {
+			inInbox, err := e.visitInbox(ctx, inbox, remove)
+			r = r.Plus(inInbox)
 			return err
 		})
 	}
@@ -201,45 +198,47 @@ func (e *Erasure) act(ctx context.Context, o operate.Outbox, action operate.Acti
 // inboxKeys is how many keys one statement names. An inbox has no index of keys, so each statement reads it.
 const inboxKeys = 2000
 
-func (e *Erasure) visitInbox(ctx context.Context, p Place, inbox dbapi.InboxEraser, remove bool) (rows int64, _ error) {
+func (e *Erasure) visitInbox(ctx context.Context, inbox dbapi.InboxEraser, remove bool) (sum Remains, _ error) {
 	for keys := range slices.Chunk(slices.Collect(maps.Keys(e.keys.topics)), inboxKeys) {
 		for _, dead := range []bool{true, false} {
-			n, err := e.visitInboxTable(ctx, p, inbox, dbapi.InboxKeys{Keys: keys, Dead: dead}, remove)
-			if rows += n; err != nil {
-				return rows, relay.Hint(fmt.Errorf("inbox: %w", err), "run the command as the owner of the tables")
+			r, err := e.visitInboxTable(ctx, inbox, dbapi.InboxKeys{Keys: keys, Dead: dead}, remove)
+			if sum = sum.Plus(r); err != nil {
+				return sum, relay.Hint(fmt.Errorf("inbox: %w", err), "run the command as the owner of the tables")
 			}
 		}
 	}
-	return rows, nil
+	return sum, nil
 }
 
 // visitInboxTable looks at some keys in all topics, and counts or removes the rows of the named ones.
-func (e *Erasure) visitInboxTable(ctx context.Context, p Place, inbox dbapi.InboxEraser, some dbapi.InboxKeys, remove bool) (rows int64, _ error) {
+// A Go consumer stores the broker's topic, so a row of any other topic may be meant too.
+func (e *Erasure) visitInboxTable(ctx context.Context, inbox dbapi.InboxEraser, some dbapi.InboxKeys, remove bool) (r Remains, _ error) {
 	keysOf := map[string]map[string]bool{} // by topic
 	some.DryRun = true
 	some.Visit = func(topic, key string) {
-		pair, isNamed := e.exactPair(topic, key)
-		if !isNamed && !e.renamed[Key{topic, key}] {
-			e.inOtherTopics[p.Label] = true
-			return
+		switch pair, isNamed := e.exactPair(topic, key); {
+		case isNamed || e.renamed[Key{topic, key}]:
+			if keysOf[pair.Topic] == nil {
+				keysOf[pair.Topic] = map[string]bool{}
+			}
+			keysOf[pair.Topic][key], e.matched[pair] = true, true
+			r.Inbox++
+		case !rebuilding.IsKept(e.keys.KeepTopics, topic):
+			e.doubted[topic] = true
+			r.Unsure++
 		}
-		if keysOf[pair.Topic] == nil {
-			keysOf[pair.Topic] = map[string]bool{}
-		}
-		keysOf[pair.Topic][key], e.matched[pair] = true, true
-		rows++
 	}
 	if _, err := inbox.EraseInInbox(ctx, some); err != nil || !remove {
-		return rows, err
+		return r, err
 	}
-	rows = 0
+	r = Remains{}
 	for topic, keys := range keysOf {
 		n, err := inbox.EraseInInbox(ctx, dbapi.InboxKeys{Topic: topic, Keys: slices.Collect(maps.Keys(keys)), Dead: some.Dead})
-		if rows += n; err != nil {
-			return rows, err
+		if r.Inbox += n; err != nil {
+			return r, err
 		}
 	}
-	return rows, nil
+	return r, nil
 }
 
 // exactPair returns the pair that names a topic and a key, or else reports false with just those.

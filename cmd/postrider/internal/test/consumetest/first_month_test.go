@@ -263,8 +263,9 @@ func TestErase_FindsTheInboxRowsOfARenamedTopic(t *testing.T) {
 	in.publish(t, "orders", "{}", "ce-specversion", "1.0", "ce-id", "1", "ce-source", "shop", "ce-type", "placed", "ce-subject", "17", "ce-outboxtopic", "orders")
 	clitest.AwaitRows(t, d, r, "consume_billing_delivered", 1)
 	d.Exec(t, "INSERT INTO inbox_version VALUES ('billing', '"+in.stream+".orders', '17', 1), ('billing', 'other.invoices', '17', 1)")
-	said := clitest.Must(t, d.Env(), "erase", "--consumer", "billing", "orders", "17", "--yes")
-	clitest.Contains(t, said, "found delivered=1 dead=0 waiting=0 inbox=1", "another topic in the inbox is kept")
+	erase := []string{"erase", "--consumer", "billing", "orders", "17", "--yes"}
+	clitest.Contains(t, clitest.Exits(t, clitest.ExitFailed, d.Env(), erase...).Out, "found delivered=1 dead=0 waiting=0 inbox=1 unknown_topic=1", `topic "other.invoices"`)
+	clitest.Contains(t, clitest.Must(t, d.Env(), append(erase, "--keep-topic", "other.*")...), "nothing is left")
 	if left := d.Texts(t, "SELECT topic FROM inbox_version WHERE key = '17'"); !slices.Equal(left, []string{"other.invoices"}) {
 		t.Errorf("the inbox has the key in %q", left)
 	}
