@@ -1,7 +1,6 @@
 package rebuilding
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -42,16 +41,15 @@ func (all Erasures) Add(e Erasure) { all[e.KeyHash] = append(all[e.KeyHash], e) 
 
 // Cover reports whether an event that was applied at a time has been erased since.
 func (all Erasures) Cover(it Item, applied time.Time) bool {
-	return all.since(it, applied, func(e Erasure) bool { return e.Topic == "" || e.Topic == it.Topic() })
+	return all.since(it.StoredKey, applied, it.hasTopicOf)
 }
 
-// since reports whether an event's key has such an erasure at or after a time.
-func (all Erasures) since(it Item, at time.Time, such func(Erasure) bool) bool {
-	if len(all) == 0 {
-		return false
-	}
+func (it Item) hasTopicOf(e Erasure) bool { return e.Topic == "" || e.Topic == it.Topic() }
+
+// since reports whether a key has such an erasure at or after a time.
+func (all Erasures) since(key string, at time.Time, such func(Erasure) bool) bool {
 	applies := func(e Erasure) bool { return at.UnixMicro() <= e.At && such(e) }
-	return slices.ContainsFunc(all[HashKey(it.Key)], applies) || slices.ContainsFunc(all[HashKey(it.Subject)], applies)
+	return len(all) > 0 && slices.ContainsFunc(all[HashKey(key)], applies)
 }
 
 // MayMean reports whether an operator who has named a topic may have meant a message that it does not
@@ -70,14 +68,15 @@ type Doubts struct {
 
 // Note takes an event that [Erasures.Cover] has let through.
 func (d *Doubts) Note(all Erasures, it Item, applied time.Time) {
-	mayMean := func(e Erasure) bool { return MayMean(e.Topic, it.OutboxTopic, it.Message.Topic) }
-	if IsKept(d.Kept, it.Topic()) || !all.since(it, applied, mayMean) {
+	mayMean := func(e Erasure) bool { return it.hasTopicOf(e) || MayMean(e.Topic, it.OutboxTopic, it.Message.Topic) }
+	inDoubt := all.since(it.StoredKey, applied, mayMean) || all.since(it.OtherKey, applied, mayMean)
+	if !inDoubt || IsKept(d.Kept, it.Topic()) {
 		return
 	}
 	if d.example == nil {
 		d.example = map[string]string{}
 	}
-	d.example[it.Topic()] = cmp.Or(it.Subject, it.Key)
+	d.example[it.Topic()] = it.StoredKey
 }
 
 // IsKept reports whether a topic matches one of the patterns that --keep-topic has given.
@@ -101,16 +100,17 @@ func (d *Doubts) Refusal() string {
 	if more := len(topics) - len(named); more > 0 {
 		named = append(named, fmt.Sprintf("and %d more", more))
 	}
-	return "events of erased keys would come back, from topics that no erasure has named: " + strings.Join(named, ", ")
+	return "events that may be erased ones would come back, because no erasure has named their topic with their key: " + strings.Join(named, ", ")
 }
 
 // DoubtsHint says how to settle [Doubts].
 const DoubtsHint = `repeat "postrider erase" with such a topic and its keys, or add --keep-topic TOPIC if the keys mean something else there`
 
-// Sweep removes all events of the erased keys from a consumer's list.
-func (all Erasures) Sweep(ctx context.Context, s Store, consumer string) error {
+// Sweep removes all events of the erased keys from a consumer's list, and notes the doubtful ones.
+func (all Erasures) Sweep(ctx context.Context, s Store, consumer string, doubts *Doubts) error {
 	return Each(ctx, s, consumer, func(it Item) error {
 		if !all.Cover(it, time.Time{}) {
+			doubts.Note(all, it, time.Time{})
 			return nil
 		}
 		return s.Remove(ctx, consumer, it.Place, it.Place)
@@ -119,7 +119,7 @@ func (all Erasures) Sweep(ctx context.Context, s Store, consumer string) error {
 
 // Erase stores erasures that all differ, and then sweeps the lists. A rebuild does the two in the other order, so
 // one of them finds an event that is being copied.
-func Erase(ctx context.Context, t Tables, erasures []Erasure) error {
+func Erase(ctx context.Context, t Tables, erasures []Erasure, doubts *Doubts) error {
 	all := Erasures{}
 	for some := range slices.Chunk(erasures, BatchItems) {
 		if err := t.AddErasures(ctx, some); err != nil {
@@ -134,7 +134,7 @@ func Erase(ctx context.Context, t Tables, erasures []Erasure) error {
 		return err
 	}
 	for _, r := range records {
-		if err := all.Sweep(ctx, t, r.Consumer); err != nil {
+		if err := all.Sweep(ctx, t, r.Consumer, doubts); err != nil {
 			return err
 		}
 	}

@@ -14,8 +14,11 @@ type Item struct {
 	Place int64
 	// ID is the event's entry in the handler's inbox.
 	ID string
-	// Key orders the event. An erasure names it or the Subject, together with the [Item.Topic].
-	Key, Subject, Type string
+	// Key orders the event.
+	Key, Type string
+	// An erasure names the StoredKey, which the consumer's tables have, together with the [Item.Topic].
+	// OtherKey is the event's key or subject, whichever that is not. An operator may mean it too.
+	StoredKey, OtherKey string
 	// OutboxTopic is the producer's topic, if the message says it.
 	OutboxTopic string
 	// Message is what the broker gave to a Go consumer, or the row that "postrider consume" made of it.
@@ -28,7 +31,7 @@ func (it Item) Topic() string { return cmp.Or(it.OutboxTopic, it.Message.Topic) 
 func (it *Item) texts() map[string]*string {
 	m := &it.Message
 	return map[string]*string{
-		"id": &it.ID, "key": &it.Key, "subject": &it.Subject, "type": &it.Type, "outbox_topic": &it.OutboxTopic,
+		"id": &it.ID, "key": &it.Key, "stored_key": &it.StoredKey, "subject": &it.OtherKey, "type": &it.Type, "outbox_topic": &it.OutboxTopic,
 		"topic": &m.Topic, "content_type": &m.ContentType, "message_key": &m.Key, "message_id": &m.ID, "position": &m.Position,
 	}
 }

@@ -33,7 +33,7 @@ func (w *writer) markErased(ctx context.Context, batch []*message) error {
 	hashes := map[string]bool{}
 	for _, m := range batch {
 		if isRewound(w.positions, m.place) {
-			hashes[rebuilding.HashKey(m.event.Key)], hashes[rebuilding.HashKey(m.event.Headers[headerSubject])] = true, true
+			hashes[rebuilding.HashKey(m.event.Key)] = true
 		}
 	}
 	all := rebuilding.Erasures{}

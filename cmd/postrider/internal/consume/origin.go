@@ -95,7 +95,7 @@ func (o Origin) scanLog(ctx context.Context, visit func(rebuild.Event) error) er
 		}
 		count++
 		e := dec.decode(r.Delivery)
-		found := rebuild.Event{Forms: o.formsOf(e, r.Delivery), Store: rebuild.Broker, Sequence: p.Topic, Waiting: r.Offset >= positions[p.Name], Trimmed: p.Trimmed}
+		found := rebuild.Event{Forms: o.formsOf(e, r.Delivery), Store: rebuild.Broker, Sequence: p.Topic, Time: r.Delivery.Time, Waiting: r.Offset >= positions[p.Name], Trimmed: p.Trimmed}
 		if !isReplay(e.Headers) {
 			found.Rank = rebuild.Rank{count}
 		}
@@ -115,6 +115,9 @@ func (o Origin) formsOf(e event, d consumer.Delivery) (forms []rebuilding.Item) 
 	switch {
 	case o.InLibrary:
 		item := itemOf(e.Event, d)
+		if item.OtherKey != "" { // a Go consumer stores the subject
+			item.StoredKey, item.OtherKey = item.OtherKey, item.StoredKey
+		}
 		return underEachID(item, cmp.Or(e.Headers[headerSource], d.Headers[headerSource]), e.id)
 	case refused:
 		return nil
@@ -133,7 +136,7 @@ func rowForms(e consumer.Event) []rebuilding.Item {
 
 // itemOf returns an event without its id.
 func itemOf(e consumer.Event, message consumer.Delivery) rebuilding.Item {
-	return rebuilding.Item{Key: e.Key, Subject: e.Headers[headerSubject], Type: e.Type, OutboxTopic: e.Headers[wire.OutboxTopic], Message: message}
+	return rebuilding.Item{Key: e.Key, Type: e.Type, StoredKey: e.Key, OtherKey: e.Headers[headerSubject], OutboxTopic: e.Headers[wire.OutboxTopic], Message: message}
 }
 
 // underEachID returns an item with each id by which handlers know it: with its source or alone, and
@@ -186,7 +189,7 @@ func (o Origin) visitRows(ctx context.Context, state operate.State, rows []opera
 			continue
 		}
 		ours := row.Branch == o.Branch || row.Branch == ""
-		found := rebuild.Event{Forms: rowForms(e), Store: rebuild.History, Waiting: ours && state == operate.Pending}
+		found := rebuild.Event{Forms: rowForms(e), Store: rebuild.History, Time: row.Created, Waiting: ours && state == operate.Pending}
 		if ours && !isReplay(e.Headers) { // a replay or a retry keeps the time at which the row was stored
 			number, _ := strconv.ParseInt(row.Row, 10, 64) // a consumer's rows have numbers
 			found.Rank = rebuild.Rank{row.Ref.Created, cmp.Or(row.First.Row, number)}

@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"maps"
@@ -43,6 +44,8 @@ type Event struct {
 	// and for any other copy whose place says nothing.
 	Sequence string
 	Rank     Rank
+	// Time is when the broker or the consumer got the copy.
+	Time time.Time
 	// Waiting says that the handler may yet get the event.
 	Waiting bool
 	// Trimmed says that the broker has removed older messages.
@@ -105,7 +108,7 @@ type entry struct {
 	// trimmed says that the broker has removed messages before the entry's.
 	trimmed, copied bool
 	// added says that the inbox lacks the entry, and waiting that the handler may yet get its event.
-	added, waiting bool
+	added, waiting, keyed bool
 }
 
 // plan has the entries of the inbox at one time, each with its place in the list.
@@ -146,16 +149,22 @@ func (j *Job) survey(ctx context.Context, earlier map[digest]fate, whole bool) (
 	if err := j.Origin.Scan(ctx, func(e Event) error { p.note(e); return nil }); err != nil {
 		return nil, err
 	}
-	if doubts := p.doubts.Refusal(); doubts != "" {
-		return nil, operate.Refuse(rebuilding.DoubtsHint, "%s", doubts)
+	if err := cmp.Or(refuseIfInDoubt(p.doubts), p.placeAdditions()); err != nil {
+		return nil, err
 	}
-	p.dropWaitingAdditions()
 	list := p.count()
 	order(list)
 	if j.AcceptMissing {
 		return p, nil
 	}
 	return p, j.checkComplete(ctx, p, list, whole)
+}
+
+func refuseIfInDoubt(doubts rebuilding.Doubts) error {
+	if refusal := doubts.Refusal(); refusal != "" {
+		return operate.Refuse(rebuilding.DoubtsHint, "%s", refusal)
+	}
+	return nil
 }
 
 func (j *Job) readInbox(ctx context.Context, p *plan) error {
@@ -212,6 +221,7 @@ func (p *plan) note(event Event) {
 	case e == nil:
 		id := digestOf(item.ID)
 		p.unmatched[id] = unmatchedEvent{unique.Make(item.Type), event.Waiting || p.unmatched[id].waiting}
+		p.additions.notePassed(id, event)
 		return
 	case e.fate != missing:
 	case p.erasures.Cover(item, time.Unix(0, e.at)):
@@ -221,7 +231,9 @@ func (p *plan) note(event Event) {
 		p.doubts.Note(p.erasures, item, time.Unix(0, e.at))
 	}
 	e.trimmed, e.waiting = e.trimmed || event.Trimmed, e.waiting || event.Waiting
-	e.copies[event.Store].add(event, item.Key)
+	if s := &e.copies[event.Store]; !e.added || s.rank == (Rank{}) { // an added event has no time, so its first copy must decide
+		s.add(event, item.Key)
+	}
 }
 
 // count completes the preview, and returns the entries of the list.

@@ -317,7 +317,11 @@ func (r *run) sweepErasedSince(ctx context.Context, known rebuilding.Erasures) e
 	if err != nil || len(added) == 0 {
 		return err
 	}
-	return added.Sweep(ctx, r.Tables, r.Consumer)
+	doubts := rebuilding.Doubts{Kept: r.KeepTopics}
+	if err := added.Sweep(ctx, r.Tables, r.Consumer, &doubts); err != nil {
+		return err
+	}
+	return refuseIfInDoubt(doubts)
 }
 
 // forgetListed completes what an interrupted run has begun, so that the inbox has only unlisted entries.

@@ -33,7 +33,11 @@ func (c *eraseCommand) keepOutOfRebuilds(ctx context.Context, d config.Database,
 	for i, key := range keys {
 		erasures[i] = rebuilding.NewErasure(key.Topic, key.Key, now)
 	}
-	err = rebuilding.Erase(ctx, tables.Rebuilds(), erasures)
+	doubts := rebuilding.Doubts{Kept: c.keepTopics}
+	err = rebuilding.Erase(ctx, tables.Rebuilds(), erasures, &doubts)
+	if refusal := doubts.Refusal(); err == nil && refusal != "" {
+		return relay.Hint(errors.New("a rebuild is running, and "+refusal), rebuilding.DoubtsHint)
+	}
 	if errors.Is(err, rebuilding.ErrNoAccess) && !d.IsConsumer() {
 		fmt.Fprintf(c.term.Stderr, "warning: %s: the keys are not kept out of rebuilds, because this role cannot use their tables; "+
 			"if a Go consumer uses this database, repeat the command as the tables' owner\n", escape.OneLine(d.Name))

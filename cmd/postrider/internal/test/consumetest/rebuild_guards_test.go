@@ -3,6 +3,8 @@
 package consumetest
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -24,7 +26,7 @@ func staysOutOfRebuilds(t *testing.T, d clitest.Database, topic, key string) boo
 	t.Helper()
 	erasures, err := rebuilding.NewSQLTables(d.Connect(t), sqldialect.SQLite, outbox.Names{Prefix: "consume_billing"}).Erasures(t.Context())
 	testutil.Must(t, err)
-	item := rebuilding.Item{Key: key}
+	item := rebuilding.Item{StoredKey: key}
 	item.Message.Topic = topic
 	return erasures.Cover(item, time.Time{})
 }
@@ -111,4 +113,70 @@ func TestRebuild_RejoinFailsIfTheInboxHasGotNothing(t *testing.T) {
 	}
 	w.inbox["listed"] = time.Unix(1, 0)
 	testutil.Must(t, job.Rejoin(t.Context(), ended))
+}
+
+// fixedOrigin has the events of the broker in their order.
+type fixedOrigin []rebuild.Event
+
+func (fixedOrigin) Erased(context.Context) (func(string) bool, error) {
+	return func(string) bool { return false }, nil
+}
+
+func (o fixedOrigin) Scan(_ context.Context, visit func(rebuild.Event) error) (err error) {
+	for _, e := range o {
+		err = cmp.Or(err, visit(e))
+	}
+	return err
+}
+
+// The inbox has one event, and the key "erased" was erased an hour ago.
+func TestRebuild_PreviewOfAddedTypesAndOtherKeys(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	event := func(rank int64, eventType, key string, change func(*rebuild.Event)) rebuild.Event {
+		item := rebuilding.Item{ID: fmt.Sprint(rank), Type: eventType, Key: key, StoredKey: key, OutboxTopic: "orders"}
+		e := rebuild.Event{Forms: []rebuilding.Item{item}, Rank: rebuild.Rank{rank}, Time: now}
+		change(&e)
+		return e
+	}
+	plain, waits := func(*rebuild.Event) {}, func(e *rebuild.Event) { e.Waiting = true }
+	old := func(e *rebuild.Event) { e.Time = now.Add(-2 * time.Hour) }
+	for name, c := range map[string]struct {
+		events []rebuild.Event
+		want   string
+	}{
+		"before a waiting event": {[]rebuild.Event{event(2, "paid", "k", plain), event(3, "placed", "k", waits)}, "1 added"},
+		"behind a waiting event": {[]rebuild.Event{event(2, "placed", "k", waits), event(3, "paid", "k", plain)}, "would overtake"},
+		"sent twice":             {[]rebuild.Event{event(2, "paid", "k", plain), event(2, "paid", "k", func(e *rebuild.Event) { e.Rank[0] = 3 })}, "1 added"},
+		"without a place":        {[]rebuild.Event{event(0, "paid", "k", plain)}, "no known place"},
+		"around an erasure":      {[]rebuild.Event{event(2, "paid", "erased", old), event(3, "paid", "erased", plain)}, "1 added, 1 erased"},
+		"only the subject is erased": {[]rebuild.Event{event(2, "paid", "k", func(e *rebuild.Event) {
+			old(e)
+			e.Forms[0].OtherKey = "erased"
+		})}, "may be erased ones"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tables := rebuilding.NewSQLTables(clitest.NewFileDB(t).Migrated(t).Connect(t), sqldialect.SQLite, outbox.Names{})
+			testutil.Must(t, tables.AddErasures(t.Context(), []rebuilding.Erasure{rebuilding.NewErasure("orders", "erased", now.Add(-time.Hour))}))
+			w := newModelWorld(t, 0, tables)
+			w.inbox["1"] = now
+			origin := append(fixedOrigin{event(1, "placed", "k", plain)}, c.events...)
+			job := rebuild.Job{Handler: "billing", AddTypes: []string{"paid"}, Tables: tables, Inbox: w.newProcess(t.Context(), false, 1), Origin: origin}
+			p, err := job.Preview(t.Context())
+			clitest.Contains(t, fmt.Sprintf("%d added, %d erased, %v", p.Added, p.Erased, err), c.want)
+		})
+	}
+}
+
+func TestErase_FailsIfARunningRebuildMayHaveTheKey(t *testing.T) {
+	t.Parallel()
+	d := clitest.NewFileDB(t).Migrated(t)
+	tables := rebuilding.NewSQLTables(d.Connect(t), sqldialect.SQLite, outbox.Names{})
+	_, err := tables.Create(t.Context(), rebuilding.Record{Consumer: "billing", Phase: rebuilding.Applying})
+	testutil.Must(t, err)
+	item := rebuilding.Item{Place: 1, StoredKey: "k"}
+	item.Message.Topic = "shop.orders"
+	testutil.Must(t, tables.Add(t.Context(), "billing", []rebuilding.Item{item}))
+	clitest.Contains(t, clitest.Fails(t, d.Env(), "erase", "orders", "k", "--yes"), "a rebuild is running", `"shop.orders"`)
+	clitest.Contains(t, clitest.Must(t, d.Env(), "erase", "shop.orders", "k", "--yes"), "nothing is left")
 }

@@ -299,7 +299,7 @@ func (w *modelWorld) erase(key string, topics ...string) {
 	for _, topic := range topics {
 		erasures = append(erasures, rebuilding.NewErasure(topic, key, time.Now()))
 	}
-	testutil.Must(w.t, rebuilding.Erase(w.t.Context(), w.tables, erasures))
+	testutil.Must(w.t, rebuilding.Erase(w.t.Context(), w.tables, erasures, &rebuilding.Doubts{}))
 	isNamed := func(e *modelEvent) bool {
 		return e.key == key && slices.Contains(topics, cmp.Or(e.outboxTopic, e.topic))
 	}

@@ -351,7 +351,7 @@ func (p *modelProcess) Scan(_ context.Context, visit func(rebuild.Event) error) 
 	var log, replays, history []rebuild.Event
 	err := p.change(func() {
 		for _, e := range p.w.events {
-			item := rebuilding.Item{ID: e.id, Key: e.key, Type: e.eventType, OutboxTopic: e.outboxTopic}
+			item := rebuilding.Item{ID: e.id, Key: e.key, StoredKey: e.key, Type: e.eventType, OutboxTopic: e.outboxTopic}
 			item.Message.Topic, item.Message.Payload = e.topic, []byte(e.id)
 			forms, rank := []rebuilding.Item{item}, rebuild.Rank{int64(e.number)}
 			if e.inLog {
