@@ -21,7 +21,7 @@ import (
 func Configuration(repository fs.FS) (string, error) {
 	p := newPage("Configuration", "cmd/postrider/internal/config/config.go and the brokers' Config comments")
 	p.block("These are the settings of `postrider.yaml`. See also [an example, environment variables and secrets](input.md), " +
-		"[the fields of `columns`](../guides/mapping.md) and [the brokers' pages](brokers/README.md).")
+		"[the fields of `columns`](../guides/mapping.md) and [the brokers' pages](../brokers/README.md).")
 	var imported [][]string
 	for section := range reflect.TypeFor[config.Config]().Fields() {
 		if !section.IsExported() {
