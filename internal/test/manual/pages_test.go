@@ -146,9 +146,12 @@ func TestUninstalling(t *testing.T) {
 	r.run(fmt.Sprintf(`export POSTRIDER_DATABASE='%[1]s' OWNER_URL='%[1]s' POSTRIDER_BROKER=file:events.jsonl
 		postrider migrate up --tail`, testenv.Postgres(t).Database(t)))
 	tables := r.run(`psql "$OWNER_URL" -Atc "SELECT relname FROM pg_class WHERE relnamespace = 'public'::regnamespace AND relkind IN ('r', 'p', 'v') AND NOT relispartition"`)
+	const tablesPage = "docs/reference/tables-and-columns.md"
+	listed, err := os.ReadFile(filepath.Join(repository, tablesPage))
+	testutil.Must(t, err)
 	for table := range strings.FieldsSeq(tables) {
-		if !regexp.MustCompile("(?m)^\\| [^|]*`" + table + "`").MatchString(r.page) {
-			t.Errorf("the page does not list the table %s", table)
+		if !regexp.MustCompile("(?m)^\\| [^|]*`" + table + "`").Match(listed) {
+			t.Errorf("%s does not list the table %s", tablesPage, table)
 		}
 	}
 	r.run(`postrider migrate up --consumer billing
