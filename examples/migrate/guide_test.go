@@ -7,18 +7,23 @@ import (
 	"testing"
 )
 
-// guide is the SQL of a page in docs/guides/migrate, by the comment that each block begins
-// with.
+// guide is the SQL of a section of docs/guides/other-outboxes.md, by the comment that each block
+// begins with.
 type guide map[string]string
 
-func readGuide(t *testing.T, name string) guide {
+func readGuide(t *testing.T, heading string) guide {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/guides/migrate/" + name + ".md")
+	page, err := os.ReadFile("../../docs/guides/other-outboxes.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, section, found := strings.Cut(string(page), "\n## "+heading+"\n")
+	if !found {
+		t.Fatalf("the guide has no section %q", heading)
+	}
+	section, _, _ = strings.Cut(section, "\n## ")
 	g := guide{}
-	for _, block := range regexp.MustCompile("(?s)```sql\n-- (.*?)\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+	for _, block := range regexp.MustCompile("(?s)```sql\n-- (.*?)\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		g[block[1]] = block[2]
 	}
 	return g

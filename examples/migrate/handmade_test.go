@@ -18,7 +18,7 @@ import (
 func TestHandmade(t *testing.T) {
 	t.Parallel()
 	pg := testenv.Postgres(t)
-	s := &story{pg: pg, url: pg.Database(t), guide: readGuide(t, "handmade"), route: relay.Route{Format: "raw"}}
+	s := &story{pg: pg, url: pg.Database(t), guide: readGuide(t, "From an outbox of your own"), route: relay.Route{Format: "raw"}}
 	pg.Exec(t, s.url, s.guide.step(t, "the old table"))
 	s.write = func(ctx context.Context, tx pgx.Tx, f fact) error {
 		_, err := tx.Exec(ctx, `INSERT INTO events (event_id, aggregate_id, event_type, payload) VALUES ($1, $2, 'order.changed', $3)`, f.id, f.key, f.payload())

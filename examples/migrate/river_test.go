@@ -42,7 +42,7 @@ func (p *publisher) Work(_ context.Context, job *river.Job[PublishArgs]) error {
 func TestRiver(t *testing.T) {
 	t.Parallel()
 	pg := testenv.Postgres(t)
-	s := &story{pg: pg, url: pg.Database(t), guide: readGuide(t, "river"), route: relay.Route{Format: "raw"}, unordered: true}
+	s := &story{pg: pg, url: pg.Database(t), guide: readGuide(t, "From River jobs"), route: relay.Route{Format: "raw"}, unordered: true}
 	pool := connect(t, s.url)
 	migrator, err := rivermigrate.New(riverpgxv5.New(pool), &rivermigrate.Config{Logger: slog.New(slog.DiscardHandler)})
 	testutil.Must(t, err)

@@ -22,7 +22,7 @@ const uuidHeader = "_watermill_message_uuid"
 func TestWatermill(t *testing.T) {
 	t.Parallel()
 	pg := testenv.Postgres(t)
-	s := &story{pg: pg, url: pg.Database(t), guide: readGuide(t, "watermill"), route: relay.Route{Format: "watermill"}}
+	s := &story{pg: pg, url: pg.Database(t), guide: readGuide(t, "From Watermill's forwarder"), route: relay.Route{Format: "watermill"}}
 	initialize(t, s.url)
 	s.write = publishForwarded
 	s.old = func(ctx context.Context, deliver func(message)) error { return forward(ctx, s, deliver) }

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	_ "modernc.org/sqlite"
@@ -77,17 +78,24 @@ func TestReconcile(t *testing.T) {
 	r.follow()
 }
 
-func TestBackfill(t *testing.T) {
+func TestCaptureAndBackfill(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	r := open(t, "docs/guides/capture.md")
-	r.save("postrider.yaml", `databases: [{url: "${DATABASE_URL}", capture: [{table: events, id: id, topic: topic, key: key, payload: payload}]}]`)
+	_, settings, _ := strings.Cut(r.block("table: outboxevent"), "postgres://admin@db/shop")
+	r.save("postrider.yaml", "databases:\n  - url: ${DATABASE_URL}"+settings)
 	r.run(fmt.Sprintf(`export DATABASE_URL='%s'
-		postrider migrate up
+		psql "$DATABASE_URL" -c "CREATE TABLE outboxevent (id uuid, aggregatetype text, aggregateid text, type text, payload jsonb, traceparent text)"
+		postrider migrate up`, testenv.Postgres(t).Database(t)))
+	r.takeStep()
+	r.run("postrider capture remove")
+
+	r.save("postrider.yaml", `databases: [{url: "${DATABASE_URL}", capture: [{table: events, id: id, topic: topic, key: key, payload: payload}]}]`)
+	r.run(`postrider migrate up
 		psql "$DATABASE_URL" -c "CREATE TABLE events (n serial, id uuid DEFAULT gen_random_uuid(), topic text DEFAULT 'orders', key text DEFAULT 'o-17', payload text)"
 		insert() { psql "$DATABASE_URL" -c "INSERT INTO events (payload) VALUES ('{}')"; }
 		postrider capture install && insert
-		postrider capture remove && insert`, testenv.Postgres(t).Database(t)))
+		postrider capture remove && insert`)
 	r.followUpTo("backfill")
 	r.run("insert\npostrider capture backfill --dry-run | grep 'so 1 key can end on an older event'")
 	r.follow()

@@ -14,13 +14,6 @@ func TestTables(t *testing.T) {
 	openOnPostgres(t, "docs/guides/tables.md").follow()
 }
 
-func TestConsumers(t *testing.T) {
-	t.Parallel()
-	r := openOnPostgres(t, "docs/guides/go-consumer.md")
-	r.run("postrider migrate up")
-	r.follow()
-}
-
 func TestSchemas(t *testing.T) {
 	t.Parallel()
 	r := openOnPostgres(t, "docs/guides/tenants.md")
@@ -33,7 +26,7 @@ func TestSchemas(t *testing.T) {
 func TestBesideARunningRelay(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	for _, guide := range []string{"reloading", "web"} {
+	for _, guide := range []string{"changing-routes", "web"} {
 		t.Run(guide, func(t *testing.T) {
 			t.Parallel()
 			addr := testenv.UnusedAddr(t)

@@ -88,7 +88,7 @@ var rolloutPlan = plan{relays: 1, writers: 2, rest: 100 * time.Millisecond, defa
 
 const withHook = "branches: [{name: stream}, {name: hook, broker: hook}]"
 
-// Each change of the table in docs/guides/branches.md is undone halfway, and then rolled out.
+// Each change of the table in docs/guides/changing-routes.md is undone halfway, and then rolled out.
 func TestRollout_EachChangeOfBranches(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
