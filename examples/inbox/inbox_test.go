@@ -39,7 +39,7 @@ import (
 func TestPages(t *testing.T) {
 	t.Parallel()
 	const ownClient = "## With your own client\n"
-	for name, heading := range map[string]string{"mqtt": "## Consuming from MQTT\n", "nats": "## Your own JetStream loop\n", "pubsub": ownClient, "redis": ownClient, "apply": "## The inbox alone\n"} {
+	for name, heading := range map[string]string{"mqtt": "## Consuming from MQTT\n", "nats": "## Your own JetStream loop\n", "pubsub": ownClient, "redis": ownClient, "apply": "## In Go\n"} {
 		file := "../../docs/brokers/" + name + ".md"
 		if name == "apply" {
 			file = "../../docs/guides/inbox.md"
