@@ -12,7 +12,7 @@
 //	            for alerts, not for restarts
 //	/metrics    Prometheus
 //	/           the page: what is late, stuck or dead, and what to do about it
-//	/api/…      what the page reads and does; docs/guides/web.md lists the routes
+//	/api/…      what the page reads and does; docs/reference/output.md lists the routes
 //
 // The health checks say no more than yes or no and a reason without names of
 // events, and the page's own files are the same for everybody.

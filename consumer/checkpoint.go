@@ -117,7 +117,7 @@ func (k *checkpointer) close(ctx context.Context) {
 func (k *checkpointer) report(ctx context.Context, err error) bool {
 	if err != nil && !k.warned && ctx.Err() == nil {
 		k.c.cfg.Logger.Warn("the position in the source cannot be checked: a restore of the database could skip events", "error", text(err),
-			"hint", "if this lasts, see docs/guides/restores.md#restores-and-failovers for the privileges")
+			"hint", "if this lasts, see docs/guides/restores.md#restoring-a-go-consumer for the privileges")
 	}
 	k.warned = err != nil
 	return err == nil

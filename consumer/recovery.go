@@ -43,7 +43,7 @@ func (k *checkpointer) release(ctx context.Context) (failure error) {
 		}
 	}
 	if failure != nil {
-		failure = errclass.Hint(failure, "see docs/guides/restores.md#restores-and-failovers; IgnorePositions continues without those events")
+		failure = errclass.Hint(failure, "see docs/guides/restores.md#restoring-a-go-consumer; IgnorePositions continues without those events")
 	}
 	return failure
 }

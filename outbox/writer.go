@@ -47,7 +47,7 @@ type Config struct {
 	MaxHeaders int
 	// Trace adds the trace context of ctx to headers, as traceparent and
 	// tracestate; an OpenTelemetry propagator does it in one line (see
-	// docs/guides/sql.md). It is called once per Write. An event that has a
+	// docs/guides/tracing.md). It is called once per Write. An event that has a
 	// traceparent keeps its own and gets nothing of this one; any other header
 	// of the event wins; and what breaks a header rule is left out: a trace never
 	// fails a business transaction. Default none.
