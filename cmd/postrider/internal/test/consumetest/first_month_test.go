@@ -270,3 +270,12 @@ func TestErase_FindsTheInboxRowsOfARenamedTopic(t *testing.T) {
 		t.Errorf("the inbox has the key in %q", left)
 	}
 }
+
+func TestPause_KnowsTheTopicOfAConsumerWithoutEvents(t *testing.T) {
+	t.Parallel()
+	d := clitest.NewFileDB(t)
+	clitest.Must(t, d.Env(), "migrate", "up", "--consumer", "billing")
+	if said := clitest.Exits(t, clitest.ExitFine, d.Env(), "pause", "--consumer", "billing"); strings.Contains(said.Errors, "check the name") {
+		t.Error(said.Shown())
+	}
+}
