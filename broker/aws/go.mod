@@ -14,7 +14,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.2
 	github.com/aws/smithy-go v1.31.2
 	github.com/postrider/postrider v0.0.0-20270108182259-399b9a3e7983
-	github.com/postrider/postrider/outbox v0.0.0-20270108180301-8169fd6bd6a7
+	github.com/postrider/postrider/outbox v0.0.0-20270108204806-d1fc26a8c450
 )
 
 require (

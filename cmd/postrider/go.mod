@@ -25,7 +25,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20270108182259-399b9a3e7983
 	github.com/postrider/postrider/broker/aws v0.0.0-20270108183134-cee19492fc97
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270108183134-cee19492fc97
-	github.com/postrider/postrider/outbox v0.0.0-20270108180301-8169fd6bd6a7
+	github.com/postrider/postrider/outbox v0.0.0-20270108204806-d1fc26a8c450
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.75.0
 	github.com/prometheus/procfs v0.23.0
