@@ -97,7 +97,7 @@ func TestChart_DrawsTheMediansToScale(t *testing.T) {
 	if b := svg.Bars; len(b) != 2 || b[0].Class != "Postrider" || b[1].Class != "Debezium" || b[0].Width == 0 || 4*b[0].Width != b[1].Width {
 		t.Errorf("bars %+v, want two of which the second is four times as long", b)
 	}
-	if text := strings.Join(svg.Texts, "|"); !strings.Contains(text, "p99 in ms|Shorter is better.|Postrider|10|Debezium|45|") || strings.Contains(text, "Drain") {
+	if text := strings.Join(svg.Texts, "|"); !strings.Contains(text, "p99 in ms|Shorter is better.|Postrider|10|Debezium|40|") || strings.Contains(text, "Drain") {
 		t.Errorf("texts %s", text)
 	}
 }
