@@ -58,7 +58,7 @@ func Configuration(repository fs.FS) (string, error) {
 		}
 	}
 	p.block("## Settings imported from Debezium")
-	p.block("[`postrider import debezium`](../guides/migrate/debezium.md) writes these settings of a [broker](#brokers). You seldom need to edit them.")
+	p.block("[`postrider import debezium`](../guides/debezium.md) writes these settings of a [broker](#brokers). You seldom need to edit them.")
 	p.table(imported, "Setting", "Value", "Default", "Meaning")
 	return p.String(), nil
 }
