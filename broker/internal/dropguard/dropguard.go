@@ -184,11 +184,11 @@ func checkBudget(ctx context.Context) time.Duration {
 
 // renew keeps the rule of the last check if this one fails.
 func (g *Guard) renew(ctx context.Context, end time.Time, name string, e *relay.Event) {
-	v := g.verdict(name)
+	v, names := g.verdict(name), []string{name}
 	ctx, cancel := context.WithDeadline(ctx, end)
 	defer cancel()
 	if rule, err := g.check(ctx, e); err == nil {
-		v, name = verdict{rule: rule, expires: time.Now().Add(lifetime)}, g.name(e) // the check may have changed it
+		v, names = verdict{rule: rule, expires: time.Now().Add(lifetime)}, append(names, g.name(e)) // the check may have changed it
 	} else {
 		v.expires, v.retry = time.Now().Add(v.retry), min(2*v.retry+time.Second, lifetime)
 	}
@@ -198,7 +198,9 @@ func (g *Guard) renew(ctx context.Context, end time.Time, name string, e *relay.
 		maps.DeleteFunc(g.verdicts, func(_ string, old verdict) bool { return now.Sub(old.expires) > lifetime })
 		g.pruneAt = 2*len(g.verdicts) + keptVerdicts
 	}
-	g.verdicts[name] = v
+	for _, name := range names {
+		g.verdicts[name] = v
+	}
 }
 
 // doubtFailed has destinations checked again after a failure, because they may come back changed.

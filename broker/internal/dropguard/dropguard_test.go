@@ -120,17 +120,18 @@ func TestGuard_TheChecksOfABatchShareOneBudget(t *testing.T) {
 }
 
 func TestGuard_KeepsAFindingWhoseCheckHasChangedTheName(t *testing.T) {
-	name := ByDestination
-	var checked bool
-	g := New(false, func(e *relay.Event) string { return name(e) }, func(context.Context, *relay.Event) (Rule, error) {
-		if checked {
-			return nil, errors.New("no answer")
+	for _, second := range []string{"a", "b"} {
+		name, checked := ByDestination, false
+		g := New(false, func(e *relay.Event) string { return name(e) }, func(context.Context, *relay.Event) (Rule, error) {
+			if checked {
+				return nil, errors.New("no answer")
+			}
+			checked, name = true, func(*relay.Event) string { return "stream" }
+			return All(relay.Finding{Problem: "no consumer"}), nil
+		})
+		var s server
+		if errs := s.publish(t, g, relay.Event{Key: "1", Destination: "a"}, relay.Event{Key: "2", Destination: second}); len(s.got) > 0 {
+			t.Errorf("sent %v, with the results %v", s.got, errs)
 		}
-		checked, name = true, func(*relay.Event) string { return "stream" }
-		return All(relay.Finding{Problem: "no consumer"}), nil
-	})
-	var s server
-	if errs := s.publish(t, g, relay.Event{Key: "1", Destination: "a"}, relay.Event{Key: "2", Destination: "b"}); len(s.got) > 0 {
-		t.Errorf("sent %v, with the results %v", s.got, errs)
 	}
 }
