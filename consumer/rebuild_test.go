@@ -17,5 +17,5 @@ func TestRebuildPoll_NeedsNoWriteLock(t *testing.T) {
 	testutil.Must(t, err)
 	defer writer.Rollback()
 	var tables int
-	testutil.Must(t, sqlConn{pool: db}.Row(t.Context(), "SELECT count(*) FROM sqlite_schema", nil, &tables))
+	testutil.Must(t, sqlConn{pool: db}.Each(t.Context(), "SELECT count(*) FROM sqlite_schema", nil, func(scan func(...any) error) error { return scan(&tables) }))
 }
