@@ -58,7 +58,9 @@ func TestDropped_AServerThatHangsUpIsAskedOnce(t *testing.T) {
 		}
 	})})
 	for range 2 {
-		b.Dropped(t.Context())
+		if _, err := b.Dropped(t.Context()); err == nil {
+			t.Error("a count without a subscription")
+		}
 		adaptertest.WaitFor(t, "an event is accepted", func() bool { return publishOne(t, b, event("e", "a", nil)) == nil })
 	}
 	if n := subscriptions.Load(); n != 1 {
