@@ -19,7 +19,7 @@ test("after the install, a handled event takes one file and two commands", async
   writeFileSync(join(directory, /Save this as `(.*?)`/.exec(section)![1]!), program);
   expect(await launch(directory, ...migrate!).exited).toBe(0);
   const app = launch(directory, ...start!);
-  await app.lines.until((lines) => lines.includes(/It prints `(.*?)`/.exec(section)![1]!));
+  await app.lines.until((lines) => lines.includes(/The application prints `(.*?)`/.exec(section)![1]!));
 
   const response = await fetch(`http://127.0.0.1:${(await app.numbers("port"))[0]}/orders/pen`, { method: "POST" });
   expect(await response.json()).toEqual({ id: 2 });
