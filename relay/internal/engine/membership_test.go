@@ -38,24 +38,25 @@ func (l *soleLeaser) Claim(_ context.Context, _ driver.Fence, lanes driver.Lanes
 }
 
 func TestMembership_PublishesOnlyWithinItsLease(t *testing.T) {
-	t.Parallel()
-	store := &soleLeaser{}
-	p, now := wired(t, store), time.Now()
-	m := p.membership
-	for range 3 { // the join, the conversion, and a renewal with its claim
-		want(t, "serves", m.Serves(), false)
-		m.Step(now)
-		finish(p)
-	}
-	want(t, "owns all lanes", m.Serves() && m.LanesToFetch() == nil, true)
-	last := now.Add(p.cfg.Lease - p.cfg.PublishTimeout)
-	want(t, "may publish in time", m.MayPublish(last), true)
-	want(t, "may publish too late", m.MayPublish(last.Add(1)), false)
+	inBubble(t, func(t *testing.T) {
+		store := &soleLeaser{}
+		p, now := wired(t, store), time.Now()
+		m := p.membership
+		for range 3 { // the join, the conversion, and a renewal with its claim
+			want(t, "serves", m.Serves(), false)
+			m.Step(now)
+			finish(p)
+		}
+		want(t, "owns all lanes", m.Serves() && m.LanesToFetch() == nil, true)
+		last := now.Add(p.cfg.Lease - p.cfg.PublishTimeout)
+		want(t, "may publish in time", m.MayPublish(last), true)
+		want(t, "may publish too late", m.MayPublish(last.Add(1)), false)
 
-	buffered(p, "ab")
-	store.err = errclass.ErrLeaseLost
-	m.Step(now.Add(p.cfg.Lease / liveness.RenewalsPerLease))
-	finish(p)
-	want(t, "serves after the eviction", m.Serves(), false)
-	want(t, "buffered", p.buffer.Len(), 0)
+		buffered(p, "ab")
+		store.err = errclass.ErrLeaseLost
+		m.Step(now.Add(p.cfg.Lease / liveness.RenewalsPerLease))
+		finish(p)
+		want(t, "serves after the eviction", m.Serves(), false)
+		want(t, "buffered", p.buffer.Len(), 0)
+	})
 }
