@@ -34,7 +34,7 @@ func TestUnheard_DestinationsShareOneBudgetOfProbes(t *testing.T) {
 		w.writeType("ring", devices, 0)
 		w.node(nil, func(c *relay.Config) { c.Routes = []relay.Route{{Destination: "{key}"}} })
 		time.Sleep(15 * time.Second)
-		if n := probes.Load(); n > 2*1000+15*100 { // a first try and a prompt probe for each
+		if n := probes.Load(); n > 1000+16*100 { // a first try for each, and then the budget
 			t.Errorf("%d requests in 15 s", n)
 		}
 		subscribed.Store(true)
