@@ -1,18 +1,17 @@
 #!/bin/sh
 # Measures the libraries' handlers beside job queues, which it installs into the cache.
-# internal/test/handlerbench has the method. It needs Linux, micromamba and "make deps AREA=typescript".
+# internal/test/handlerbench has the method. It needs Linux and "make deps AREA=typescript".
 set -eu
 cd "$(dirname "$0")/.."
 . scripts/versions.sh
-node=24 graphile=0.18.0 pgqueuer=1.6.0 # graphile-worker needs a newer Node.js than the tests use
-peers=$cache/handler-peers/$node-$graphile-$pgqueuer
+graphile=0.18.0 pgqueuer=1.6.0
+peers=$cache/handler-peers/$graphile-$pgqueuer
 
 scripts/sdk-typescript.sh build
-export HANDLER_PEERS="$peers" PATH="$peers/node/bin:$PATH"
+export HANDLER_PEERS="$peers"
 if [ ! -f "$peers/installed" ]; then
-	echo "compare-handlers: will install Node.js (conda-forge), graphile-worker (npm) and PgQueuer (PyPI) into the cache"
+	echo "compare-handlers: will install graphile-worker (npm) and PgQueuer (PyPI) into the cache"
 	rm -rf "$peers"
-	micromamba create -q -y -p "$peers/node" -c conda-forge "nodejs=$node"
 	npm install --prefix "$peers" --ignore-scripts --no-audit --no-fund "graphile-worker@$graphile"
 	python3 -m venv "$peers/python"
 	"$peers/python/bin/pip" install -q "pgqueuer[asyncpg]==$pgqueuer" uvloop
