@@ -61,6 +61,8 @@ type Job struct {
 	// OnStep is told of each step as it begins, and OnProgress of the record while the consumer applies the list.
 	OnStep     func(name string)
 	OnProgress func(rebuilding.Record)
+	// OnPlan, if set, is told what a new rebuild will do, before it changes anything.
+	OnPlan func(Preview)
 }
 
 const (
@@ -219,6 +221,9 @@ func (r *run) prepare(ctx context.Context) error {
 			return nil
 		case resets == maxResets:
 			return errclass.Hint(errors.New("the handler keeps applying events although the consumer is held"), "upgrade or stop each process that still calls it")
+		}
+		if r.OnPlan != nil && r.lease.Record().Phase == rebuilding.Holding {
+			r.OnPlan(p.Preview)
 		}
 		if err := r.step(ctx, "copying the events", func(ctx context.Context) error { return r.copy(ctx, p) }); err != nil {
 			return err

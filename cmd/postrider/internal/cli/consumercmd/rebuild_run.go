@@ -32,9 +32,12 @@ func (c *rebuildCommand) execute(ctx context.Context, audit operate.Outbox) erro
 		return err
 	}
 	events := earlier.Total
-	if earlier.Exists() {
+	switch {
+	case earlier.Exists():
 		c.say("rebuild: an earlier rebuild of %q is unfinished, and is continued", job.Handler)
-	} else {
+	case c.yes && !c.dryRun: // nobody decides by the preview, and the run reads every event anyway
+		job.OnPlan = c.showPreview
+	default:
 		preview, err := job.Preview(ctx)
 		if err != nil {
 			return err
