@@ -145,6 +145,7 @@ func TestOperatorCommands_NeedOnlyWhatGrantsGives(t *testing.T) {
 			consumer.MustStop(t)
 			clitest.Contains(t, m.run("monitor", "status"), "consume:billing: pending 0")
 			operate(" --consumer billing", "received")
+			m.run("operator", "inbox forget --consumer billing evt-1")
 			m.run("operator", "rewind --consumer billing --since 1h --yes")
 			m.run("operator", "inbox prune --consumer billing --redelivery 168h")
 			m.run("operator", "erase orders 1 --yes")

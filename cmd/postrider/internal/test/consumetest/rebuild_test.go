@@ -135,6 +135,9 @@ func TestRebuild_ReadsTheBrokerAgain(t *testing.T) {
 	t.Parallel()
 	c := behindConsume(t)
 	clitest.Contains(t, c.rebuild(t, c.empty, "--yes", "--handler", "biling").Errors, `no entry of "biling"`)
+	operator := c.d.Migrated(t).PG.Role(t, "")
+	c.d.Exec(t, clitest.Must(t, append(c.d.Env(), "POSTRIDER_CONFIG="+consumerFile(t, "max_attempts: 0")), "grants", "--relay", operator))
+	c.d.URL = testenv.As(t, c.d.URL, operator)
 	c.check(t, "40 from the broker")
 	clitest.Contains(t, clitest.Must(t, c.d.Env(), "audit", "--consumer", "billing"), `rebuild of "billing" requested`)
 }
