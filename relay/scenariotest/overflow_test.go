@@ -2,6 +2,7 @@ package scenariotest
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -94,4 +95,30 @@ func TestOverflow_ADrainWaitsForTheCount(t *testing.T) {
 			time.Sleep(time.Minute)
 		}
 	})
+}
+
+// uncountedServer does not tell what it has dropped.
+type uncountedServer struct {
+	queueServer
+	err error
+}
+
+func (s *uncountedServer) Dropped(context.Context) (int64, error) { return 0, s.err }
+
+func TestOverflow_ABacklogWithoutACountWarnsOnce(t *testing.T) {
+	t.Parallel()
+	for err, warnings := range map[error]int{errors.New("not permitted"): 1, errors.ErrUnsupported: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			var log testutil.Buffer
+			w := newLogWorld(t, memory.Config{})
+			w.write("orders", 120, time.Millisecond)
+			w.start(w.relay(func(c *relay.Config) {
+				c.Databases[0].Store, c.Brokers["default"], c.Logger = w.db.Connect(), &uncountedServer{err: err}, log.Logger()
+			}))
+			time.Sleep(2 * time.Minute)
+			if n := strings.Count(log.String(), "cannot tell whether a backlog has overflowed"); n != warnings {
+				t.Errorf("%v: %d warnings, want %d", err, n, warnings)
+			}
+		})
+	}
 }
