@@ -44,7 +44,7 @@ func TestGuides_ProductionAndUpgrade(t *testing.T) {
 	t.Parallel()
 	const page = "docs/production.md"
 	d, dir := clitest.NewPG(t), t.TempDir()
-	clitest.PutFile(t, dir, "postrider.yaml", strings.ReplaceAll(clitest.CodeBlock(t, page, "databases:"), "/run/secrets", dir))
+	clitest.PutFile(t, dir, "postrider.yaml", strings.ReplaceAll(clitest.CodeBlock(t, page, "analytics.*"), "/run/secrets", dir))
 	clitest.PutFile(t, dir, "broker-url", "stdout:")
 	clitest.PutFile(t, dir, "admin-token", "a-long-random-text")
 	clitest.PutFile(t, dir, "read-token", "another-long-random-text")
