@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"sync"
 
 	"github.com/postrider/postrider/broker/internal/dropguard"
@@ -29,8 +30,9 @@ var errUnheard = errors.New("no matching subscribers")
 // audience remembers what has been heard. It is safe for concurrent use.
 type audience struct {
 	mu sync.Mutex
-	// wanted has the names that were ever heard.
-	wanted map[string]bool
+	// wanted has the hashes of the names that were ever heard. A collision only makes an event wait.
+	wanted map[uint64]struct{}
+	seed   maphash.Seed
 	// heard has the families that were heard on link.
 	heard map[string]bool
 	link  *link
@@ -38,19 +40,31 @@ type audience struct {
 	ahead map[string]bool
 }
 
-// mostRemembered bounds the names, the families, and the events ahead. Forgetting costs probes or a duplicate.
-const mostRemembered = 10_000
+const (
+	// mostRemembered bounds the families and the events ahead. Forgetting costs probes or a duplicate.
+	mostRemembered = 10_000
+	// mostWanted bounds the names, at about 20 MB. Forgetting them is like a restart.
+	mostWanted = 1_000_000
+)
 
 func (a *audience) noteHeard(l *link, family, name string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.wanted == nil || len(a.wanted) >= mostRemembered {
-		a.wanted, a.heard = map[string]bool{}, nil
+	if a.wanted == nil || len(a.wanted) >= mostWanted {
+		a.wanted, a.seed, a.heard = map[uint64]struct{}{}, maphash.MakeSeed(), nil
 	}
-	if a.heard == nil || a.link != l {
+	if a.heard == nil || a.link != l || len(a.heard) >= mostRemembered {
 		a.heard, a.link = map[string]bool{}, l
 	}
-	a.wanted[name], a.heard[family] = true, true
+	a.wanted[maphash.String(a.seed, name)], a.heard[family] = struct{}{}, true
+}
+
+func (a *audience) wasHeard(name string) bool {
+	if a.wanted == nil {
+		return false
+	}
+	_, found := a.wanted[maphash.String(a.seed, name)]
+	return found
 }
 
 // A demand is what is known about the subscribers of a name that nobody hears.
@@ -66,7 +80,7 @@ func (a *audience) noteUnheard(l *link, family, name string) demand {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
-	case a.wanted[name]:
+	case a.wasHeard(name):
 		delete(a.heard, family)
 		return wanted
 	case a.link == l && a.heard[family]:
@@ -107,7 +121,7 @@ func (b *Broker) deliver(ctx context.Context, l *link, e *relay.Event) error {
 	family := call.PatternOf(e.Identity, e.Destination, brokerapi.TypeParts)
 	switch alone := family == e.Destination || b.cfg.RequireSubscriber; {
 	case alone && unheard:
-		return noSubscriber(call, e)
+		return noSubscriber(call, e, startHint)
 	case alone:
 		return nil
 	case !unheard:
@@ -118,7 +132,7 @@ func (b *Broker) deliver(ctx context.Context, l *link, e *relay.Event) error {
 	case unwanted:
 		return nil
 	case wanted:
-		return noSubscriber(call, e)
+		return noSubscriber(call, e, restartHint)
 	default:
 		return b.tryNextTypes(ctx, l, e, family)
 	}
@@ -128,7 +142,7 @@ func (b *Broker) deliver(ctx context.Context, l *link, e *relay.Event) error {
 func (b *Broker) tryNextTypes(ctx context.Context, l *link, e *relay.Event, family string) error {
 	call := brokerapi.CallOf(ctx)
 	if call.NextTypes == nil {
-		return noSubscriber(call, e)
+		return noSubscriber(call, e, startHint)
 	}
 	for _, next := range call.NextTypes() {
 		err := b.send(ctx, l, &next)
@@ -145,15 +159,18 @@ func (b *Broker) tryNextTypes(ctx context.Context, l *link, e *relay.Event, fami
 		b.audience.noteAhead(next.DedupID)
 		return nil
 	}
-	return noSubscriber(call, e)
+	return noSubscriber(call, e, startHint)
 }
 
-func noSubscriber(call brokerapi.Call, e *relay.Event) error {
+const (
+	startHint   = "start its consumer with a session that outlives the connection"
+	restartHint = startHint + "; if its subscriber has left for good, restart the relay, which then passes over the type"
+)
+
+func noSubscriber(call brokerapi.Call, e *relay.Event, hint string) error {
 	problem := "no session is subscribed"
 	if call.Pattern != nil { // only a relay knows which parts of the name are private
 		problem += fmt.Sprintf(" to %q", call.Pattern(e.Identity, brokerapi.KeyParts))
 	}
-	return topicError(e, &brokerapi.UnheardError{Err: dropguard.Outage(relay.Finding{
-		Problem: problem, Hint: "start its consumer with a session that outlives the connection",
-	})})
+	return topicError(e, &brokerapi.UnheardError{Err: dropguard.Outage(relay.Finding{Problem: problem, Hint: hint})})
 }

@@ -1,6 +1,9 @@
 package mqtt
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 func TestAudience_AFamilyWaitsAgainWhenItsSubscriberHasGone(t *testing.T) {
 	var a audience
@@ -25,5 +28,17 @@ func TestAudience_AServerThatHasLostItsSessionsLosesNoEvent(t *testing.T) {
 	a.noteHeard(after, "t/*", "t/created")
 	if a.noteUnheard(after, "t/*", "t/paid") != wanted {
 		t.Error("a type counts as delivered because another subscriber has returned first")
+	}
+}
+
+func TestAudience_RemembersATypeBesideManyKeys(t *testing.T) {
+	var a audience
+	l := &link{}
+	a.noteHeard(l, "t/a/*", "t/a/shipped")
+	for n := range 2 * mostRemembered {
+		a.noteHeard(l, fmt.Sprintf("t/%d/*", n), fmt.Sprintf("t/%d/paid", n))
+	}
+	if a.noteHeard(l, "t/a/*", "t/a/paid"); a.noteUnheard(l, "t/a/*", "t/a/shipped") != wanted {
+		t.Error("a type that was heard counts as delivered")
 	}
 }
