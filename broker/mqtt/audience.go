@@ -142,7 +142,9 @@ func (b *Broker) deliver(ctx context.Context, l *link, e *relay.Event) error {
 func (b *Broker) tryNextTypes(ctx context.Context, l *link, e *relay.Event, family string) error {
 	call := brokerapi.CallOf(ctx)
 	if call.NextTypes == nil {
-		return noSubscriber(call, e, startHint)
+		unheard := unheardError(call, e, startHint)
+		unheard.Incomplete = true
+		return topicError(e, unheard)
 	}
 	for _, next := range call.NextTypes() {
 		err := b.send(ctx, l, &next)
@@ -168,9 +170,13 @@ const (
 )
 
 func noSubscriber(call brokerapi.Call, e *relay.Event, hint string) error {
+	return topicError(e, unheardError(call, e, hint))
+}
+
+func unheardError(call brokerapi.Call, e *relay.Event, hint string) *brokerapi.UnheardError {
 	problem := "no session is subscribed"
 	if call.Pattern != nil { // only a relay knows which parts of the name are private
 		problem += fmt.Sprintf(" to %q", call.Pattern(e.Identity, brokerapi.KeyParts))
 	}
-	return topicError(e, &brokerapi.UnheardError{Err: dropguard.Outage(relay.Finding{Problem: problem, Hint: hint})})
+	return &brokerapi.UnheardError{Err: dropguard.Outage(relay.Finding{Problem: problem, Hint: hint})}
 }

@@ -24,7 +24,11 @@ func (c Call) PatternOf(identity, destination string, parts Parts) string {
 }
 
 // UnheardError says that the server works, and that nobody listens at an event's destination.
-type UnheardError struct{ Err error }
+type UnheardError struct {
+	Err error
+	// Incomplete says that somebody may listen to the key's later types, which only a probe tries.
+	Incomplete bool
+}
 
 func (e *UnheardError) Error() string { return e.Err.Error() }
 func (e *UnheardError) Unwrap() error { return e.Err }
