@@ -97,13 +97,19 @@ func TestOverflow_ADrainWaitsForTheCount(t *testing.T) {
 	})
 }
 
-// uncountedServer does not tell what it has dropped.
+// uncountedServer does not answer the first question for its count.
 type uncountedServer struct {
 	queueServer
-	err error
+	err   error
+	asked atomic.Bool
 }
 
-func (s *uncountedServer) Dropped(context.Context) (int64, error) { return 0, s.err }
+func (s *uncountedServer) Dropped(context.Context) (int64, error) {
+	if s.asked.Swap(true) {
+		return 0, nil
+	}
+	return 0, s.err
+}
 
 func TestOverflow_ABacklogWithoutACountWarnsOnce(t *testing.T) {
 	t.Parallel()

@@ -29,7 +29,7 @@ type overflowWatch struct {
 	// count is the server's last one during the present backlog, if counted is set.
 	count   int64
 	counted bool
-	// uncounted is why the last question for the count has failed.
+	// uncounted is why a question for the count has failed during the present backlog.
 	uncounted error
 }
 
@@ -88,9 +88,10 @@ func (o *overflowWatch) compareCount(ctx context.Context) error {
 	if !found { // a reload has removed it
 		return nil
 	}
-	var count int64
-	if count, o.uncounted = broker.Dropped(ctx); o.uncounted != nil {
-		return nil //nolint:nilerr // delivery goes on, and the end of the backlog reports it
+	count, err := broker.Dropped(ctx)
+	if err != nil {
+		o.uncounted = err // a later count may already include the drops
+		return nil        //nolint:nilerr // delivery goes on, and the end of the backlog reports it
 	}
 	// A count that has fallen is that of a restarted server.
 	if rose := o.counted && count != o.count && count > 0; rose {
