@@ -24,6 +24,9 @@ type additions struct {
 	wasErased func(entry string) bool
 	// formFromEnd says which of an event's forms this inbox has, or is 0.
 	formFromEnd int
+	// byForm has the added entries under each form but their first. The broker's copy of a message can
+	// have a form that comes before the first of the history's copy.
+	byForm map[digest]*entry
 	// passed has the places of the other events that the inbox lacks.
 	passed map[digest]*entry
 }
@@ -41,11 +44,14 @@ func (a *additions) formOf(event Event) rebuilding.Item {
 	return event.Forms[max(0, len(event.Forms)-a.formFromEnd)]
 }
 
-// add returns a new entry for an event that the inbox lacks, or nil if its type is not wanted.
+// add returns the entry for an event that the inbox lacks, or nil if its type is not wanted.
 func (p *plan) add(event Event) *entry {
 	item := event.Forms[0]
 	if !slices.Contains(p.additions.types, item.Type) {
 		return nil
+	}
+	if e := p.additions.byForm[digestOf(item.ID)]; e != nil && event.Store == History {
+		return e
 	}
 	e := &entry{fate: listed, at: math.MaxInt64, added: true, keyed: item.Key != "", bytes: int64(len(item.Message.Payload))}
 	if p.additions.wasErased(item.ID) || p.erasures.Cover(item, event.Time) {
@@ -54,7 +60,18 @@ func (p *plan) add(event Event) *entry {
 		p.doubts.Note(p.erasures, item, event.Time)
 	}
 	p.entries[digestOf(item.ID)] = e
+	p.additions.noteForms(event.Forms[1:], e)
 	return e
+}
+
+func (a *additions) noteForms(forms []rebuilding.Item, e *entry) {
+	if a.byForm == nil {
+		a.byForm = map[digest]*entry{}
+	}
+	for _, form := range forms {
+		id := digestOf(form.ID)
+		a.byForm[id] = cmp.Or(a.byForm[id], e)
+	}
 }
 
 // notePassed takes an event that has no entry.
@@ -83,7 +100,7 @@ func (p *plan) placeAdditions() error {
 			e.noteIfFirst(firstWaiting)
 		}
 	}
-	p.additions.passed = nil
+	p.additions.passed, p.additions.byForm = nil, nil
 	maps.DeleteFunc(p.entries, func(_ digest, e *entry) bool { return e.added && e.waiting })
 	for _, e := range p.entries {
 		switch {

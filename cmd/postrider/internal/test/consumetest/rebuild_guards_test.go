@@ -148,8 +148,13 @@ func TestRebuild_PreviewOfAddedTypesAndOtherKeys(t *testing.T) {
 		"before a waiting event": {[]rebuild.Event{event(2, "paid", "k", plain), event(3, "placed", "k", waits)}, "1 added"},
 		"behind a waiting event": {[]rebuild.Event{event(2, "placed", "k", waits), event(3, "paid", "k", plain)}, "would overtake"},
 		"sent twice":             {[]rebuild.Event{event(2, "paid", "k", plain), event(2, "paid", "k", func(e *rebuild.Event) { e.Rank[0] = 3 })}, "1 added"},
-		"without a place":        {[]rebuild.Event{event(0, "paid", "k", plain)}, "no known place"},
-		"around an erasure":      {[]rebuild.Event{event(2, "paid", "erased", old), event(3, "paid", "erased", plain)}, "1 added, 1 erased"},
+		"waiting, and with a further form in the broker": {[]rebuild.Event{
+			event(2, "placed", "k", waits),
+			event(3, "paid", "k", func(e *rebuild.Event) { e.Forms = append(event(30, "paid", "k", plain).Forms, e.Forms...) }),
+			event(3, "paid", "k", func(e *rebuild.Event) { e.Store, e.Waiting = rebuild.History, true }),
+		}, "0 added, 0 erased, <nil>"},
+		"without a place":   {[]rebuild.Event{event(0, "paid", "k", plain)}, "no known place"},
+		"around an erasure": {[]rebuild.Event{event(2, "paid", "erased", old), event(3, "paid", "erased", plain)}, "1 added, 1 erased"},
 		"only the subject is erased": {[]rebuild.Event{event(2, "paid", "k", func(e *rebuild.Event) {
 			old(e)
 			e.Forms[0].OtherKey = "erased"
