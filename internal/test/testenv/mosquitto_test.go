@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
 )
 
@@ -31,7 +32,7 @@ func connectMQTT(t *testing.T, serverURL string, cfg *tls.Config, connect paho.C
 	}
 	t.Cleanup(func() { _ = conn.Close() })
 	c := paho.NewClient(paho.ClientConfig{
-		Conn: conn, PacketTimeout: grace,
+		Conn: packets.NewThreadSafeConn(conn), PacketTimeout: grace,
 		OnPublishReceived: []func(paho.PublishReceived) (bool, error){func(p paho.PublishReceived) (bool, error) {
 			got <- string(p.Packet.Payload)
 			return true, nil

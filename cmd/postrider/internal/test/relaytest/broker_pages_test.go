@@ -13,6 +13,7 @@ import (
 
 	"cloud.google.com/go/pubsub/v2/apiv1/pubsubpb"
 	"cloud.google.com/go/pubsub/v2/pstest"
+	"github.com/eclipse/paho.golang/packets"
 	"github.com/eclipse/paho.golang/paho"
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -91,7 +92,7 @@ func (e *pageExample) onPubSub(name string) {
 // leaveSession subscribes a persistent MQTT session to a topic, and disconnects.
 func leaveSession(t *testing.T, conn net.Conn, topic string) {
 	t.Helper()
-	client := paho.NewClient(paho.ClientConfig{Conn: conn})
+	client := paho.NewClient(paho.ClientConfig{Conn: packets.NewThreadSafeConn(conn)}) // or its first ping can split a packet under TLS
 	_, err := client.Connect(t.Context(), &paho.Connect{
 		ClientID: "doors", Username: "user", UsernameFlag: true, Password: []byte("password"), PasswordFlag: true,
 		Properties: &paho.ConnectProperties{SessionExpiryInterval: new(uint32(3600))},
