@@ -92,9 +92,6 @@ func (s *Status) AddSurvey(schema string, v operate.Survey) {
 	s.ListPauses()
 }
 
-// HostOf returns the host of a destination that a survey has met, or "".
-func (s *Status) HostOf(name string) string { return s.hosts[name] }
-
 // pausedNames has the names of paused destinations, each with the hash that a relay may report in its place.
 type pausedNames map[string]bool
 
