@@ -81,7 +81,7 @@ func debeziumOnMongoDB() contestant {
 	c.create = func(r *run) {
 		createOutbox(r)
 		r.startRelays()
-		r.await("Debezium to open its change stream", r.database.(mongoDatabase).watched)
+		r.database.(mongoDatabase).awaitLastingStream()
 	}
 	c.document = func(topic, key string, payload []byte) bson.D {
 		return bson.D{{Key: "aggregatetype", Value: topic}, {Key: "aggregateid", Value: key}, {Key: "type", Value: "OrderPlaced"}, {Key: "payload", Value: string(payload)}}
@@ -207,13 +207,34 @@ func (d mongoDatabase) analyze() {
 
 func (mongoDatabase) releaseLog() {}
 
-// watched reports whether a client has a change stream of the database.
-func (d mongoDatabase) watched() bool {
+// awaitLastingStream returns when one change stream of the database has stayed open for a while.
+// Debezium opens and closes others as it starts, and would miss the events that are written meanwhile.
+func (d mongoDatabase) awaitLastingStream() {
+	const lasting = 3 * time.Second
+	firstSeen := map[int64]time.Time{}
+	d.r.await("Debezium to open its change stream", func() bool {
+		for _, id := range d.changeStreams() {
+			if firstSeen[id].IsZero() {
+				firstSeen[id] = time.Now()
+			}
+			if time.Since(firstSeen[id]) >= lasting {
+				return true
+			}
+		}
+		return false
+	})
+}
+
+// changeStreams returns the ids of their cursors.
+func (d mongoDatabase) changeStreams() (ids []int64) {
 	cursor, err := d.Client().Database("admin").Aggregate(d.r.t.Context(), bson.A{
 		bson.M{"$currentOp": bson.M{"idleCursors": true}},
 		bson.M{"$match": bson.M{"cursor.tailable": true, "ns": bson.Regex{Pattern: "^" + d.Name()}}},
 	})
 	d.r.check(err)
 	defer cursor.Close(d.r.t.Context())
-	return cursor.Next(d.r.t.Context())
+	for cursor.Next(d.r.t.Context()) {
+		ids = append(ids, cursor.Current.Lookup("cursor", "cursorId").AsInt64())
+	}
+	return ids
 }
