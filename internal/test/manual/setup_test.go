@@ -26,11 +26,11 @@ func TestSchemas(t *testing.T) {
 func TestBesideARunningRelay(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	for _, guide := range []string{"changing-routes", "web"} {
-		t.Run(guide, func(t *testing.T) {
+	for _, page := range []string{"guides/changing-routes", "reference/output"} {
+		t.Run(page, func(t *testing.T) {
 			t.Parallel()
 			addr := testenv.UnusedAddr(t)
-			r := open(t, "docs/guides/"+guide+".md", "127.0.0.1:9464", addr)
+			r := open(t, "docs/"+page+".md", "127.0.0.1:9464", addr)
 			r.run("postrider init --database sqlite:app.db --broker stdout: --migrate")
 			r.run("POSTRIDER_ADMIN__LISTEN=" + addr + " postrider relay >relay.log 2>&1 & pid=$!")
 			r.await("grep 'lanes gained' relay.log")
