@@ -137,7 +137,11 @@ func applyNext(ctx context.Context, s Session, d *sqldialect.Dialect, names outb
 		if !applied[Begun] {
 			scripts = append(scripts, names.Expand(d.Name, record(Begun)))
 		}
-		for _, script := range append(scripts, m.Up, names.Expand(d.Name, record(m.Version))) {
+		scripts = append(scripts, m.Up)
+		if !d.TransactionalDDL { // the record has the server's default engine, which MySQL may refuse to mix with InnoDB
+			scripts = append(scripts, "COMMIT")
+		}
+		for _, script := range append(scripts, names.Expand(d.Name, record(m.Version))) {
 			if err := s.Exec(ctx, script); err != nil {
 				return "", fmt.Errorf("migration %s: %w", m.Name, err)
 			}
