@@ -198,7 +198,6 @@ func TestSchemas_ASchemaThatIsGoneNeedsNoRecord(t *testing.T) {
 }
 
 func TestSplit_IsPlannedOnceForAConnection(t *testing.T) {
-	tier.Full(t)
 	t.Parallel()
 	const splits = 3
 	s := newSetup(t, option{})
