@@ -76,11 +76,16 @@ func (c *Conn) DeleteQueue(name string) error {
 	return errors.ErrUnsupported
 }
 
+// creditTries bounds the tries of a request that overtakes the credit for its reply, which RabbitMQ
+// refuses. The library grants that credit in the background, and offers no way to wait for it. Each
+// try opens new links, so on a busy machine it loses that race again about once in twenty times.
+const creditTries = 10
+
 // askRabbitMQ makes a request in the style of HTTP. The subject of the reply is its status.
 func (c *Conn) askRabbitMQ(method, path string, body any) (any, error) {
 	request := &amqp.Message{Properties: &amqp.MessageProperties{Subject: &method, To: &path}, Value: body}
 	reply, err := c.request("/management", request)
-	if Condition(err) == amqp.ErrCondPreconditionFailed { // the request overtook the credit for its reply
+	for try := 1; try < creditTries && Condition(err) == amqp.ErrCondPreconditionFailed; try++ {
 		reply, err = c.request("/management", request)
 	}
 	if err != nil {
