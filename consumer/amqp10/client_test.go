@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"os"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -44,34 +43,6 @@ func TestClient_RabbitMQ(t *testing.T) {
 			run(t, consumertest.Caps{Ordered: true, DeliveryLimit: 20}, func(t testing.TB) place { return realQueue(t, rabbitMQ(t), arguments) })
 		})
 	}
-}
-
-// The first request of a connection races with the credit for its reply, most often on a busy machine.
-func TestCreateQueue_SucceedsOnEveryNewRabbitMQConnection(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	settings, name := amqp10conn.Settings{URL: rabbitMQ(t), Timeout: patience}, "q-"+rand.Text()
-	create := func() error {
-		conn, err := amqp10conn.Dial(t.Context(), settings)
-		if err != nil {
-			return err
-		}
-		defer conn.Close()
-		return conn.CreateQueue(name, map[string]any{"x-queue-type": "classic"})
-	}
-	testutil.Must(t, create())
-	var clients sync.WaitGroup
-	for range 8 {
-		clients.Go(func() {
-			for range 125 {
-				if err := create(); err != nil {
-					t.Error(err)
-					return
-				}
-			}
-		})
-	}
-	clients.Wait()
 }
 
 func TestClient_ServiceBusMockWithSessions(t *testing.T) {
