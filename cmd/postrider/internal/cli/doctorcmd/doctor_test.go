@@ -95,6 +95,16 @@ routes:
 	clitest.Complains(t, nil, clitest.ExitMistake, []string{"no broker is configured", "hint: "}, "doctor")
 }
 
+// The file of a library's relay has routes and no broker, because the application's handler takes the events.
+func TestDoctor_AcceptsTheFileOfAHandler(t *testing.T) {
+	t.Parallel()
+	file := clitest.PutFile(t, t.TempDir(), "relay.yaml", "routes: [{max_attempts: 20}]\n")
+	env := append(clitest.NewFileDB(t).Migrated(t).Env(), "POSTRIDER_CONFIG="+file)
+	clitest.Contains(t, clitest.Must(t, env, "doctor"), `database "default"`, "no broker is configured, so none was checked")
+	clitest.Complains(t, env, clitest.ExitMistake, []string{"--topic needs a broker", "hint: "}, "doctor", "--topic", "orders", "--send")
+	clitest.Complains(t, env, clitest.ExitMistake, []string{"brokers: missing"}, "relay", "--once")
+}
+
 func TestDoctor_ReportsOnlyTheStreamsOfTheOutbox(t *testing.T) {
 	t.Parallel()
 	url := testenv.StartNATS(t, testenv.NATSConfig{}).URL()
