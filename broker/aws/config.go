@@ -2,7 +2,6 @@ package aws
 
 import (
 	"errors"
-	"fmt"
 	"net/url"
 	"regexp"
 	"strings"
@@ -67,26 +66,25 @@ func (c Config) WithDefaults(maxBytes int) (Config, error) {
 	options.Default(&c.ConnectTimeout, time.Second)
 	options.Default(&c.RequestTimeout, 2*time.Second)
 
-	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("aws broker: "+format, args...)) }
+	problems := options.Problems{Broker: "aws broker"}
 	if c.Account != "" && !accountNumber.MatchString(c.Account) {
-		bad("account: not a number of 12 digits")
+		problems.Addf("account: not a number of 12 digits")
 	}
 	if c.Endpoint != "" {
 		u, err := url.Parse(c.Endpoint)
 		if err != nil || u.Host == "" || u.User != nil || u.Scheme != "http" && u.Scheme != "https" {
-			bad("endpoint: not of the form https://host[:port]")
+			problems.Addf("endpoint: not of the form https://host[:port]")
 		} else if err := (endpoint.TLS{CAFile: c.CAFile}).RefusePlain(u.Scheme == "https", "tls", "https"); err != nil {
-			bad("endpoint and %w", err)
+			problems.Addf("endpoint and %w", err)
 		}
 	}
 	if strings.ContainsAny(c.Region, "/:@. ") {
-		bad("region: not a name such as eu-west-1")
+		problems.Addf("region: not a name such as eu-west-1")
 	}
 	if c.MaxBytes < 0 || c.Requests < 0 || c.ConnectTimeout < 0 || c.RequestTimeout < 0 {
-		bad("negative number or duration")
+		problems.Addf("negative number or duration")
 	}
-	return c, errors.Join(errs...)
+	return c, problems.Err()
 }
 
 // options are those of a configuration file and of a URL's query, by name.

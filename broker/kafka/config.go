@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"net"
 	"slices"
@@ -122,37 +121,30 @@ func (c Config) withDefaults() Config {
 }
 
 func (c Config) validate() error {
-	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("kafka broker: "+format, args...)) }
+	problems := options.Problems{Broker: "kafka broker"}
 	oneOf := func(option, value string, known []string) {
 		if !slices.Contains(known, value) {
-			bad("%s %q: not one of %s", option, value, strings.Join(known, ", "))
+			problems.Addf("%s %q: not one of %s", option, value, strings.Join(known, ", "))
 		}
 	}
-	if err := endpoint.CheckURL(c.URL, c.URLFile, parseURL); err != nil {
-		bad("%w", err)
-	}
+	problems.Add(endpoint.CheckURL(c.URL, c.URLFile, parseURL))
 	if c.SASL != "" {
 		oneOf("sasl", strings.ToUpper(c.SASL), slices.Sorted(maps.Keys(logins)))
 	}
-	for _, err := range c.validateOAuth() {
-		bad("%w", err)
-	}
+	c.validateOAuth(&problems)
 	oneOf("partitioner", c.Partitioner, slices.Sorted(maps.Keys(partitioners)))
 	oneOf("compression", c.Compression, slices.Sorted(maps.Keys(codecs)))
-	if err := c.TLS.files().Check(); err != nil {
-		bad("%w", err)
-	}
+	problems.Add(c.TLS.files().Check())
 	if c.BatchBytes < 0 || c.ConnectTimeout < 0 || c.Topic.Partitions < -1 || c.Topic.ReplicationFactor < -1 {
-		bad("negative number or duration")
+		problems.Addf("negative number or duration")
 	}
 	if c.MaxRequestBytes != 0 && c.MaxRequestBytes < minLimit {
-		bad("max_request_bytes %d: less than %d", c.MaxRequestBytes, minLimit)
+		problems.Addf("max_request_bytes %d: less than %d", c.MaxRequestBytes, minLimit)
 	}
 	if c.RequestTimeout < 100*time.Millisecond || c.RequestTimeout > 15*time.Minute {
-		bad("request_timeout %s: not between 100ms and 15m", c.RequestTimeout)
+		problems.Addf("request_timeout %s: not between 100ms and 15m", c.RequestTimeout)
 	}
-	return errors.Join(errs...)
+	return problems.Err()
 }
 
 // options are those of a configuration file and of a URL's query, by name.

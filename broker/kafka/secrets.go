@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/postrider/postrider/broker/internal/options"
 	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/internal/text/input"
 )
@@ -148,32 +149,29 @@ func (c *Config) setExtensions(text string) error {
 	return nil
 }
 
-func (c *Config) validateOAuth() []error {
-	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
+func (c *Config) validateOAuth(problems *options.Problems) {
 	bearer := strings.EqualFold(c.SASL, oauthBearer)
 	switch {
 	case c.TokenFile != "" && c.Token != nil:
-		bad("token_file and Token: set only one of them")
+		problems.Addf("token_file and Token: set only one of them")
 	case bearer && c.TokenFile == "" && c.Token == nil:
-		bad("token_file: missing; sasl OAUTHBEARER needs a token")
+		problems.Addf("token_file: missing; sasl OAUTHBEARER needs a token")
 	case !bearer && c.TokenFile != "":
-		bad("token_file: needs sasl OAUTHBEARER")
+		problems.Addf("token_file: needs sasl OAUTHBEARER")
 	case !bearer && c.Token != nil:
-		bad("the function Token needs sasl OAUTHBEARER")
+		problems.Addf("the function Token needs sasl OAUTHBEARER")
 	}
 	if !bearer && len(c.Extensions) > 0 {
-		bad("sasl_extensions: need sasl OAUTHBEARER")
+		problems.Addf("sasl_extensions: need sasl OAUTHBEARER")
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Extensions)) {
 		switch {
 		case !extensionName.MatchString(name) || name == "auth":
-			bad(`sasl_extensions: name %q: must consist of letters, and must not be "auth"`, name)
+			problems.Addf(`sasl_extensions: name %q: must consist of letters, and must not be "auth"`, name)
 		case !extensionValue.MatchString(c.Extensions[name]):
-			bad("sasl_extensions: the value of %s is empty or is not printable ASCII", name)
+			problems.Addf("sasl_extensions: the value of %s is empty or is not printable ASCII", name)
 		}
 	}
-	return errs
 }
 
 // AWSCredentials sign the login of AWS_MSK_IAM.

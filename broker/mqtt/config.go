@@ -1,8 +1,6 @@
 package mqtt
 
 import (
-	"errors"
-	"fmt"
 	"math"
 	"strings"
 	"time"
@@ -66,30 +64,25 @@ func (c Config) withDefaults() Config {
 func (c *Config) needsSubscriber() bool { return c.RequireSubscriber || !c.Retain && !c.AcceptDrops }
 
 func (c Config) validate() error {
-	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("mqtt broker: "+format, args...)) }
-	if err := endpoint.CheckURL(c.URL, c.URLFile, c.parseURL); err != nil {
-		bad("%w", err)
-	}
-	if err := endpoint.TLS(c.TLS).Check(); err != nil {
-		bad("%w", err)
-	}
+	problems := options.Problems{Broker: "mqtt broker"}
+	problems.Add(endpoint.CheckURL(c.URL, c.URLFile, c.parseURL))
+	problems.Add(endpoint.TLS(c.TLS).Check())
 	if !carries(c.ClientID) || len(c.ClientID) > maxString {
-		bad("client_id %q: not a text that MQTT carries", c.ClientID)
+		problems.Addf("client_id %q: not a text that MQTT carries", c.ClientID)
 	}
 	if c.RequireSubscriber && c.AcceptDrops {
-		bad("require_subscriber and accept_drops: only one of them")
+		problems.Addf("require_subscriber and accept_drops: only one of them")
 	}
 	if c.ConnectTimeout < 0 {
-		bad("connect_timeout: negative")
+		problems.Addf("connect_timeout: negative")
 	}
 	if c.KeepAlive < time.Second || c.KeepAlive > math.MaxUint16*time.Second {
-		bad("keep_alive: not between 1s and %s", math.MaxUint16*time.Second)
+		problems.Addf("keep_alive: not between 1s and %s", math.MaxUint16*time.Second)
 	}
 	if c.MessageExpiry != 0 && (c.MessageExpiry < time.Second || c.MessageExpiry > math.MaxUint32*time.Second) {
-		bad("message_expiry: not between 1s and %s", math.MaxUint32*time.Second)
+		problems.Addf("message_expiry: not between 1s and %s", math.MaxUint32*time.Second)
 	}
-	return errors.Join(errs...)
+	return problems.Err()
 }
 
 // options are those of a configuration file and of a URL's query, by name.

@@ -2,8 +2,6 @@ package nats
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -105,11 +103,8 @@ func (c Config) withDefaults() Config {
 }
 
 func (c Config) validate() error {
-	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("nats broker: "+format, args...)) }
-	if err := endpoint.CheckURL(c.URL, c.URLFile, parseURL); err != nil {
-		bad("%w", err)
-	}
+	problems := options.Problems{Broker: "nats broker"}
+	problems.Add(endpoint.CheckURL(c.URL, c.URLFile, parseURL))
 	secrets := 0
 	for _, f := range []string{c.CredsFile, c.NkeyFile, c.TokenFile} {
 		if f != "" {
@@ -117,22 +112,20 @@ func (c Config) validate() error {
 		}
 	}
 	if secrets > 1 {
-		bad("creds_file, nkey_file and token_file: only one of them")
+		problems.Addf("creds_file, nkey_file and token_file: only one of them")
 	}
-	if err := endpoint.TLS(c.TLS).Check(); err != nil {
-		bad("%w", err)
-	}
+	problems.Add(endpoint.TLS(c.TLS).Check())
 	if c.MaxPending < 0 || c.ConnectTimeout < 0 || c.PingInterval < 0 || c.RetryHorizon < 0 ||
 		c.Stream.Replicas < 0 || c.Stream.DuplicateWindow < 0 || c.Stream.MaxAge < 0 {
-		bad("negative number or duration")
+		problems.Addf("negative number or duration")
 	}
 	if strings.ContainsAny(c.InboxPrefix, " \t\r\n*>") || strings.HasSuffix(c.InboxPrefix, ".") {
-		bad("inbox_prefix %q: not a subject", c.InboxPrefix)
+		problems.Addf("inbox_prefix %q: not a subject", c.InboxPrefix)
 	}
 	if len(c.Stream.Name) > maxStreamName || strings.ContainsAny(c.Stream.Name, " \t\r\n\f.*>/\\") {
-		bad("stream %q: not a stream's name", c.Stream.Name)
+		problems.Addf("stream %q: not a stream's name", c.Stream.Name)
 	}
-	return errors.Join(errs...)
+	return problems.Err()
 }
 
 // options are those of a configuration file and of a URL's query, by name.

@@ -1,8 +1,6 @@
 package pubsub
 
 import (
-	"errors"
-	"fmt"
 	"regexp"
 	"strings"
 	"time"
@@ -49,29 +47,28 @@ func (c Config) withDefaults() Config {
 var projectID = regexp.MustCompile(`^([a-z0-9.-]+:)?[a-z0-9][a-z0-9-]*$`)
 
 func (c Config) validate() error {
-	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("pubsub broker: "+format, args...)) }
+	problems := options.Problems{Broker: "pubsub broker"}
 	if !projectID.MatchString(c.project()) {
-		bad("url: not of the form pubsub://PROJECT")
+		problems.Addf("url: not of the form pubsub://PROJECT")
 	}
 	if c.Endpoint != "" && c.Emulator != "" {
-		bad("endpoint and emulator: only one of them")
+		problems.Addf("endpoint and emulator: only one of them")
 	}
 	for name, address := range map[string]string{"endpoint": c.Endpoint, "emulator": c.Emulator} {
 		if strings.ContainsAny(address, "/ @") {
-			bad("%s: not of the form host:port", name)
+			problems.Addf("%s: not of the form host:port", name)
 		}
 	}
 	if c.MaxRequests < 0 {
-		bad("max_requests: %d is negative", c.MaxRequests)
+		problems.Addf("max_requests: %d is negative", c.MaxRequests)
 	}
 	if c.ConnectTimeout < 0 {
-		bad("connect_timeout: %s is negative", c.ConnectTimeout)
+		problems.Addf("connect_timeout: %s is negative", c.ConnectTimeout)
 	}
 	if c.KeepAlive < 10*time.Second {
-		bad("keep_alive: %s is below 10s, the least that gRPC allows", c.KeepAlive)
+		problems.Addf("keep_alive: %s is below 10s, the least that gRPC allows", c.KeepAlive)
 	}
-	return errors.Join(errs...)
+	return problems.Err()
 }
 
 // Project returns the project that URL names, or the mistakes of the configuration.

@@ -1,8 +1,6 @@
 package rabbitmq
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -73,27 +71,20 @@ func (c Config) withDefaults() Config {
 }
 
 func (c Config) validate() error {
-	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("rabbitmq broker: "+format, args...)) }
-	if err := endpoint.CheckURL(c.URL, c.URLFile, c.parseURL); err != nil {
-		bad("%w", err)
-	}
-	if err := endpoint.TLS(c.TLS).Check(); err != nil {
-		bad("%w", err)
-	}
-	if err := c.validateLogin(); err != nil {
-		bad("%w", err)
-	}
+	problems := options.Problems{Broker: "rabbitmq broker"}
+	problems.Add(endpoint.CheckURL(c.URL, c.URLFile, c.parseURL))
+	problems.Add(endpoint.TLS(c.TLS).Check())
+	problems.Add(c.validateLogin())
 	if c.MaxPending < 0 || c.MaxMessageSize < 0 || c.ConnectTimeout < 0 {
-		bad("negative number or duration")
+		problems.Addf("negative number or duration")
 	}
 	if c.Heartbeat < time.Second {
-		bad("heartbeat: less than a second")
+		problems.Addf("heartbeat: less than a second")
 	}
 	if c.QueueType != amqp.QueueTypeQuorum && c.QueueType != amqp.QueueTypeClassic {
-		bad("queue_type %q: neither quorum nor classic", c.QueueType)
+		problems.Addf("queue_type %q: neither quorum nor classic", c.QueueType)
 	}
-	return errors.Join(errs...)
+	return problems.Err()
 }
 
 // options are those of a configuration file and of a URL's query, by name.

@@ -1,8 +1,6 @@
 package redis
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 	"time"
 
@@ -73,21 +71,16 @@ func (c Config) withDefaults() Config {
 }
 
 func (c Config) validate() error {
-	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("redis broker: "+format, args...)) }
-	if err := endpoint.CheckURL(c.URL, c.URLFile, c.parseURL); err != nil {
-		bad("%w", err)
-	}
-	if err := endpoint.TLS(c.TLS).Check(); err != nil {
-		bad("%w", err)
-	}
+	problems := options.Problems{Broker: "redis broker"}
+	problems.Add(endpoint.CheckURL(c.URL, c.URLFile, c.parseURL))
+	problems.Add(endpoint.TLS(c.TLS).Check())
 	if c.SentinelMaster == "" && (c.SentinelUser != "" || c.SentinelPasswordFile != "") {
-		bad("sentinel_user and sentinel_password_file: only with sentinel_master")
+		problems.Addf("sentinel_user and sentinel_password_file: only with sentinel_master")
 	}
 	if c.ConnectTimeout < 0 || c.MaxEventBytes < 0 || c.MaxLen < 0 || c.WaitReplicas < 0 || c.WaitTimeout < 0 {
-		bad("negative number or duration")
+		problems.Addf("negative number or duration")
 	}
-	return errors.Join(errs...)
+	return problems.Err()
 }
 
 // options are those of a configuration file and of a URL's query, by name.

@@ -120,30 +120,25 @@ var databases = map[string]database{
 var errURL = errors.New("sql inbox: url: not of the form sql+postgres://[user:password@]host[:port]/database, sql+mysql://… or sql+sqlite:FILE")
 
 func (c Config) validate(kind database) error {
-	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("sql inbox: "+format, args...)) }
-	if err := c.names().Validate(kind.dialect); err != nil {
-		bad("%w", err)
-	}
+	problems := options.Problems{Broker: "sql inbox"}
+	problems.Add(c.names().Validate(kind.dialect))
 	if !storable(c.Apply) || strings.ContainsAny(c.Apply, kind.forbidden) {
-		bad("apply: not a name")
+		problems.Addf("apply: not a name")
 	}
 	if c.RecordOnly && c.Apply != defaultApply {
-		bad("apply and record_only: only one of them")
+		problems.Addf("apply and record_only: only one of them")
 	}
 	if !storable(c.Consumer) || len(c.Consumer) > 255 {
-		bad("consumer: not a name of at most 255 bytes")
+		problems.Addf("consumer: not a name of at most 255 bytes")
 	}
 	if c.MaxConns < 0 {
-		bad("max_conns: %d is negative", c.MaxConns)
+		problems.Addf("max_conns: %d is negative", c.MaxConns)
 	}
-	if err := endpoint.TLS(c.TLS).Check(); err != nil {
-		bad("%w", err)
-	}
+	problems.Add(endpoint.TLS(c.TLS).Check())
 	if kind.local && c.TLS != (TLS{}) {
-		bad("tls: a file has no connection to protect")
+		problems.Addf("tls: a file has no connection to protect")
 	}
-	return errors.Join(errs...)
+	return problems.Err()
 }
 
 func (c Config) names() outbox.Names { return outbox.Names{Schema: c.Schema, Inbox: c.Inbox} }

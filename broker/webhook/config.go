@@ -127,45 +127,40 @@ func (c Config) withDefaults() Config {
 }
 
 func (c Config) validate() error {
-	var errs []error
-	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("webhook broker: "+format, args...)) }
+	problems := options.Problems{Broker: "webhook broker"}
 	if err := endpoint.CheckURL(c.URL, c.URLFile, parseURL); err != nil {
-		bad("%w", err)
+		problems.Add(err)
 	} else if u, err := parseURL(c.URL); err == nil && u.User != nil && c.TokenFile != "" {
-		bad("token_file, and user and password of the url: only one of them")
+		problems.Addf("token_file, and user and password of the url: only one of them")
 	} else if c.Token != nil && (c.TokenFile != "" || err == nil && u.User != nil) {
-		bad("an OAuth token, token_file, and user and password of the url: only one of them")
+		problems.Addf("an OAuth token, token_file, and user and password of the url: only one of them")
 	}
 	if c.Secret != "" && c.SecretFile != "" || c.SecretDir != "" && c.Secret+c.SecretFile != "" {
-		bad("secret, secret_file and secret_dir: only one of them")
+		problems.Addf("secret, secret_file and secret_dir: only one of them")
 	}
-	if err := c.validateLookup(); err != nil {
-		bad("%w", err)
-	}
+	problems.Add(c.validateLookup())
 	if c.Receipt && c.Secret+c.SecretFile+c.SecretDir+c.SecretURL == "" {
-		bad("receipt: needs secret, secret_file or secret_dir, or secret_url")
+		problems.Addf("receipt: needs secret, secret_file or secret_dir, or secret_url")
 	}
 	if _, err := webhooksig.ParseSecrets(c.Secret); err != nil && c.Secret != "" {
-		bad("secret: %w", err)
+		problems.Addf("secret: %w", err)
 	}
-	if err := endpoint.TLS(c.TLS).Check(); err != nil {
-		bad("%w", err)
-	}
+	problems.Add(endpoint.TLS(c.TLS).Check())
 	if _, err := url.ParseQuery(c.Query); err != nil || strings.ContainsAny(c.Query, "# ") {
-		bad("query: not of the form name=value&name=value")
+		problems.Addf("query: not of the form name=value&name=value")
 	}
 	if _, err := parseProxy(c.Proxy); err != nil {
-		bad("%w", err)
+		problems.Add(err)
 	}
 	if c.Concurrency < 0 || c.Rate < 0 {
-		bad("negative number")
+		problems.Addf("negative number")
 	}
 	for _, status := range c.RejectStatuses {
 		if status < 400 || status > 599 {
-			bad("reject_statuses: %d is not an error status, from 400 to 599", status)
+			problems.Addf("reject_statuses: %d is not an error status, from 400 to 599", status)
 		}
 	}
-	return errors.Join(errs...)
+	return problems.Err()
 }
 
 var (

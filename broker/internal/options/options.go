@@ -110,3 +110,23 @@ func Default[T comparable](field *T, value T) {
 		*field = value
 	}
 }
+
+// Problems collects the mistakes in a broker's configuration, so that all of them are
+// reported at once, each after the broker's name.
+type Problems struct {
+	Broker string
+	errs   []error
+}
+
+// Add notes err, unless it is nil.
+func (p *Problems) Add(err error) {
+	if err != nil {
+		p.errs = append(p.errs, fmt.Errorf("%s: %w", p.Broker, err))
+	}
+}
+
+// Addf notes the mistake that the format describes.
+func (p *Problems) Addf(format string, args ...any) { p.Add(fmt.Errorf(format, args...)) }
+
+// Err joins the mistakes. It is nil if there are none.
+func (p *Problems) Err() error { return errors.Join(p.errs...) }
