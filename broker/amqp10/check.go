@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/postrider/postrider/broker/internal/dial"
 	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/internal/contract/passive"
 	"github.com/postrider/postrider/internal/protocol/amqp10conn"
@@ -27,21 +28,16 @@ func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]re
 	if err != nil {
 		return nil, err
 	}
-	type report struct {
-		findings []relay.Finding
-		err      error
+	attach := !passive.Is(ctx) || conn.Server == amqp10conn.RabbitMQ || conn.Server == amqp10conn.ServiceBus
+	var found []relay.Finding
+	err = dial.Within(ctx, func() (err error) {
+		found, err = b.examine(conn.Conn, destination, attach)
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
-	done := make(chan report, 1)
-	go func() {
-		findings, err := b.examine(conn.Conn, destination, !passive.Is(ctx) || conn.Server == amqp10conn.RabbitMQ || conn.Server == amqp10conn.ServiceBus)
-		done <- report{findings, err}
-	}()
-	select {
-	case r := <-done:
-		return r.findings, r.err
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
+	return found, nil
 }
 
 func (b *Broker) examine(conn *amqp10conn.Conn, destination string, attach bool) ([]relay.Finding, error) {
@@ -95,22 +91,16 @@ func (b *Broker) checkDurable(ctx context.Context, e *relay.Event) (rule dropgua
 	if err != nil || conn.Server != amqp10conn.RabbitMQ {
 		return nil, err
 	}
-	destination, transient := e.Destination, make(chan bool, 1)
-	go func() {
-		var queue amqp10conn.Queue
-		address, err := conn.Address(destination)
-		if err == nil {
-			queue, err = conn.DescribeQueue(address)
+	destination, transient := e.Destination, false
+	err = dial.Within(ctx, func() error {
+		if address, err := conn.Address(destination); err == nil {
+			queue, err := conn.DescribeQueue(address)
+			transient = err == nil && !queue.Durable
 		}
-		transient <- err == nil && !queue.Durable
-	}()
-	select {
-	case drops := <-transient:
-		if drops {
-			rule = dropguard.All(notDurable(destination))
-		}
-		return rule, nil
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return nil
+	})
+	if err == nil && transient {
+		rule = dropguard.All(notDurable(destination))
 	}
+	return rule, err
 }

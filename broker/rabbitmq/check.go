@@ -12,6 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/postrider/postrider/broker/internal/dial"
 	"github.com/postrider/postrider/broker/internal/dropguard"
 	"github.com/postrider/postrider/relay"
 )
@@ -77,7 +78,7 @@ func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]re
 	defer l.wire.cutAfter(ctx)()
 	ctx, stop := l.blocked.bind(ctx)
 	defer stop()
-	err = within(ctx, func() error {
+	err = dial.Within(ctx, func() error {
 		return l.ask(func(ch *amqp.Channel) error {
 			return errors.Join(ch.Tx(), ch.PublishWithContext(ctx, exchange, key, false, false, amqp.Publishing{}), ch.TxRollback())
 		})
@@ -105,7 +106,7 @@ func (b *Broker) CheckDestination(ctx context.Context, destination string) ([]re
 // judge says what is wrong with a queue, and how many messages wait in it.
 func (l *link) judge(ctx context.Context, name string) (found []relay.Finding, messages int64, _ error) {
 	var length atomic.Int64 // the round trip may outlast ctx
-	err := within(ctx, func() error { return l.examine(name, &length) })
+	err := dial.Within(ctx, func() error { return l.examine(name, &length) })
 	add := func(format, hint string) {
 		found = append(found, relay.Finding{Problem: fmt.Sprintf(format, name), Hint: hint})
 	}
@@ -151,7 +152,7 @@ func (b *Broker) checkDurable(ctx context.Context, e *relay.Event) (rule dropgua
 	if name == "" || l == nil {
 		return rule, err
 	}
-	err = within(ctx, func() error { return l.examine(name, new(atomic.Int64)) })
+	err = dial.Within(ctx, func() error { return l.examine(name, new(atomic.Int64)) })
 	if isTransient(err) {
 		rule = dropguard.All(notDurable(name))
 	}

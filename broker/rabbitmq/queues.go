@@ -9,6 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"github.com/postrider/postrider/broker/internal/dial"
 	"github.com/postrider/postrider/internal/protocol/amqpqueue"
 	"github.com/postrider/postrider/relay"
 )
@@ -33,7 +34,7 @@ type queues struct {
 func (q *queues) ensure(ctx context.Context, b *Broker, l *link, events []relay.Event) map[string]error {
 	var failed map[string]error
 	for _, name := range q.unknown(events) {
-		err := within(ctx, func() error { return q.declare(l, name, b.cfg.QueueType) })
+		err := dial.Within(ctx, func() error { return q.declare(l, name, b.cfg.QueueType) })
 		if err == nil {
 			q.know(name)
 			continue
@@ -139,17 +140,4 @@ func (l *link) ask(question func(*amqp.Channel) error) error {
 		}
 		return ch.Close()
 	})
-}
-
-// within waits for a round trip no longer than ctx lasts. The client itself waits
-// for the connection's end.
-func within(ctx context.Context, trip func() error) error {
-	done := make(chan error, 1)
-	go func() { done <- trip() }()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

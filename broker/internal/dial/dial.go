@@ -33,6 +33,19 @@ func Error(broker string, err error, hint string) error {
 	return relay.Unavailable(err)
 }
 
+// Within waits for a round trip no longer than ctx lasts, for clients that know no context.
+// The trip may outlast the call, so what it writes is safe to read only if the result is nil.
+func Within(ctx context.Context, trip func() error) error {
+	done := make(chan error, 1)
+	go func() { done <- trip() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
 // grace is how long a write may last after a context has ended before it counts as
 // stalled. A write to a socket with free buffer space takes microseconds.
 const grace = 50 * time.Millisecond
