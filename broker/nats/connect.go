@@ -108,6 +108,11 @@ func (c Config) ConnectWith(further ...natsgo.Option) (*natsgo.Conn, error) {
 	if err := c.validate(); err != nil {
 		return nil, err
 	}
+	return c.connect(further)
+}
+
+// connect applies the settings that all clients share. c must have its defaults.
+func (c *Config) connect(further []natsgo.Option) (*natsgo.Conn, error) {
 	addr, err := c.address()
 	if err != nil {
 		return nil, err
@@ -123,23 +128,11 @@ func (c Config) ConnectWith(further ...natsgo.Option) (*natsgo.Conn, error) {
 
 // dial makes a client. ctx bounds the dial only.
 func (b *Broker) dial(ctx context.Context) (*link, error) {
-	addr, err := b.cfg.address()
-	if err != nil {
-		return nil, err
-	}
-	secrets, err := b.cfg.credentials(addr)
-	if err != nil {
-		return nil, err
-	}
 	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	l := &link{cancel: cancel, acks: acks{calls: make(map[uint64]*call)}}
 	opts := []natsgo.Option{
-		natsgo.Name(b.cfg.Name),
-		natsgo.Timeout(b.cfg.ConnectTimeout),
-		natsgo.CustomInboxPrefix(b.cfg.InboxPrefix),
 		natsgo.SetCustomDialer(b.countingEpochs(l.dialer(life, b.cfg.ConnectTimeout))),
 		natsgo.SkipHostLookup(), // the dialer looks up, within its context
-		natsgo.PingInterval(b.cfg.PingInterval),
 		natsgo.MaxPingsOutstanding(2),
 		natsgo.MaxReconnects(-1),
 		natsgo.CustomReconnectDelay(reconnectDelay),
@@ -151,10 +144,9 @@ func (b *Broker) dial(ctx context.Context) (*link, error) {
 		natsgo.ErrorHandler(func(nc *natsgo.Conn, _ *natsgo.Subscription, err error) { l.refused(b, nc, err) }),
 		natsgo.ClosedHandler(func(*natsgo.Conn) { l.gone(b) }),
 	}
-	opts = append(append(opts, secrets...), b.cfg.tls()...)
 
 	stop := context.AfterFunc(ctx, cancel)
-	nc, err := natsgo.Connect(strings.Join(addr.servers, ","), opts...)
+	nc, err := b.cfg.connect(opts)
 	if err != nil {
 		stop()
 		cancel()
