@@ -24,16 +24,12 @@ func UnescapeToken(token string) string { return percent.Unescape(token) }
 // EscapeTopic implements [relay.TopicAddresser]: the slashes of a topic separate
 // the levels of its name, so that "site/7/doors" is found by "site/+/doors".
 func (b *Broker) EscapeTopic(topic string) string {
-	if !strings.Contains(topic, "/") {
-		return b.EscapeToken(topic)
-	}
-	levels := strings.Split(topic, "/")
-	for i, level := range levels {
-		if level != "" { // MQTT knows empty levels, and the writer chose this one
-			levels[i] = b.EscapeToken(level)
+	return percent.EscapeParts(topic, "/", func(level string) string {
+		if level == "" && topic != "" { // MQTT knows empty levels, and the writer chose this one
+			return ""
 		}
-	}
-	return strings.Join(levels, "/")
+		return b.EscapeToken(level)
+	})
 }
 
 // checkTopic refuses what would end the connection or command the server.

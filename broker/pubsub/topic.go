@@ -2,12 +2,13 @@ package pubsub
 
 import (
 	"errors"
-	"fmt"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/postrider/postrider/broker/internal/percent"
 )
 
 // EscapeToken implements [relay.Addresser]: what a topic's name cannot hold is
@@ -18,18 +19,10 @@ func (b *Broker) EscapeToken(token string) string { return escape(token) }
 func (b *Broker) EscapeTopic(topic string) string { return escape(topic) }
 
 func escape(token string) string {
-	if token == "" {
-		return "%"
-	}
-	var s strings.Builder
-	for i := range len(token) {
-		if c := token[i]; c < 0x80 && (c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.IndexByte("-_.~+", c) >= 0) {
-			s.WriteByte(c)
-		} else {
-			fmt.Fprintf(&s, "%%%02X", c)
-		}
-	}
-	return s.String()
+	return percent.Escape(token, func(_ int, char string) bool {
+		c := char[0]
+		return !('a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("-_.~+", c) >= 0)
+	})
 }
 
 // UnescapeToken gives back what a template's token was made from. For consumers.

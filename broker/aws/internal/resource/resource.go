@@ -9,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/arn"
 
 	"github.com/postrider/postrider/broker/aws"
+	"github.com/postrider/postrider/broker/internal/percent"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -85,10 +86,4 @@ func (k Kind) Resolve(destination, region, account string) (string, error) {
 func Name(address string) string { return address[strings.LastIndexByte(address, '/')+1:] }
 
 // EscapeTopic escapes each part of a topic with [aws.EscapeToken], and keeps the dots.
-func EscapeTopic(topic string) string {
-	parts := strings.Split(topic, ".")
-	for i, part := range parts {
-		parts[i] = aws.EscapeToken(part)
-	}
-	return strings.Join(parts, ".")
-}
+func EscapeTopic(topic string) string { return percent.EscapeParts(topic, ".", aws.EscapeToken) }
