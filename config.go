@@ -1,6 +1,7 @@
 package postrider
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"slices"
@@ -70,9 +71,7 @@ func (c Config) validate() error {
 }
 
 func (c Config) withDefaults() Config {
-	if c.Name == "" {
-		c.Name = "default"
-	}
+	c.Name = cmp.Or(c.Name, "default")
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}

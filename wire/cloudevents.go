@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"maps"
 	"net/url"
 	"strconv"
@@ -123,12 +124,7 @@ func (e *Event) hasTime() bool {
 }
 
 // eventType is the attribute "type", which CloudEvents requires.
-func (e *Event) eventType() string {
-	if e.Type == "" {
-		return e.Topic
-	}
-	return e.Type
-}
+func (e *Event) eventType() string { return cmp.Or(e.Type, e.Topic) }
 
 // reserved reports whether the CloudEvents formats set a header of this name in
 // some protocol: header names of HTTP know no case, so neither does this.

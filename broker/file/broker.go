@@ -1,6 +1,7 @@
 package file
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,9 +49,7 @@ var errClosed = errors.New("file broker: closed")
 
 // New returns a broker. The file is opened by the first Publish or Check.
 func New(cfg Config) (*Broker, error) {
-	if cfg.Mode == 0 {
-		cfg.Mode = 0o600
-	}
+	cfg.Mode = cmp.Or(cfg.Mode, 0o600)
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/broker/internal/options"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -21,9 +22,7 @@ const safeReplicas = 3
 // often keep one copy, so it asks for better, and for less only if the cluster refuses.
 func (b *Broker) requestTopic(ctx context.Context, client *kgo.Client, name string, validateOnly bool) error {
 	plain := b.cfg.Topic
-	if plain.ReplicationFactor == 0 {
-		plain.ReplicationFactor = -1
-	}
+	options.Default(&plain.ReplicationFactor, -1)
 	// From Kafka 2.4 on, a trial tells what the defaults are.
 	answer, err := b.askForTopic(ctx, client, name, plain, true)
 	if err != nil {

@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"net"
@@ -28,15 +29,11 @@ func (c *Config) parseURL(raw string) (address, error) {
 		return address{}, errURL
 	}
 	a := address{tls: u.Scheme == "mqtts"}
-	port := u.Port()
-	switch {
-	case port != "":
-	case a.tls:
+	port := "1883"
+	if a.tls {
 		port = "8883"
-	default:
-		port = "1883"
 	}
-	a.host = net.JoinHostPort(u.Hostname(), port)
+	a.host = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
 	if u.User != nil {
 		a.user = u.User.Username()
 		a.password, _ = u.User.Password()

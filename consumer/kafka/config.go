@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -34,12 +35,8 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.SessionTimeout == 0 {
-		c.SessionTimeout = 10 * time.Second
-	}
-	if c.HandOver == 0 {
-		c.HandOver = 20 * time.Second
-	}
+	c.SessionTimeout = cmp.Or(c.SessionTimeout, 10*time.Second)
+	c.HandOver = cmp.Or(c.HandOver, 20*time.Second)
 	return c
 }
 

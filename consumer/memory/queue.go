@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -32,9 +33,7 @@ type message struct {
 // New returns an empty queue. A message that is neither acknowledged nor extended
 // within patience is given to another client; 0 is a minute.
 func New(patience time.Duration) *Queue {
-	if patience == 0 {
-		patience = time.Minute
-	}
+	patience = cmp.Or(patience, time.Minute)
 	return &Queue{patience: patience, changed: make(chan struct{})}
 }
 

@@ -48,9 +48,7 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.AckWait == 0 {
-		c.AckWait = 10 * time.Second
-	}
+	c.AckWait = cmp.Or(c.AckWait, 10*time.Second)
 	return c
 }
 

@@ -1,6 +1,7 @@
 package rabbitmq
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -32,9 +33,7 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.Prefetch == 0 {
-		c.Prefetch = 1000
-	}
+	c.Prefetch = cmp.Or(c.Prefetch, 1000)
 	return c
 }
 

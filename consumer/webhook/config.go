@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -32,15 +33,9 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.Tolerance == 0 {
-		c.Tolerance = 5 * time.Minute
-	}
-	if c.Wait == 0 {
-		c.Wait = 4 * time.Second
-	}
-	if c.MaxBytes == 0 {
-		c.MaxBytes = 8 << 20
-	}
+	c.Tolerance = cmp.Or(c.Tolerance, 5*time.Minute)
+	c.Wait = cmp.Or(c.Wait, 4*time.Second)
+	c.MaxBytes = cmp.Or(c.MaxBytes, 8<<20)
 	return c
 }
 

@@ -1,6 +1,7 @@
 package sqs
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -23,9 +24,7 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.Visibility == 0 {
-		c.Visibility = 30 * time.Second
-	}
+	c.Visibility = cmp.Or(c.Visibility, 30*time.Second)
 	return c
 }
 

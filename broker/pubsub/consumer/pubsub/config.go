@@ -1,6 +1,7 @@
 package pubsub
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -34,9 +35,7 @@ func (c Config) resolve() (Config, error) {
 	if !strings.Contains(c.Subscription, "/") {
 		c.Subscription = "projects/" + project + "/subscriptions/" + c.Subscription
 	}
-	if c.Lease == 0 {
-		c.Lease = 30 * time.Second
-	}
+	c.Lease = cmp.Or(c.Lease, 30*time.Second)
 	if c.Lease < time.Second || c.Lease > 10*time.Minute || c.Lease%time.Second != 0 {
 		errs = append(errs, errors.New("pubsub consumer: lease: not whole seconds from 1 to 600"))
 	}
