@@ -63,10 +63,8 @@ func backoff(n int) time.Duration {
 
 // wait waits for d, and reports false as soon as one of the channels is closed.
 func wait(ctx context.Context, lost <-chan struct{}, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(d):
 		return true
 	case <-ctx.Done():
 		return false

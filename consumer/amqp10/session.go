@@ -122,10 +122,7 @@ const statusLockLost = http.StatusGone
 // lock's remaining time, so that a failed renewal is followed by others. The bounds of that wait
 // allow for a clock that differs from the server's.
 func keepLock(ctx context.Context, until time.Time, renew func() (time.Time, error)) error {
-	for {
-		if !xtime.Sleep(ctx, min(max(time.Until(until)/3, time.Second), 20*time.Second)) {
-			return nil
-		}
+	for xtime.Sleep(ctx, min(max(time.Until(until)/3, time.Second), 20*time.Second)) {
 		next, err := renew()
 		switch status := amqp10conn.Status(err); {
 		case ctx.Err() != nil:
@@ -139,4 +136,5 @@ func keepLock(ctx context.Context, until time.Time, renew func() (time.Time, err
 			return fmt.Errorf("renew a lock: %w", err)
 		}
 	}
+	return nil
 }

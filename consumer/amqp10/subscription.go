@@ -231,10 +231,7 @@ func (s *subscription) attachAndDetach() error {
 // deliver. A probe without an answer aborts the connection, and two refusals end the subscription.
 func (s *subscription) watch(ctx context.Context) {
 	failedBefore := false
-	for {
-		if !xtime.Sleep(ctx, s.conn.Timeout()/2) {
-			return
-		}
+	for xtime.Sleep(ctx, s.conn.Timeout()/2) {
 		var err error
 		if !s.delivered.Swap(false) {
 			err = s.probe()

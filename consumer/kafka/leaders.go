@@ -15,10 +15,7 @@ const leadersAge = 5 * time.Second
 // followLeaders keeps asking for the leaders until ctx ends. One that is cut off from the cluster does
 // not know that it was replaced, and answers each fetch without records and without an error.
 func followLeaders(ctx context.Context, client *kgo.Client) {
-	for {
-		if !xtime.Sleep(ctx, leadersAge) {
-			return
-		}
+	for xtime.Sleep(ctx, leadersAge) {
 		client.ForceMetadataRefresh()
 	}
 }

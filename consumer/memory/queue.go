@@ -141,15 +141,12 @@ func (c *Client) Receive(ctx context.Context, limit int) ([]consumer.Delivery, e
 			}
 			return deliveries, nil
 		}
-		timer := time.NewTimer(again)
 		select {
 		case <-changed:
-		case <-timer.C:
+		case <-time.After(again):
 		case <-ctx.Done():
-			timer.Stop()
 			return nil, context.Cause(ctx)
 		}
-		timer.Stop()
 	}
 }
 

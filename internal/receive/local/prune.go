@@ -41,12 +41,10 @@ type Pruner struct {
 
 // Run prunes from time to time, and returns nil when ctx ends.
 func (p *Pruner) Run(ctx context.Context) error {
-	for pause := outage.Jitter(firstPrune); ; pause = time.Until(p.due) {
-		if !xtime.Sleep(ctx, pause) {
-			return nil
-		}
+	for pause := outage.Jitter(firstPrune); xtime.Sleep(ctx, pause); pause = time.Until(p.due) {
 		p.PruneIfDue(ctx)
 	}
+	return nil
 }
 
 // PruneIfDue prunes, unless it has done so lately. A failure loses nothing, so it is only logged.
