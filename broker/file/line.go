@@ -1,6 +1,7 @@
 package file
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"maps"
@@ -129,12 +130,7 @@ func embeds(payload []byte) bool {
 	if len(payload) == 0 || blank(payload[0]) || blank(payload[len(payload)-1]) || string(payload) == "null" {
 		return false
 	}
-	for _, c := range payload {
-		if c == '\n' || c == '\r' {
-			return false
-		}
-	}
-	return json.Valid(payload) && utf8.Valid(payload)
+	return !bytes.ContainsAny(payload, "\n\r") && json.Valid(payload) && utf8.Valid(payload)
 }
 
 func blank(c byte) bool { return c == ' ' || c == '\t' || c == '\n' || c == '\r' }

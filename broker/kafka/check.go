@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -100,12 +101,7 @@ const (
 func (t *topics) names() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var names []string
-	for name := range t.known {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
+	return slices.Sorted(maps.Keys(t.known))
 }
 
 func fewestCopies(partitions []kmsg.MetadataResponseTopicPartition) int {

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -167,10 +168,8 @@ func ContentType(p *paho.PublishProperties) string {
 	if p == nil {
 		return ""
 	}
-	for _, name := range p.User.GetAll(headerEncoded) {
-		if name == headerContentType && p.ContentType != "" {
-			return wire.DecodeValue(p.ContentType)
-		}
+	if slices.Contains(p.User.GetAll(headerEncoded), headerContentType) {
+		return wire.DecodeValue(p.ContentType)
 	}
 	return p.ContentType
 }

@@ -66,20 +66,14 @@ const maxChecked = 50
 type topics struct {
 	mu    sync.Mutex
 	names []string
-	known map[string]bool
 }
 
 func (t *topics) add(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.known[name] || len(t.names) == maxChecked {
-		return
+	if len(t.names) < maxChecked && !slices.Contains(t.names, name) {
+		t.names = append(t.names, name)
 	}
-	if t.known == nil {
-		t.known = map[string]bool{}
-	}
-	t.known[name] = true
-	t.names = append(t.names, name)
 }
 
 func (t *topics) all() []string {

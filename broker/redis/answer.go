@@ -94,10 +94,7 @@ func tooLarge(text string) bool {
 // hold the event.
 func reason(answer goredis.Error) string {
 	text, _, _ := strings.Cut(answer.Error(), ", with args")
-	if len(text) > 200 {
-		text = text[:200]
-	}
-	return text
+	return text[:min(len(text), 200)]
 }
 
 // noAnswer is the outcome of an event whose command got none: the server may or

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -93,12 +94,7 @@ func (q *Queue) end(c *Client, m *message, remove bool) {
 	}
 	m.with = nil
 	if remove {
-		for i, other := range q.messages {
-			if other == m {
-				q.messages = append(q.messages[:i:i], q.messages[i+1:]...)
-				break
-			}
-		}
+		q.messages = slices.DeleteFunc(q.messages, func(other *message) bool { return other == m })
 	}
 	q.change()
 }

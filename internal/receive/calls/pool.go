@@ -18,6 +18,8 @@ import (
 	"container/list"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -171,10 +173,7 @@ func (p *Pool) End(name string, outcome error) bool {
 func (p *Pool) Close(ctx context.Context) bool {
 	p.mu.Lock()
 	p.closed = true
-	var pending []*call
-	for _, c := range p.byName {
-		pending = append(pending, c)
-	}
+	pending := slices.Collect(maps.Values(p.byName))
 	p.mu.Unlock()
 	for _, c := range pending {
 		select {
