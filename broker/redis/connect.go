@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"net"
@@ -167,11 +166,7 @@ func (nw *network) connectError(ctx context.Context, l *link, err error) error {
 	if answer, ok := errors.AsType[goredis.Error](err); ok {
 		err = errors.New(reason(answer))
 	}
-	err = fmt.Errorf("connect to redis: %w", err)
-	if hint != "" {
-		err = relay.Hint(err, hint)
-	}
-	return relay.Unavailable(err)
+	return relay.Unavailable(dial.Error("redis", err, hint)) // also if the link's own dial was cancelled
 }
 
 // hintOf says what to do about a connection's error; secure is with TLS.

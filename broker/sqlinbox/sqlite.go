@@ -3,7 +3,6 @@ package sqlinbox
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"fmt"
 	"net/url"
@@ -115,7 +114,7 @@ func (s *sqliteFile) connect(ctx context.Context, db *sql.DB) (*sql.Conn, error)
 			return conn, nil
 		}
 		s.opened = nil
-		_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // closes it for good
+		discard(conn) // closes it for good
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider"
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/database/internal/sqldb"
 	"github.com/postrider/postrider/internal/db/mongodb/mongoapp"
 	"github.com/postrider/postrider/mongoinbox"
 	"github.com/postrider/postrider/mongooutbox"
@@ -54,11 +55,7 @@ func (d database) NewStore(names outbox.Names) (postrider.Store, error) {
 
 func (d database) storeConfig(names outbox.Names) StoreConfig {
 	names.Schema = d.db.Name()
-	cfg := StoreConfig{URL: d.url, Names: names}
-	for _, option := range d.options {
-		option(&cfg)
-	}
-	return cfg
+	return sqldb.With(StoreConfig{URL: d.url, Names: names}, d.options)
 }
 
 func (d database) HistoryRetention() time.Duration { return d.storeConfig(outbox.Names{}).Retention }

@@ -96,9 +96,6 @@ func (d pgxDatabase) LendDB() (*sql.DB, func() error) {
 
 // configure applies the options. It reports whether they say how to connect.
 func configure(names outbox.Names, options []func(*StoreConfig)) (cfg StoreConfig, complete bool) {
-	cfg.Names = names
-	for _, option := range options {
-		option(&cfg)
-	}
+	cfg = sqldb.With(StoreConfig{Names: names}, options)
 	return cfg, cfg.URL != "" || cfg.URLFunc != nil || cfg.ConnConfigFunc != nil
 }

@@ -2,7 +2,6 @@ package amqp10conn
 
 import (
 	"bytes"
-	"encoding/base64"
 	"fmt"
 	"strings"
 	"time"
@@ -37,10 +36,8 @@ func Read(m *amqp.Message) wire.Message {
 		case nil:
 		case string:
 			out.Headers[name] = v
-		case time.Time:
-			out.Headers[name] = v.UTC().Format(time.RFC3339Nano)
-		case []byte:
-			out.Headers[name] = base64.StdEncoding.EncodeToString(v)
+		case time.Time, []byte:
+			out.Headers[name] = property.Text(v)
 		default:
 			out.Headers[name] = fmt.Sprint(v)
 		}

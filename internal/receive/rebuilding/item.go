@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/postrider/postrider/internal/protocol/property"
 	"github.com/postrider/postrider/internal/receive/received"
 )
 
@@ -39,7 +40,7 @@ func (it *Item) texts() map[string]*string {
 // Envelope returns all of an item but its place and its payload. It is a URL's query, which keeps
 // every byte in a text that any database can store.
 func (it Item) Envelope() string {
-	fields := url.Values{"headers": {encodeMap(it.Message.Headers)}, "properties": {encodeMap(it.Message.Properties)}}
+	fields := url.Values{"headers": {property.Encode(it.Message.Headers)}, "properties": {property.Encode(it.Message.Properties)}}
 	for name, text := range it.texts() {
 		fields.Set(name, *text)
 	}
@@ -73,14 +74,6 @@ func OpenEnvelope(place int64, envelope string, payload []byte) (Item, error) {
 		it.Message.Payload = append([]byte{}, payload...)
 	}
 	return it, nil
-}
-
-func encodeMap(m map[string]string) string {
-	values := url.Values{}
-	for name, value := range m {
-		values.Set(name, value)
-	}
-	return values.Encode()
 }
 
 func decodeMap(text string) (map[string]string, error) {
