@@ -50,11 +50,28 @@ func eventID(consumer string, event any) bson.D {
 
 func byEvent(consumer, event string) bson.M { return bson.M{"_id": eventID(consumer, event)} }
 
+func byEvents(consumer string, events []string) bson.M {
+	keys := make(bson.A, len(events))
+	for n, event := range events {
+		keys[n] = eventID(consumer, event)
+	}
+	return bson.M{"_id": bson.M{"$in": keys}}
+}
+
 func bySubject(consumer, topic, key string) bson.M {
 	return bson.M{"_id": bson.D{{Key: "consumer", Value: consumer}, {Key: "topic", Value: topic}, {Key: "key", Value: key}}}
 }
 
 func upsert() *options.UpdateOneOptionsBuilder { return options.UpdateOne().SetUpsert(true) }
+
+// findAll decodes the documents that match into the slice that docs points to.
+func findAll(ctx context.Context, c *mongo.Collection, docs any, filter bson.M, opts ...options.Lister[options.FindOptions]) error {
+	cursor, err := c.Find(ctx, filter, opts...)
+	if err != nil {
+		return err
+	}
+	return cursor.All(ctx, docs)
+}
 
 // Process is [inbox.Inbox.Process] in the transaction of ctx.
 func (i *Inbox) Process(ctx context.Context, db *mongo.Database, consumer string, m inbox.Message, fn func(context.Context) error) (applied bool, err error) {
@@ -183,19 +200,12 @@ func transactionNumber(ctx context.Context) int64 {
 
 // Claimed returns those of the ids that the inbox has for a consumer.
 func (i *Inbox) Claimed(ctx context.Context, db *mongo.Database, consumer string, ids []string) (claimed []string, err error) {
-	keys := make(bson.A, len(ids))
-	for n, id := range ids {
-		keys[n] = eventID(consumer, id)
-	}
 	var docs []struct {
 		ID struct {
 			Event string `bson:"event"`
 		} `bson:"_id"`
 	}
-	cursor, err := db.Collection(i.name).Find(ctx, bson.M{"_id": bson.M{"$in": keys}})
-	if err == nil {
-		err = cursor.All(ctx, &docs)
-	}
+	err = findAll(ctx, db.Collection(i.name), &docs, byEvents(consumer, ids))
 	for _, doc := range docs {
 		claimed = append(claimed, doc.ID.Event)
 	}
@@ -207,11 +217,7 @@ func (i *Inbox) Forget(ctx context.Context, db *mongo.Database, consumer string,
 	if err := i.admit(ctx, db, consumer, ids...); err != nil || len(ids) == 0 {
 		return 0, err
 	}
-	keys := make(bson.A, len(ids))
-	for n, id := range ids {
-		keys[n] = eventID(consumer, id)
-	}
-	removed, err := db.Collection(i.name).DeleteMany(ctx, bson.M{"_id": bson.M{"$in": keys}})
+	removed, err := db.Collection(i.name).DeleteMany(ctx, byEvents(consumer, ids))
 	if err != nil {
 		return 0, fmt.Errorf("forget %d events of consumer %q: %w", len(ids), consumer, mongoapp.Conceal(err))
 	}

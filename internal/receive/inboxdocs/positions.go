@@ -16,15 +16,11 @@ func positionID(consumer string, name any) bson.D {
 
 // Positions returns all positions of a consumer. It reads a range of the index on _id.
 func Positions(ctx context.Context, versions *mongo.Collection, consumer string) (map[string]int64, error) {
-	cursor, err := versions.Find(ctx, bson.M{"_id": bson.M{"$gte": positionID(consumer, ""), "$lt": positionID(consumer, bson.MaxKey{})}})
-	if err != nil {
-		return nil, err
-	}
 	var docs []struct {
 		ID      struct{ Key string } `bson:"_id"`
 		Version int64
 	}
-	err = cursor.All(ctx, &docs)
+	err := findAll(ctx, versions, &docs, bson.M{"_id": bson.M{"$gte": positionID(consumer, ""), "$lt": positionID(consumer, bson.MaxKey{})}})
 	all := make(map[string]int64, len(docs))
 	for _, doc := range docs {
 		all[doc.ID.Key] = doc.Version

@@ -101,11 +101,7 @@ func byPlaces(consumer string, from, to int64) bson.M {
 func (open Rebuilds) Next(ctx context.Context, consumer string, after int64, limit int) (items []rebuilding.Item, err error) {
 	var docs []itemDocument
 	err = open.use(ctx, func(db *mongobase.DB) error {
-		cursor, err := db.RebuildItem.Find(ctx, byPlaces(consumer, after+1, rebuilding.End), options.Find().SetSort(bson.M{"_id": 1}).SetLimit(int64(limit)))
-		if err != nil {
-			return err
-		}
-		return cursor.All(ctx, &docs)
+		return findAll(ctx, db.RebuildItem, &docs, byPlaces(consumer, after+1, rebuilding.End), options.Find().SetSort(bson.M{"_id": 1}).SetLimit(int64(limit)))
 	})
 	for _, doc := range docs {
 		item, err := rebuilding.OpenEnvelope(doc.ID.Place, doc.Envelope, doc.Payload)
@@ -140,11 +136,7 @@ func (open Rebuilds) Create(ctx context.Context, r rebuilding.Record) (created b
 // Records implements [rebuilding.Tables].
 func (open Rebuilds) Records(ctx context.Context) (all []rebuilding.Record, err error) {
 	err = open.use(ctx, func(db *mongobase.DB) error {
-		cursor, err := db.Rebuild.Find(ctx, bson.M{}, options.Find().SetSort(bson.M{"_id": 1}))
-		if err != nil {
-			return err
-		}
-		return cursor.All(ctx, &all)
+		return findAll(ctx, db.Rebuild, &all, bson.M{}, options.Find().SetSort(bson.M{"_id": 1}))
 	})
 	return all, err
 }
@@ -198,11 +190,7 @@ func (open Rebuilds) Erasures(ctx context.Context, keyHashes ...string) (rebuild
 		At int64     `bson:"erased_at"`
 	}
 	err := open.use(ctx, func(db *mongobase.DB) error {
-		cursor, err := db.Erasure.Find(ctx, withHashes(keyHashes))
-		if err != nil {
-			return err
-		}
-		return cursor.All(ctx, &docs)
+		return findAll(ctx, db.Erasure, &docs, withHashes(keyHashes))
 	})
 	all := rebuilding.Erasures{}
 	for _, doc := range docs {
