@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
@@ -32,9 +33,7 @@ func Outage(t *testing.T, d *Target, heal func()) {
 		// No call is given up and no lease lapses because the machine is busy.
 		PublishTimeout: time.Minute, Lease: 5 * time.Minute,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
@@ -44,7 +43,7 @@ func Outage(t *testing.T, d *Target, heal func()) {
 			t.Errorf("relay: %v", err)
 		}
 	}()
-	until(t, "four failed calls", func() bool { return counted.calls.Load() >= 4 })
+	testutil.Within(t, 2*patience, "four failed calls", func() bool { return counted.calls.Load() >= 4 })
 	if os.Getenv("POSTRIDER_SOAK") != "" {
 		time.Sleep(time.Minute)
 	}
@@ -58,7 +57,7 @@ func Outage(t *testing.T, d *Target, heal func()) {
 		}
 	}
 	heal()
-	until(t, "all events delivered", func() bool { return len(store.Pending()) == 0 })
+	testutil.Within(t, 2*patience, "all events delivered", func() bool { return len(store.Pending()) == 0 })
 	if dead := store.Dead(); len(dead) > 0 {
 		t.Errorf("%d dead letters: %s", len(dead), dead[0].LastError)
 	}
@@ -82,13 +81,4 @@ type counting struct {
 func (c *counting) Publish(ctx context.Context, events []relay.Event) []error {
 	defer c.calls.Add(1)
 	return c.Broker.Publish(ctx, events)
-}
-
-func until(t testing.TB, what string, is func() bool) {
-	t.Helper()
-	for end := time.Now().Add(2 * patience); !is(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within %s: %s", 2*patience, what)
-		}
-	}
 }

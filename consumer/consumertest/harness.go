@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/contract/xtime"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/wire"
 )
@@ -109,15 +110,11 @@ func (h Harness) together(key, id string) wire.Event {
 func (s *Source) send(t testing.TB, events ...wire.Event) {
 	t.Helper()
 	enc, err := wire.New(wire.CloudEvents, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	var out []driver.Event
 	for _, e := range events {
 		m, err := enc.Encode(&e)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		out = append(out, driver.Event{
 			Identity: e.Identity, DedupID: e.Identity, Database: e.Database, Topic: e.Topic, Key: e.Key, Type: e.Type,
 			Destination: s.Destination, ContentType: m.ContentType, Payload: m.Payload, Headers: m.Headers, Created: e.Created, Due: e.Created,

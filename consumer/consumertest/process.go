@@ -19,6 +19,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/xtime"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -33,14 +34,10 @@ func newLedger(t testing.TB) *ledger {
 	t.Helper()
 	url := testenv.Postgres(t).Database(t)
 	db, err := sql.Open("pgx", url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	t.Cleanup(func() { db.Close() }) //nolint:errcheck // the database is dropped
 	var script strings.Builder
-	if err := outbox.Print(&script, outbox.FormatSQL, outbox.Postgres, outbox.Names{}, outbox.MigrationOptions{InboxOnly: true}); err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, outbox.Print(&script, outbox.FormatSQL, outbox.Postgres, outbox.Names{}, outbox.MigrationOptions{InboxOnly: true}))
 	script.WriteString("\nCREATE TABLE applied (n bigserial PRIMARY KEY, id text NOT NULL, key text NOT NULL);")
 	if _, err := db.ExecContext(t.Context(), script.String()); err != nil {
 		t.Fatal(err)
@@ -52,9 +49,7 @@ func newLedger(t testing.TB) *ledger {
 func (l *ledger) column(t testing.TB, query string) []string {
 	t.Helper()
 	all, err := sqldialect.Collect(t.Context(), l.db, query, nil, sqldialect.Value[string])
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return all
 }
 
@@ -86,9 +81,7 @@ func (s *Source) start(t testing.TB, l *ledger, apply handler, change ...func(*c
 	t.Helper()
 	p := &process{client: &mortal{Client: s.Open(t)}, kill: s.Kill, ended: make(chan error, 1)}
 	db, err := sql.Open("pgx", l.url)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	db.SetMaxIdleConns(32)
 	cfg := consumer.Config{
 		Name: "suite", Client: p.client, Dialect: outbox.Postgres, Handler: consumer.SQL(db, apply), Concurrency: 8,

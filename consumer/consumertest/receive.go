@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/consumer"
 	"github.com/postrider/postrider/internal/contract/xtime"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/wire"
 )
 
@@ -59,9 +60,7 @@ var receiveCases = []testCase{
 		s.send(t, sent)
 		d := receive(t, s.open(t), 1)[0]
 		got, err := wire.Decode(d.Message)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		if !reflect.DeepEqual(got.Event, sent) {
 			t.Errorf("got  %+v\nwant %+v", got.Event, sent)
 		}
@@ -76,9 +75,7 @@ var receiveCases = []testCase{
 		sent.Payload = []byte(`{"specversion":"1.0","id":"inner","source":"/other","type":"wrapped","data":{"n":1}}`)
 		s.send(t, sent)
 		got, err := wire.Decode(receive(t, s.open(t), 1)[0].Message)
-		if err != nil {
-			t.Fatal(err)
-		}
+		testutil.Must(t, err)
 		if got.Identity != sent.Identity || got.ContentType != sent.ContentType || !bytes.Equal(got.Payload, sent.Payload) || len(got.Headers) > 0 {
 			t.Errorf("got  %+v\nwant %+v", got.Event, sent)
 		}
@@ -93,9 +90,7 @@ var receiveCases = []testCase{
 		s.send(t, tombstone, empty)
 		for i, d := range receive(t, s.open(t), 2) {
 			got, err := wire.Decode(d.Message)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 			if tomb := got.Identity == "1"; (got.Payload == nil) != tomb {
 				t.Errorf("message %d: payload %v", i, got.Payload)
 			}
@@ -137,9 +132,7 @@ var receiveCases = []testCase{
 func identity(t testing.TB, d consumer.Delivery) string {
 	t.Helper()
 	got, err := wire.Decode(d.Message)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Must(t, err)
 	return got.Identity
 }
 
@@ -280,9 +273,7 @@ func expect(t testing.TB, h Harness, c consumer.Client, ids ...string) {
 		}
 		for _, d := range deliveries {
 			got, err := wire.Decode(d.Message)
-			if err != nil {
-				t.Fatal(err)
-			}
+			testutil.Must(t, err)
 			at := place[got.Identity]
 			if missing[got.Identity] && h.Caps.Ordered {
 				if before, ok := last[got.Key]; ok && at < before {
