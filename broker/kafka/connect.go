@@ -123,16 +123,14 @@ func (b *Broker) moveHouse() {
 }
 
 // notConnected marks the failure of a dial or of its TLS handshake.
-type notConnected struct{ err error }
+type notConnected struct{ error }
 
-func (e *notConnected) Error() string { return e.err.Error() }
-func (e *notConnected) Unwrap() error { return e.err }
+func (e *notConnected) Unwrap() error { return e.error }
 
 // noCredentials marks the failure to obtain a token or AWS credentials for a login.
-type noCredentials struct{ err error }
+type noCredentials struct{ error }
 
-func (e *noCredentials) Error() string { return e.err.Error() }
-func (e *noCredentials) Unwrap() error { return e.err }
+func (e *noCredentials) Unwrap() error { return e.error }
 
 func lacksCredentials(err error) bool {
 	_, ok := errors.AsType[*noCredentials](err)

@@ -163,12 +163,8 @@ func (a *acks) begin(c *call) {
 	defer a.mu.Unlock()
 	a.last++
 	c.id, c.began = a.last, time.Now()
-	c.reply.prefix = a.replyPrefix(c.id)
+	c.reply.prefix = a.inbox + "." + strconv.FormatUint(c.id, 36) + "-"
 	a.calls[c.id] = c
-}
-
-func (a *acks) replyPrefix(id uint64) string {
-	return a.inbox + "." + strconv.FormatUint(id, 36) + "-"
 }
 
 // end closes a call: after it nothing of the call is sent and nothing of it is
