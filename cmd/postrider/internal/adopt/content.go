@@ -26,13 +26,7 @@ func isHeaders(c *Column) bool {
 }
 
 // contentFinder maps the payload, its content type and the headers.
-type contentFinder struct {
-	table   *Table
-	answers Answers
-	pool    *columnPool
-	draft   *draft
-	report  *report
-}
+type contentFinder struct{ inquiry }
 
 func (f *contentFinder) find() {
 	if given := f.answers.Payload; given != "" {

@@ -9,12 +9,7 @@ import (
 )
 
 // cursorFinder decides where the relay starts in a table that it does not change.
-type cursorFinder struct {
-	table   *Table
-	answers Answers
-	draft   *draft
-	report  *report
-}
+type cursorFinder struct{ inquiry }
 
 // readOnly keeps the progress in Postrider's tables, as the user has asked.
 func (f *cursorFinder) readOnly() {

@@ -19,12 +19,8 @@ const longestBackoff = 7 * 24 * time.Hour
 
 // exclusionFinder restricts the draft to the rows that are meant to be sent.
 type exclusionFinder struct {
-	table   *Table
-	answers Answers
-	pool    *columnPool
-	draft   *draft
-	report  *report
-	flags   []*Column // a row in which one of these is set is left out
+	inquiry
+	flags []*Column // a row in which one of these is set is left out
 }
 
 // find leaves out the unsent rows that the old relay would not have sent either.

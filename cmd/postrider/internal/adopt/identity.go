@@ -18,12 +18,7 @@ var (
 )
 
 // idFinder maps the id, the event id and the order of the rows.
-type idFinder struct {
-	table   *Table
-	answers Answers
-	pool    *columnPool
-	draft   *draft
-}
+type idFinder struct{ inquiry }
 
 // find maps the columns that tell rows apart and the column that orders them. An id from
 // a sequence does both, so it is preferred to a uuid.

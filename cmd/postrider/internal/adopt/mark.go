@@ -12,13 +12,7 @@ import (
 const whichMark = "How does a row show that its event was sent?"
 
 // markFinder maps the sent mark: the time or flag that is set once an event was sent.
-type markFinder struct {
-	table   *Table
-	answers Answers
-	pool    *columnPool
-	draft   *draft
-	report  *report
-}
+type markFinder struct{ inquiry }
 
 // find returns the time or the flag that is set when an event was sent, and maps it.
 func (f *markFinder) find() *Column {

@@ -95,14 +95,10 @@ var recipes = map[string]string{
 
 // presetRules applies what is known about a framework. It may add to its copy of the answers.
 type presetRules struct {
-	table   *Table
-	answers Answers
-	pool    *columnPool
-	draft   *draft
-	report  *report
-	cursor  *cursorFinder
-	recipe  string
-	known   map[string]state // the meanings that the framework gives to statuses
+	inquiry
+	cursor *cursorFinder
+	recipe string
+	known  map[string]state // the meanings that the framework gives to statuses
 }
 
 func (p *presetRules) brighter() {

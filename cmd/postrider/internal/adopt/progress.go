@@ -12,11 +12,7 @@ import (
 
 // progressFinder chooses between a mark, a status, a cursor and deletion.
 type progressFinder struct {
-	table      *Table
-	answers    Answers
-	pool       *columnPool
-	draft      *draft
-	report     *report
+	inquiry
 	marks      *markFinder
 	statuses   *statusReader
 	cursor     *cursorFinder

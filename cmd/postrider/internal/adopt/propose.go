@@ -17,6 +17,16 @@ type Proposal struct {
 	Notes   []string // what the user should check
 }
 
+// inquiry is what every rule works on: the table and the user's answers, the columns that are
+// still free, and the mapping and the report so far.
+type inquiry struct {
+	table   *Table
+	answers Answers
+	pool    *columnPool
+	draft   *draft
+	report  *report
+}
+
 // Propose decides how the table is relayed. The error is [Questions] where the evidence does
 // not suffice. Any other error says why no relay could serve the table.
 func (t *Table) Propose(a Answers) (Proposal, error) {
@@ -32,17 +42,18 @@ func (t *Table) Propose(a Answers) (Proposal, error) {
 	pool, d, r := &columnPool{columns: t.Columns}, &draft{given: a.Where}, &report{writes: a.writes()}
 	pool.use(a.Unused...)
 	pool.use(a.SentColumn, a.StatusColumn)
-	if err := (&idFinder{t, a, pool, d}).find(); err != nil {
+	in := inquiry{t, a, pool, d, r}
+	if err := (&idFinder{in}).find(); err != nil {
 		return Proposal{}, err
 	}
 	framework, _ := findPreset(t, a.Preset) // Check has seen the name
-	rules := &presetRules{table: t, answers: a, pool: pool, draft: d, report: r, cursor: &cursorFinder{t, a, d, r}, recipe: recipes[framework.name]}
+	rules := &presetRules{inquiry: in, cursor: &cursorFinder{in}, recipe: recipes[framework.name]}
 	if framework.apply != nil {
 		framework.apply(rules)
 	}
 	pool.use(a.columns()...)
 	a.override(t, &d.Mapping)
-	if err := applyGeneralRules(t, rules.answers, rules.known, pool, d, r); err != nil {
+	if err := applyGeneralRules(rules.inquiry, rules.known); err != nil {
 		return Proposal{}, err
 	}
 	// A preset knows all columns of its table, except that applications define Debezium's.
@@ -70,13 +81,13 @@ func (t *Table) Propose(a Answers) (Proposal, error) {
 
 // applyGeneralRules decides what the user and the preset have left open. The order of the steps
 // matters, because each can take only the columns that the earlier steps left in the pool.
-func applyGeneralRules(t *Table, a Answers, known map[string]state, pool *columnPool, d *draft, r *report) error {
-	times, route := &timeFinder{t, a, pool, d, r}, &routeFinder{t, a, pool, d, r}
-	updates, content := &updateFinder{t, pool, d, r}, &contentFinder{t, a, pool, d, r}
-	marks, cursor := &markFinder{t, a, pool, d, r}, &cursorFinder{t, a, d, r}
-	statuses := &statusReader{table: t, answers: a, pool: pool, draft: d, report: r, known: known}
-	exclusions := &exclusionFinder{table: t, answers: a, pool: pool, draft: d, report: r}
-	progress := &progressFinder{t, a, pool, d, r, marks, statuses, cursor, exclusions, updates}
+func applyGeneralRules(in inquiry, known map[string]state) error {
+	times, route := &timeFinder{in}, &routeFinder{in}
+	updates, content := &updateFinder{in}, &contentFinder{in}
+	marks, cursor := &markFinder{in}, &cursorFinder{in}
+	statuses := &statusReader{inquiry: in, known: known}
+	exclusions := &exclusionFinder{inquiry: in}
+	progress := &progressFinder{in, marks, statuses, cursor, exclusions, updates}
 
 	times.created()
 	route.find()

@@ -26,13 +26,7 @@ func isDestination(c *Column) bool {
 }
 
 // routeFinder maps the topic, the key and the type.
-type routeFinder struct {
-	table   *Table
-	answers Answers
-	pool    *columnPool
-	draft   *draft
-	report  *report
-}
+type routeFinder struct{ inquiry }
 
 func (f *routeFinder) find() {
 	a, m := f.answers, f.draft

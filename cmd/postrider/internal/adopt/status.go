@@ -67,12 +67,8 @@ func (t *Table) stateByName(c *Column, value string) state {
 
 // statusReader finds the status column and works out what its values mean.
 type statusReader struct {
-	table   *Table
-	answers Answers
-	pool    *columnPool
-	draft   *draft
-	report  *report
-	known   map[string]state // the meanings that a framework gives to statuses
+	inquiry
+	known map[string]state // the meanings that a framework gives to statuses
 
 	c, mark *Column  // mark may be nil
 	values  []string // the default first, then the sampled values from the oldest, then the declared ones

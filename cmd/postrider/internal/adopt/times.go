@@ -20,13 +20,7 @@ var (
 )
 
 // timeFinder maps the creation time, the schedule and their time zone.
-type timeFinder struct {
-	table   *Table
-	answers Answers
-	pool    *columnPool
-	draft   *draft
-	report  *report
-}
+type timeFinder struct{ inquiry }
 
 func (f *timeFinder) created() {
 	f.pool.use(f.draft.CreatedAt)

@@ -7,12 +7,7 @@ import (
 )
 
 // updateFinder maps the further columns that the relay writes beside the mark or the status.
-type updateFinder struct {
-	table  *Table
-	pool   *columnPool
-	draft  *draft
-	report *report
-}
+type updateFinder struct{ inquiry }
 
 // furtherMarks writes the other columns that the sample shows to be set exactly in sent rows.
 func (f *updateFinder) furtherMarks() {
