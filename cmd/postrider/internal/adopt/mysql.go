@@ -35,9 +35,6 @@ const (
 func lookMySQL(ctx context.Context, db *sql.DB, schema, name string) (*Table, error) {
 	t := &Table{Dialect: outbox.MySQL, Rights: []string{"DELETE"}}
 	err := db.QueryRowContext(ctx, mysqlTable, schema, name).Scan(&t.Schema, &t.Name, &t.Database, &t.Role, &t.Partitioned)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil, ErrNotFound
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -47,9 +46,6 @@ const postgresZone = `SELECT current_setting('TimeZone'), extract(timezone FROM 
 func lookPostgres(ctx context.Context, db *sql.DB, schema, name string) (*Table, error) {
 	var text string
 	err := db.QueryRowContext(ctx, postgresTable, schema, name).Scan(&text)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil, ErrNotFound
-	}
 	if err != nil {
 		return nil, err
 	}

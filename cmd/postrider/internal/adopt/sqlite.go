@@ -3,7 +3,6 @@ package adopt
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"path/filepath"
 	"strings"
 
@@ -25,9 +24,6 @@ func lookSQLite(ctx context.Context, db *sql.DB, schema, name string) (*Table, e
 	var create, file string
 	err := db.QueryRowContext(ctx, `SELECT name, sql, (SELECT file FROM pragma_database_list WHERE name = 'main')
 		FROM sqlite_schema WHERE type = 'table' AND name = ? COLLATE NOCASE`, name).Scan(&t.Name, &create, &file)
-	if errors.Is(err, sql.ErrNoRows) {
-		return nil, ErrNotFound
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -65,7 +65,7 @@ var ErrNotFound = errors.New("no such table")
 
 // catalog reads the catalog of one database.
 type catalog struct {
-	// look reads what concerns the table as a whole.
+	// look reads what concerns the table as a whole. It returns [sql.ErrNoRows] if there is no such table.
 	look func(ctx context.Context, db *sql.DB, schema, name string) (*Table, error)
 	// neighbours lists the columns of the other tables, and references the foreign keys to and
 	// from the table. Both take its schema and name.
@@ -88,6 +88,9 @@ func Look(ctx context.Context, db *sql.DB, dialect outbox.Dialect, schema, name 
 		return nil, err
 	}
 	t, err := c.look(ctx, db, schema, name)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil, ErrNotFound
+	}
 	if err != nil {
 		return nil, err
 	}
