@@ -188,15 +188,10 @@ func (f *contentFinder) headerColumn(c *Column) {
 		c.Name, strings.Join(distinct(refused), ", "))
 }
 
-// isHeaderName asks the writer, which owns the rules for header names. It validates an event
-// before it uses the transaction, so the transaction here needs no database.
+// isHeaderName asks the writer, which owns the rules for header names.
 func isHeaderName(name string) bool {
-	w, err := outbox.NewWriter(outbox.SQLite, outbox.Config{})
-	if err != nil {
-		return false
-	}
-	nowhere := outbox.TxFunc(func(context.Context, string, ...any) (int64, error) { return 1, nil })
-	return w.Write(context.Background(), nowhere, outbox.Event{Topic: "t", Headers: map[string]string{name: "v"}}) == nil
+	_, err := outbox.Config{}.Prepare(context.Background(), outbox.Event{Topic: "t", Headers: map[string]string{name: "v"}})
+	return err == nil
 }
 
 // largeObject sends the content of the large objects that the payload column names.
