@@ -233,6 +233,29 @@ func inlineURL(b config.Broker) string {
 // DatabaseOf returns the kind of database that a URL names.
 func DatabaseOf(url string) (Database, error) { return lookUp(databasesByScheme(), url) }
 
+// KindOf returns the kind of a configured database, and reads its url_file to do so.
+func KindOf(d config.Database) (Database, error) {
+	url, err := d.Connect()
+	if err != nil {
+		return Database{}, err
+	}
+	return DatabaseOf(url)
+}
+
+// kindAndOptions looks a configured broker up among the kinds, and reads its options.
+func kindAndOptions(kinds map[string]brokerKind, b config.Broker) (brokerKind, map[string]string, error) {
+	url, err := b.Connect()
+	if err != nil {
+		return brokerKind{}, nil, err
+	}
+	kind, err := lookUp(kinds, url)
+	if err != nil {
+		return brokerKind{}, nil, err
+	}
+	options, err := b.AllOptions()
+	return kind, options, err
+}
+
 // lookUp returns the plugin for the scheme of a URL.
 func lookUp[P any](plugins map[string]P, url string) (plugin P, err error) {
 	scheme, err := config.SchemeOf(url)
@@ -324,11 +347,7 @@ func Known() config.Known {
 
 // NewStore makes the store of a database.
 func NewStore(d config.Database, s StoreOptions) (relay.Store, error) {
-	text, err := d.Connect()
-	if err != nil {
-		return nil, err
-	}
-	plugin, err := DatabaseOf(text)
+	plugin, err := KindOf(d)
 	if err != nil {
 		return nil, err
 	}
@@ -337,15 +356,7 @@ func NewStore(d config.Database, s StoreOptions) (relay.Store, error) {
 
 // NewBroker makes a broker.
 func NewBroker(b config.Broker, stdout io.Writer) (relay.Broker, error) {
-	text, err := b.Connect()
-	if err != nil {
-		return nil, err
-	}
-	kind, err := lookUp(brokersByScheme(), text)
-	if err != nil {
-		return nil, err
-	}
-	options, err := b.AllOptions()
+	kind, options, err := kindAndOptions(brokersByScheme(), b)
 	if err != nil {
 		return nil, err
 	}

@@ -21,15 +21,7 @@ type sourcePlugin func(c config.Consumer, options *sourceOptions) (consumer.Clie
 
 // NewSource makes the client that reads a consumer's broker.
 func NewSource(c config.Consumer) (consumer.Client, error) {
-	text, err := c.From.Broker().Connect()
-	if err != nil {
-		return nil, err
-	}
-	kind, err := lookUp(sourcesByScheme(), text)
-	if err != nil {
-		return nil, err
-	}
-	all, err := c.From.Broker().AllOptions()
+	kind, all, err := kindAndOptions(sourcesByScheme(), c.From.Broker())
 	if err != nil {
 		return nil, err
 	}
