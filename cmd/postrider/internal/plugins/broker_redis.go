@@ -15,12 +15,9 @@ import (
 
 func redisConfig(b config.Broker, options map[string]string) (redis.Config, error) {
 	cfg, err := redis.Parse(inlineURL(b), options)
-	if err != nil {
-		return cfg, err
-	}
 	cfg.URLFile = b.URLFile
 	cfg.TLS = redis.TLS{CAFile: b.TLS.CAFile, CertFile: b.TLS.CertFile, KeyFile: b.TLS.KeyFile}
-	return cfg, nil
+	return cfg, err
 }
 
 func redisSource(c config.Consumer, o *sourceOptions) (consumer.Client, error) {

@@ -23,6 +23,7 @@ import (
 	"github.com/postrider/postrider/broker/aws/sns"
 	"github.com/postrider/postrider/broker/aws/sqs"
 	"github.com/postrider/postrider/broker/kafka"
+	"github.com/postrider/postrider/broker/mqtt"
 	"github.com/postrider/postrider/broker/nats"
 	"github.com/postrider/postrider/broker/pubsub"
 	"github.com/postrider/postrider/broker/rabbitmq"
@@ -48,7 +49,7 @@ var brokers = []brokerKind{
 	{schemes: "http https", create: newWebhook},
 	{schemes: "kafka", create: adapter(kafkaConfig, kafka.New), source: kafkaSource, scratch: scratchKafka},
 	{schemes: "kinesis", create: adapter(awsConfig, kinesis.New)},
-	{schemes: "mqtt mqtts", create: newMQTT},
+	{schemes: "mqtt mqtts", create: adapter(mqttConfig, mqtt.New)},
 	{schemes: "nats tls", create: adapter(natsConfig, nats.New), source: natsSource, keyless: true, scratch: scratchNATS},
 	{schemes: "pubsub", create: adapter(pubsubConfig, pubsub.New), source: pubsubSource},
 	{schemes: "redis rediss", create: adapter(redisConfig, redis.New), source: redisSource, keyless: true, scratch: scratchRedis},
