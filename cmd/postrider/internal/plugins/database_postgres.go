@@ -152,17 +152,12 @@ func tryReplication(ctx context.Context, d config.Database, s StoreOptions) erro
 	if d.DirectURL != "" || d.DirectURLFile != "" {
 		read = d.ConnectDirect
 	}
-	text, err := s.signed(read)(ctx)
-	if err != nil {
-		return err
-	}
-	cfg, err := postgresConfig(text)
+	cfg, err := postgresLogin(func() (string, error) { return s.ReadURL(read) })(ctx)
 	if err != nil {
 		return err
 	}
 	cfg.RuntimeParams["replication"] = "database"
-	pgserver.ShareAmongHosts(ctx, &cfg.Config, ConnectTimeout)
-	conn, err := pgconn.ConnectConfig(ctx, &cfg.Config)
+	conn, err := pgconn.ConnectConfig(ctx, cfg)
 	if err != nil {
 		return err
 	}
