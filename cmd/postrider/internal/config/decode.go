@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/postrider/postrider/internal/text/input"
 )
 
@@ -91,7 +93,7 @@ func checkTags(f field, v reflect.Value, path string, problems *Problems) {
 		return
 	}
 	if f.enum != nil && !slices.Contains(f.enum, text) && text != f.byDefault {
-		problems.add(path, "must be %s", alternatives(f.enum))
+		problems.add(path, "must be %s", english.WordSeries(f.enum, "or"))
 	}
 }
 
@@ -182,12 +184,4 @@ func kindOf(value any) string {
 		return "a group of fields"
 	}
 	return "a value of another kind"
-}
-
-func alternatives(values []string) string {
-	if len(values) == 1 {
-		return values[0]
-	}
-	last := len(values) - 1
-	return strings.Join(values[:last], ", ") + " or " + values[last]
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -55,7 +56,7 @@ func expandText(text, path string, lookup func(string) (string, bool), problems 
 			return nil // takes the default, so that no second problem follows
 		}
 		name, fallback, hasFallback := strings.Cut(inside, ":-")
-		if !isVariable(name) {
+		if !variableName.MatchString(name) {
 			problems.addUnread(path, "${...} does not name a variable (write ${NAME}, or $${ for the characters themselves)")
 			return nil
 		}
@@ -102,12 +103,4 @@ func endsInQuotes(sql string) bool {
 	return open != 0
 }
 
-func isVariable(name string) bool {
-	for i, c := range name {
-		letter := c == '_' || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
-		if !letter && (i == 0 || c < '0' || c > '9') {
-			return false
-		}
-	}
-	return name != ""
-}
+var variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"github.com/postrider/postrider/internal/conn/connstr"
@@ -125,17 +126,14 @@ func reason(err error) string {
 	return err.Error()
 }
 
+var schemePattern = regexp.MustCompile(`^[A-Za-z0-9+.-]+$`)
+
 // SchemeOf returns the scheme of a URL: the part before the first colon. The
 // error never shows the URL.
 func SchemeOf(text string) (string, error) {
 	scheme, _, found := strings.Cut(text, ":")
-	if !found || scheme == "" {
+	if !found || !schemePattern.MatchString(scheme) {
 		return "", errors.New("not a URL (write SCHEME://... or SCHEME:...)")
-	}
-	for _, c := range scheme {
-		if !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+-.", c) {
-			return "", errors.New("not a URL (write SCHEME://... or SCHEME:...)")
-		}
 	}
 	return strings.ToLower(scheme), nil
 }
