@@ -121,7 +121,7 @@ func withInboxes(t *testing.T, text string) (*Config, error) {
 	must(t, err)
 	decode(tree, reflect.ValueOf(c).Elem(), "", problems)
 	c.check(Known{Brokers: []string{"sql+postgres", "sql+postgresql", "sql+mysql", "sql+sqlite"}}, problems)
-	return c, problems.err()
+	return c, problems.Err()
 }
 
 func TestBranches_MayNotShareAnInboxName(t *testing.T) {

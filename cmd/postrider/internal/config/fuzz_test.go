@@ -55,7 +55,7 @@ func FuzzLoad(f *testing.F) {
 		decode(value, reflect.ValueOf(c).Elem(), "", problems)
 		c.completeRoutes(problems)
 		c.checkRoutes(problems)
-		if err := problems.err(); err != nil && strings.ContainsAny(err.Error(), "\x00\x1b\r") {
+		if err := problems.Err(); err != nil && strings.ContainsAny(err.Error(), "\x00\x1b\r") {
 			t.Errorf("control characters in %q", err.Error())
 		}
 		if _, err := c.Redacted().YAML(); err != nil {

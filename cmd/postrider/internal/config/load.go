@@ -81,7 +81,7 @@ func Load(s Sources, known Known) (*Config, error) {
 	c.readURLs(s, problems)
 	c.brokerOptional = s.BrokerOptional
 	c.check(known, problems)
-	if err := problems.err(); err != nil {
+	if err := problems.Err(); err != nil {
 		return nil, err
 	}
 	if c.Relay.PublishTimeout == Duration(5*time.Second) && !c.mayHaveWebhook() {

@@ -28,7 +28,7 @@ func TestLayers_VariablesAreLaidOverTheFile(t *testing.T) {
 		}
 		problems := new(Problems)
 		mergeFields(variableTree(c.env), tree, "", problems)
-		if err := problems.err(); err != nil || !reflect.DeepEqual(tree, c.want) {
+		if err := problems.Err(); err != nil || !reflect.DeepEqual(tree, c.want) {
 			t.Errorf("%s: got %v, %v, want %v", title, tree, err, c.want)
 		}
 	}

@@ -63,9 +63,6 @@ func (p *Problems) Error() string {
 // options.
 func (p *Problems) Add(path, text string) { p.List = append(p.List, Problem{path, text}) }
 
-// Err returns p in the file's order, or nil if nothing is wrong.
-func (p *Problems) Err() error { return p.err() }
-
 // add notes a problem, unless the value at the path could not even be read:
 // what then follows from its default says nothing new.
 func (p *Problems) add(path, format string, args ...any) {
@@ -102,8 +99,8 @@ func (p *Problems) replaced(section string, fields ...string) {
 	}
 }
 
-// err returns p in the file's order, or nil if nothing is wrong.
-func (p *Problems) err() error {
+// Err returns p in the file's order, or nil if nothing is wrong.
+func (p *Problems) Err() error {
 	if len(p.List) == 0 {
 		return nil
 	}
