@@ -71,16 +71,16 @@ func (c Condition) Takes(eventType string, headers map[string]string) bool {
 // overlaps reports whether two branches can take the same event.
 func (c Condition) overlaps(other Condition) bool {
 	for name, pattern := range c.WhenHeaders {
-		if theirs, ok := other.WhenHeaders[name]; ok && !patternsOverlap(pattern, theirs) {
+		if theirs, ok := other.WhenHeaders[name]; ok && !PatternsOverlap(pattern, theirs) {
 			return false
 		}
 	}
-	return !c.Retired && !other.Retired && (c.Type == "" || other.Type == "" || patternsOverlap(c.Type, other.Type))
+	return !c.Retired && !other.Retired && (c.Type == "" || other.Type == "" || PatternsOverlap(c.Type, other.Type))
 }
 
-// patternsOverlap reports whether some text fits both patterns. If both have an asterisk, only
+// PatternsOverlap reports whether some text fits both patterns. If both have an asterisk, only
 // their beginnings and their ends can exclude each other.
-func patternsOverlap(a, b string) bool {
+func PatternsOverlap(a, b string) bool {
 	headA, _, openA := strings.Cut(a, "*")
 	headB, _, openB := strings.Cut(b, "*")
 	if !openA {

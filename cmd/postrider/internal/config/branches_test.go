@@ -175,7 +175,7 @@ func TestPatternsOverlap_IfSomeTextFitsBoth(t *testing.T) {
 	for range 500 {
 		a, b := draw(), draw()
 		want := slices.ContainsFunc(texts, func(text string) bool { return naming.MatchTopic(a, text) && naming.MatchTopic(b, text) })
-		if patternsOverlap(a, b) != want {
+		if PatternsOverlap(a, b) != want {
 			t.Errorf("%q and %q: want %t", a, b, want)
 		}
 	}

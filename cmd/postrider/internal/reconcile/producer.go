@@ -5,9 +5,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/consume"
 	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/contract/storeapi"
@@ -259,22 +259,12 @@ func (c *check) mayOverlap(op operate.Operation) bool {
 	topic, branch, eventType := cmp.Or(op.Selected("topic"), "*"), op.Selected("branch"), op.Selected("type")
 	sameBranch := func(r operate.Routing) bool { return r.Selects(c.Branch, branch) }
 	switch {
-	case eventType != "" && c.Type != "" && !patternsOverlap(eventType, c.Type):
+	case eventType != "" && c.Type != "" && !config.PatternsOverlap(eventType, c.Type):
 		return false
 	case branch != "" && c.Branch != "" && branch != c.Branch && !c.scope.names.Any(topic, sameBranch):
 		return false
 	}
-	return len(c.Topics) == 0 || slices.ContainsFunc(c.Topics, func(pattern string) bool { return patternsOverlap(pattern, topic) })
-}
-
-// patternsOverlap reports whether some name matches both patterns.
-func patternsOverlap(p, q string) bool {
-	if !strings.Contains(p, "*") || !strings.Contains(q, "*") {
-		return naming.MatchTopic(p, q) || naming.MatchTopic(q, p)
-	}
-	a, b := strings.Split(p, "*"), strings.Split(q, "*")
-	aEnd, bEnd := a[len(a)-1], b[len(b)-1]
-	return (strings.HasPrefix(a[0], b[0]) || strings.HasPrefix(b[0], a[0])) && (strings.HasSuffix(aEnd, bEnd) || strings.HasSuffix(bEnd, aEnd))
+	return len(c.Topics) == 0 || slices.ContainsFunc(c.Topics, func(pattern string) bool { return config.PatternsOverlap(pattern, topic) })
 }
 
 func describePrune(op operate.Operation) string {
