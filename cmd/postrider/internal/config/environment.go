@@ -137,7 +137,7 @@ const consumerVariable = "POSTRIDER_CONSUMER"
 
 // ConsumerIn returns the consumer that an environment selects for the operator's commands, or "".
 func ConsumerIn(env []string) string {
-	name, _ := lookupIn(env)(consumerVariable)
+	name, _ := LookupIn(env)(consumerVariable)
 	return input.Clean(name)
 }
 

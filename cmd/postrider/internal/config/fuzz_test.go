@@ -50,7 +50,7 @@ func FuzzLoad(f *testing.F) {
 			return
 		}
 		problems := &Problems{}
-		value := expand(tree, "", lookupIn(nil), problems)
+		value := expand(tree, "", LookupIn(nil), problems)
 		c := new(Config)
 		decode(value, reflect.ValueOf(c).Elem(), "", problems)
 		c.completeRoutes(problems)

@@ -55,7 +55,7 @@ var searchPath = []string{"postrider.yaml", "postrider.yml", "/etc/postrider/pos
 // Load reads all layers and checks them as a whole. The error is a *Problems,
 // or says that the file cannot be read.
 func Load(s Sources, known Known) (*Config, error) {
-	lookup := lookupIn(s.Env)
+	lookup := LookupIn(s.Env)
 	name, text, err := s.read(lookup)
 	if err != nil {
 		return nil, err
@@ -169,7 +169,8 @@ func variableTree(environ []string) map[string]any {
 	return tree
 }
 
-func lookupIn(environ []string) func(string) (string, bool) {
+// LookupIn returns the counterpart of [os.LookupEnv] for a list of variables.
+func LookupIn(environ []string) func(string) (string, bool) {
 	return func(name string) (string, bool) {
 		for _, variable := range slices.Backward(environ) { // the last one counts, as in a shell
 			if n, v, ok := strings.Cut(variable, "="); ok && n == name {

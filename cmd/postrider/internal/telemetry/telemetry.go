@@ -41,6 +41,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/postrider/postrider/admin"
+	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/tracing"
@@ -196,12 +197,8 @@ func newSignal(env []string, name string, log *slog.Logger) *signal {
 
 // lookup returns the value of a variable in lower case.
 func lookup(env []string, name string) string {
-	for _, variable := range slices.Backward(env) {
-		if value, ok := strings.CutPrefix(variable, name+"="); ok {
-			return strings.ToLower(strings.TrimSpace(value))
-		}
-	}
-	return ""
+	value, _ := config.LookupIn(env)(name)
+	return strings.ToLower(strings.TrimSpace(value))
 }
 
 func isURL(text string) bool {
