@@ -159,11 +159,8 @@ func (o Origin) scanRows(ctx context.Context, state operate.State, visit func(re
 	for cursor, more := "", true; more; more = cursor != "" {
 		rows, next, err := o.Outbox.Events(ctx, state, operate.Filter{}, cursor, pageRows)
 		for len(rows) > 0 && err == nil {
-			n, size := 1, rows[0].Bytes
-			for ; n < len(rows) && size+rows[n].Bytes <= pageBytes; n++ {
-				size += rows[n].Bytes
-			}
-			err, rows = o.visitRows(ctx, state, rows[:n], visit), rows[n:]
+			refs := LeadingRefs(rows, pageRows, pageBytes)
+			err, rows = o.visitRows(ctx, state, rows[:len(refs)], refs, visit), rows[len(refs):]
 		}
 		if cursor = next; err != nil {
 			return err
@@ -172,11 +169,21 @@ func (o Origin) scanRows(ctx context.Context, state operate.State, visit func(re
 	return nil
 }
 
-func (o Origin) visitRows(ctx context.Context, state operate.State, rows []operate.Event, visit func(rebuild.Event) error) error {
-	refs := make([]operate.Ref, len(rows))
-	for i, row := range rows {
-		refs[i] = row.Ref
+// LeadingRefs names the first events whose payloads may be loaded together: at least one, and
+// otherwise no more than the limits allow.
+func LeadingRefs(events []operate.Event, maxEvents int, maxBytes int64) (refs []operate.Ref) {
+	var bytes int64
+	for _, e := range events[:min(len(events), maxEvents)] {
+		bytes += e.Bytes
+		if bytes > maxBytes && len(refs) > 0 {
+			break
+		}
+		refs = append(refs, e.Ref)
 	}
+	return refs
+}
+
+func (o Origin) visitRows(ctx context.Context, state operate.State, rows []operate.Event, refs []operate.Ref, visit func(rebuild.Event) error) error {
 	contents, err := o.Outbox.Contents(ctx, refs)
 	if err != nil {
 		return err

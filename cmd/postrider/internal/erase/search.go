@@ -90,7 +90,7 @@ func (s *search) take(pair Key, e operate.Event) {
 // matchReceived goes by each event's topic at its producer, or else at the broker.
 func (s *search) matchReceived(ctx context.Context, events []operate.Event) error {
 	for len(events) > 0 {
-		refs := loadable(events)
+		refs := consume.LeadingRefs(events, loadedEvents, loadedBytes)
 		contents, err := s.outbox.Contents(ctx, refs)
 		if err != nil {
 			return err
@@ -101,17 +101,6 @@ func (s *search) matchReceived(ctx context.Context, events []operate.Event) erro
 		events = events[len(refs):]
 	}
 	return nil
-}
-
-func loadable(events []operate.Event) (refs []operate.Ref) {
-	var bytes int64
-	for _, e := range events[:min(len(events), loadedEvents)] {
-		if bytes += e.Bytes; bytes > loadedBytes && len(refs) > 0 {
-			break
-		}
-		refs = append(refs, e.Ref)
-	}
-	return refs
 }
 
 func (s *search) matchOne(e operate.Event, t consume.Topics) {
