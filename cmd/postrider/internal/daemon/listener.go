@@ -42,16 +42,15 @@ func (c adminListener) listen(ctx context.Context, cfg *config.Config, parts *As
 	}
 	listener, err := net.Listen("tcp", a.Listen)
 	if err != nil {
-		hint := "choose another address with admin.listen (or POSTRIDER_ADMIN__LISTEN), or off"
 		if a.Listen == config.DefaultListen() {
-			log.Warn("no web page, no health checks and no metrics: the default address is taken", "address", a.Listen, "hint", hint)
+			log.Warn("no web page, no health checks and no metrics: the default address is taken", "address", a.Listen, "hint", ListenHint)
 			return nil, func() {}, nil
 		}
 		if c.optional {
-			log.Warn("no web page, no health checks and no metrics: the address is not available", "error", err, "hint", hint)
+			log.Warn("no web page, no health checks and no metrics: the address is not available", "error", err, "hint", ListenHint)
 			return nil, func() {}, nil
 		}
-		return nil, nil, relay.Hint(fmt.Errorf("admin.listen: %w", err), hint)
+		return nil, nil, relay.Hint(fmt.Errorf("admin.listen: %w", err), ListenHint)
 	}
 	if err := openPagePools(parts.adapters.Load(), c.conn); err != nil {
 		return nil, nil, errors.Join(err, listener.Close())
@@ -80,20 +79,13 @@ func (c adminListener) listen(ctx context.Context, cfg *config.Config, parts *As
 		Scrub:          func(text string) string { return c.conn.Secrets.Scrub(c.scoped(text)) },
 		Doctor:         func(ctx context.Context) []admin.Checkup { return c.pageDoctor(ctx, parts.adapters.Load()) },
 	})
-	server := AdminServer(handler, log)
 	ctx, abort := context.WithCancel(ctx)
 	idle := make(chan struct{})
 	go func() {
 		defer close(idle)
 		handler.Run(ctx)
 	}()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			log.Error("health checks and metrics ended", "error", err)
-		}
-	}()
+	server, done := ServeAdmin(listener, handler, log)
 	log.Info("web page, health checks and metrics", "address", "http://"+listener.Addr().String()+a.BasePath)
 	return handler, func() {
 		abort()
@@ -111,9 +103,13 @@ func (c adminListener) listen(ctx context.Context, cfg *config.Config, parts *As
 	}, nil
 }
 
-// AdminServer returns an HTTP server whose limits keep a slow client from holding a connection.
-func AdminServer(handler http.Handler, log *slog.Logger) *http.Server {
-	return &http.Server{
+// ListenHint is the advice for an admin.listen that is not available.
+const ListenHint = "choose another address with admin.listen (or POSTRIDER_ADMIN__LISTEN), or off"
+
+// ServeAdmin starts an HTTP server whose limits keep a slow client from holding a connection.
+// The channel is closed when the server has ended.
+func ServeAdmin(listener net.Listener, handler http.Handler, log *slog.Logger) (*http.Server, <-chan struct{}) {
+	server := &http.Server{
 		Handler:           handler,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       10 * time.Second,
@@ -122,6 +118,14 @@ func AdminServer(handler http.Handler, log *slog.Logger) *http.Server {
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+			log.Error("health checks and metrics ended", "error", err)
+		}
+	}()
+	return server, done
 }
 
 func aliases(from map[string]config.Alias) map[string]admin.Alias {
