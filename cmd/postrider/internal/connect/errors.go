@@ -24,9 +24,6 @@ func Explain(d config.Database, err error) error {
 	// pgx wraps a nil error when a server of another kind answers.
 	text := strings.ReplaceAll(TrimName(d, err), ": %!w(<nil>)", "")
 	err = named{fmt.Sprintf("database %q: %s", d.Name, text), err}
-	if hint == "" {
-		return err
-	}
 	return relay.Hint(err, hint)
 }
 
@@ -59,9 +56,5 @@ func HintFor(d config.Database, err error) string {
 
 // DatabaseError is the error of a database that could not be read. hint may be empty.
 func DatabaseError(name, text, hint string) error {
-	err := fmt.Errorf("database %q: %s", name, text)
-	if hint != "" {
-		return relay.Hint(err, hint)
-	}
-	return err
+	return relay.Hint(fmt.Errorf("database %q: %s", name, text), hint)
 }
