@@ -46,19 +46,16 @@ func (s *Server) examine(ctx context.Context) []Checkup {
 
 func (o *source) examine(ctx context.Context) Checkup {
 	c := Checkup{Subject: "Database " + o.Database.Name}
-	if _, err := o.session(""); err != nil {
+	tables, err := o.session("")
+	if err != nil {
 		f := failureOf(err)
 		c.Findings = []Finding{{string(doctor.Unknown), f.Text, f.Hint}}
 		return c
 	}
 	patient := doctor.Database{Store: o.Database.Store, InUse: true, DiskBudget: o.Database.DiskBudget, MaxAge: doctor.DefaultMaxAge}
-	if tables, err := o.session(""); err == nil {
-		patient.OldestOwn = tables.inspect.OldestOwnSeconds
-	}
-	if tables, err := o.session(""); err == nil && o.DB != nil {
-		patient.More = []doctor.Check{{Name: "relays", Run: tables.inspect.CheckRelays}}
-	}
+	patient.OldestOwn = tables.inspect.OldestOwnSeconds
 	if o.DB != nil {
+		patient.More = []doctor.Check{{Name: "relays", Run: tables.inspect.CheckRelays}}
 		patient.Checker = sqldoctor.Server{DB: o.DB, Dialect: o.Dialect, Names: o.names("")}
 	}
 	if theirs, ok := o.Database.Store.(adoptedStore); ok {
