@@ -19,6 +19,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"github.com/postrider/postrider/internal/contract/xtime"
 )
 
 // Config says how the demo runs.
@@ -120,9 +122,7 @@ func Run(ctx context.Context, c Config) (Account, error) {
 	}
 	say("writers are done: %d committed, %d rolled back", len(log.committed), log.rolledBack)
 
-	if err := drained(ctx, db, consumer, len(log.committed)); err != nil {
-		return Account{}, err
-	}
+	awaitDrain(ctx, db, consumer, len(log.committed))
 	relays.stop()
 	consumer.stop()
 	a, err := account(ctx, server, consumer, &log)
@@ -138,23 +138,16 @@ func Run(ctx context.Context, c Config) (Account, error) {
 	return a, nil
 }
 
-// drained waits until the outbox is empty and the consumer has seen everything
-// that is in the stream.
-func drained(ctx context.Context, db *database, c *consumer, committed int) error {
+// awaitDrain waits until the outbox is empty and the consumer has seen everything
+// that is in the stream. If it gives up, the account tells what is missing.
+func awaitDrain(ctx context.Context, db *database, c *consumer, committed int) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
 	for {
 		pending, err := db.pending(ctx)
-		if err == nil && pending == 0 && c.applied() >= committed && c.caughtUp(ctx) {
-			return nil
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			// The account tells what is missing.
-			return context.Cause(context.WithoutCancel(ctx))
+		done := err == nil && pending == 0 && c.applied() >= committed && c.caughtUp(ctx)
+		if done || !xtime.Sleep(ctx, 50*time.Millisecond) {
+			return
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"sync"
 	"time"
 
@@ -29,7 +30,6 @@ type relays struct {
 	cfg       Config
 	file, url string
 	say       func(string, ...any)
-	mu        sync.Mutex
 	running   []*exec.Cmd
 	serving   chan *exec.Cmd
 	stalled   chan *exec.Cmd
@@ -63,9 +63,7 @@ func (r *relays) run(ctx context.Context, stall int) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start a relay: %w", err)
 	}
-	r.mu.Lock()
 	r.running = append(r.running, cmd)
-	r.mu.Unlock()
 	go func() {
 		lines := bufio.NewScanner(out)
 		for lines.Scan() {
@@ -90,7 +88,7 @@ func (r *relays) killBetween(ctx context.Context) error {
 			return fmt.Errorf("kill a relay: %w", err)
 		}
 		cmd.Wait() //nolint:errcheck // it was killed
-		r.forget(cmd)
+		r.running = slices.DeleteFunc(r.running, func(other *exec.Cmd) bool { return other == cmd })
 		r.say("restarting it; the other one takes over, at the latest when the lease of %v is over", lease)
 		return r.run(ctx, 0)
 	case <-time.After(patience):
@@ -100,21 +98,8 @@ func (r *relays) killBetween(ctx context.Context) error {
 	}
 }
 
-func (r *relays) forget(cmd *exec.Cmd) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for i, other := range r.running {
-		if other == cmd {
-			r.running = append(r.running[:i], r.running[i+1:]...)
-			return
-		}
-	}
-}
-
 // stop ends what still runs, and waits for it.
 func (r *relays) stop() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	for _, cmd := range r.running {
 		cmd.Process.Kill() //nolint:errcheck // it may have ended
 		cmd.Wait()         //nolint:errcheck // it was killed
