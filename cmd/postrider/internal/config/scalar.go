@@ -91,38 +91,31 @@ func (f field) hasSwitch(on bool) bool {
 }
 
 // setText reads a value from its text; "" is the zero value.
-func setText(target reflect.Value, text string) (err error) {
-	var n int
-	var f float64
-	var b bool
-	var d Duration
-	var s Size
+func setText(target reflect.Value, text string) error {
 	switch {
 	case text == "" && target.Kind() != reflect.String:
 		target.SetZero()
-		return nil
 	case target.Type() == reflect.TypeFor[Duration]():
-		if d, err = ParseDuration(text); err == nil {
-			target.SetInt(int64(d))
-		}
+		return setParsed(target, text, ParseDuration)
 	case target.Type() == reflect.TypeFor[Size]():
-		if s, err = ParseSize(text); err == nil {
-			target.SetInt(int64(s))
-		}
+		return setParsed(target, text, ParseSize)
 	case target.Kind() == reflect.Int:
-		if n, err = input.Int(text); err == nil {
-			target.SetInt(int64(n))
-		}
+		return setParsed(target, text, input.Int)
 	case target.Kind() == reflect.Float64:
-		if f, err = strconv.ParseFloat(input.Clean(text), 64); err == nil {
-			target.SetFloat(f)
-		}
+		return setParsed(target, input.Clean(text), func(text string) (float64, error) { return strconv.ParseFloat(text, 64) })
 	case target.Kind() == reflect.Bool:
-		if b, err = input.Bool(text); err == nil {
-			target.SetBool(b)
-		}
+		return setParsed(target, text, input.Bool)
 	case target.Kind() == reflect.String:
 		target.SetString(text)
+	}
+	return nil
+}
+
+// setParsed leaves the target at its default if the text is wrong.
+func setParsed[T any](target reflect.Value, text string, parse func(string) (T, error)) error {
+	value, err := parse(text)
+	if err == nil {
+		target.Set(reflect.ValueOf(value).Convert(target.Type()))
 	}
 	return err
 }
