@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/http"
@@ -75,12 +76,8 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	c.BasePath = strings.TrimSuffix(path.Clean("/"+c.BasePath), "/") // a ServeMux panics at any other form
-	if c.StallAfter == 0 {
-		c.StallAfter = time.Minute
-	}
-	if c.MaxLabelValues == 0 {
-		c.MaxLabelValues = 1000
-	}
+	c.StallAfter = cmp.Or(c.StallAfter, time.Minute)
+	c.MaxLabelValues = cmp.Or(c.MaxLabelValues, 1000)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

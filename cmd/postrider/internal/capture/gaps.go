@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 // A gap is a time in which a table should have had a trigger and had none. The trigger's return does
@@ -155,9 +156,7 @@ func (d Coverage) closeGap(ctx context.Context, q sqldialect.Querier, r record) 
 func (d Coverage) Begun(ctx context.Context, s *Selection) (last time.Time, _ error) {
 	begun, err := d.records(ctx, s, begunSource)
 	for _, r := range begun {
-		if t := time.UnixMicro(r.first); t.After(last) {
-			last = t
-		}
+		last = instant.Later(last, time.UnixMicro(r.first))
 	}
 	return last, err
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/text/input"
+	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -151,9 +152,7 @@ var unfitForFiles = regexp.MustCompile(`[^\pL\pN_]`)
 func (f *Folder) nextVersions(n int, now time.Time) []string {
 	const stamp = "20060102150405"
 	last, err := time.Parse(stamp, strconv.FormatUint(f.last, 10))
-	if recent := now.UTC().Add(-time.Duration(n+1) * time.Second); recent.After(last) {
-		last = recent
-	}
+	last = instant.Later(last, now.UTC().Add(-time.Duration(n+1)*time.Second))
 	versions := make([]string, n)
 	for i := range versions {
 		if err == nil {

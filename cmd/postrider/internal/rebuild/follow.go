@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/operate/dbapi"
 	"github.com/postrider/postrider/internal/receive/rebuilding"
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 const (
@@ -113,9 +114,8 @@ func (r *run) verify(ctx context.Context) (Result, error) {
 		for _, e := range page {
 			switch fate, known := r.fates[digestOf(e.Identity)]; {
 			case known && fate == listed:
-				if applied++; e.At.After(lastListed) {
-					lastListed = e.At
-				}
+				applied++
+				lastListed = instant.Later(lastListed, e.At)
 			case !known && (firstNew.IsZero() || e.At.Before(firstNew)):
 				firstNew = e.At
 			}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/postrider/postrider/internal/conn/endpoint"
 	"github.com/postrider/postrider/internal/text/input"
+	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -122,9 +123,7 @@ func (s *Source) Refused(token string) {
 		s.leastUse = 0
 	}
 	s.refused, s.leastUse = true, min(max(2*s.leastUse, shortestUse), longestUse)
-	if end := s.issued.Add(s.leastUse); end.Before(s.refresh) {
-		s.refresh = end
-	}
+	s.refresh = instant.Earlier(s.refresh, s.issued.Add(s.leastUse))
 }
 
 // cached returns the token if it has not expired, and whether it needs no refresh yet.

@@ -209,7 +209,7 @@ func (e *encoder) record(n *node, members map[string]any) (_ any, err error) {
 			used = append(used, name)
 			out[f.name], err = e.convert(f.node, members[name])
 		case f.hasDefault: // the library writes it
-		case f.node.branch("null") != nil:
+		case f.node.isNullable():
 			out[f.name] = nil
 		default:
 			err = errors.New("missing, and the schema has no default")
@@ -248,7 +248,7 @@ func (e *encoder) unknownMember(members map[string]any, used []string) (path str
 // first. Two equally close records that both fit are an error, because a guess could turn one
 // event into another.
 func (e *encoder) union(n *node, value any) (any, error) {
-	if value == nil && n.branch("null") != nil {
+	if value == nil && n.isNullable() {
 		return value, nil
 	}
 	if _, isString := value.(string); isString && e.unquote { // a branch that takes strings comes first

@@ -144,14 +144,9 @@ func (n *node) rank() int {
 	return slices.Index([]string{"double", "float", "fixed", "bytes"}, cmp.Or(n.logical, n.kind))
 }
 
-// branch returns a union's branch by its name, or nil.
-func (n *node) branch(name string) *node {
-	for _, b := range n.branches {
-		if b.name == name {
-			return b
-		}
-	}
-	return nil
+// isNullable reports whether a union has the branch null.
+func (n *node) isNullable() bool {
+	return slices.ContainsFunc(n.branches, func(b *node) bool { return b.name == "null" })
 }
 
 // String names the type for an error message.

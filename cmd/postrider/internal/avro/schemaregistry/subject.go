@@ -1,6 +1,7 @@
 package schemaregistry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,10 +76,7 @@ func (s Subject) find(ctx context.Context, wanted *avrojson.Schema, maxAge, pati
 			best = version
 		}
 	}
-	if err != nil {
-		return best, err
-	}
-	return best, found.err
+	return best, cmp.Or(err, found.err)
 }
 
 // Refit encodes the datum's value with the newest version that it fits, as a route does. Unlike
