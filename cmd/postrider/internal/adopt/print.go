@@ -214,13 +214,11 @@ func sentEffect(m adopted.Mapping) string {
 }
 
 func assignments(values map[string]string) (out []string) {
-	for _, name := range sortedKeys(values) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
 		out = append(out, name+" = "+formatValue(strings.TrimPrefix(values[name], "=")))
 	}
 	return out
 }
-
-func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
 // orderGap says which rows of a key have no order, or is empty if a sequence orders them.
 func orderGap(t *Table, m adopted.Mapping) string {

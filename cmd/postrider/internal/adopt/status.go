@@ -3,6 +3,7 @@ package adopt
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -223,7 +224,7 @@ func (s *statusReader) collect() {
 		}
 	}
 	a := s.answers
-	for _, v := range sortedKeys(s.known) {
+	for _, v := range slices.Sorted(maps.Keys(s.known)) {
 		give(s.known[v], v)
 	}
 	give(statePending, a.Pending...)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/postrider/postrider/cmd/postrider/internal/cli/app"
 	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/relay"
@@ -20,9 +19,6 @@ func inBranch(branch string) string {
 	}
 	return fmt.Sprintf(" in branch %q", branch)
 }
-
-// withoutEmptyBranches removes the column of branches from a table that has no copy.
-func withoutEmptyBranches(rows [][]any) [][]any { return withoutEmpty(app.BranchColumn, rows) }
 
 // withoutEmpty removes a column in which no row has a text.
 func withoutEmpty(column string, rows [][]any) [][]any {
