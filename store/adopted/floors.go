@@ -291,9 +291,8 @@ func (fs *floors) observe(ctx context.Context, f *floor) (o horizon.Observation,
 			fs.position, fs.table.Name, f.edge(), f.from, query.Likely(fs.open))
 	}
 	text := "SELECT s.*, " + edge + " FROM (" + fs.table.Dialect.Sequence + ") s"
-	err = sqldialect.Each(ctx, fs.pool.DB, text, []any{fs.table.Name, fs.column}, func(scan sqldialect.Scan) error {
-		var open string
-		err := scan(&o.Table, &o.Drawn, &open)
+	var open string
+	err = sqldialect.ForEachRow(ctx, fs.pool.DB, text, []any{fs.table.Name, fs.column}, []any{&o.Table, &o.Drawn, &open}, func() {
 		o.Edge = map[outbox.ID]bool{}
 		for text := range strings.FieldsSeq(open) {
 			if position, _ := strconv.ParseInt(text, 10, 64); !slices.Contains(f.stragglers, position) {
@@ -302,7 +301,6 @@ func (fs *floors) observe(ctx context.Context, f *floor) (o horizon.Observation,
 				o.Edge[row] = true
 			}
 		}
-		return err
 	})
 	return o, err
 }

@@ -229,20 +229,20 @@ func (w *settlement) readRows(ctx context.Context, refs []storeapi.Ref, e query.
 		w.rows = make(map[storeapi.RowID][]*settledRow, len(refs))
 	}
 	var now string
-	_, err := sqldialect.Collect(ctx, w.tx, st.String(), st.Args, func(scan func(...any) error) (struct{}, error) {
+	err := sqldialect.Each(ctx, w.tx, st.String(), st.Args, func(scan sqldialect.Scan) error {
 		var r settledRow
 		var held storeapi.Held
 		var retryAt int64
 		f, ok, err := w.reader.Scan(time.Time{}, e, scan, &now, &r.known, &held, &retryAt)
 		if err != nil || !ok {
-			return struct{}{}, err
+			return err
 		}
 		r.Row = f
 		if r.Held, r.RetryAt, r.large = held, retryAt, f.Size > 0 || len(f.Payload) > keptPayload; r.large {
 			r.Payload = nil
 		}
 		w.rows[r.ID] = append(w.rows[r.ID], &r)
-		return struct{}{}, nil
+		return nil
 	})
 	if now != "" {
 		w.now = dialect.ParseTime(now)
@@ -560,12 +560,10 @@ func (w *settlement) unmarked(ctx context.Context, rows []*settledRow, refused m
 	st.Add("SELECT ", w.table.ID.Raw(), ", ", w.table.Guard(), " FROM ", w.table.Name, " t WHERE ", w.table.ID.Recheck(w.backlog.Unsent()),
 		" AND ", w.exactly(rows).Among(st, refsOf(rows)))
 	left := map[storeapi.RowID]string{}
-	_, err := sqldialect.Collect(ctx, w.tx, st.String(), st.Args, func(scan func(...any) error) (struct{}, error) {
-		var raw, guard string
-		err := scan(&raw, &guard)
+	var raw, guard string
+	err := sqldialect.ForEachRow(ctx, w.tx, st.String(), st.Args, []any{&raw, &guard}, func() {
 		id, _ := w.table.ID.Parse(raw)
 		left[id] = guard
-		return struct{}{}, err
 	})
 	for r := range refused {
 		delete(left, r.ID)

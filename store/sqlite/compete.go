@@ -89,7 +89,7 @@ func (cl *claimer) claim(ctx context.Context, q storeapi.ClaimQuery) (claim, err
 			if err != nil {
 				return err
 			}
-			candidates, err = readInts(ctx, tx, cl.large.bounded(ctx, parked, selectCandidates), q.Rows, ms, far, string(paused))
+			candidates, err = readColumn[int64](ctx, tx, cl.large.bounded(ctx, parked, selectCandidates), q.Rows, ms, far, string(paused))
 			return err
 		})
 		if err != nil || len(candidates) == 0 {
@@ -160,7 +160,7 @@ func (cl *claimer) clock(ctx context.Context, tx transaction, q storeapi.ClaimQu
 // restore gives the rows that are still under this claim the state they had
 // before, and returns their ids with those of the parked ones, ascending.
 func (cl *claimer) restore(ctx context.Context, tx transaction, c claim) ([]int64, error) {
-	own, err := readInts(ctx, tx, cl.db.sql(selectClaimed), c.list, c.till)
+	own, err := readColumn[int64](ctx, tx, cl.db.sql(selectClaimed), c.list, c.till)
 	if err != nil {
 		return nil, err
 	}

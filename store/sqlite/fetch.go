@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
@@ -177,13 +178,13 @@ func (fe *fetcher) visit(ctx context.Context, tx transaction) (topics []string, 
 	fe.topics.Lock()
 	after := fe.topics.after
 	fe.topics.Unlock()
-	topics, err = readStrings(ctx, tx, fe.db.sql(selectTopics), after, maxTopics)
+	topics, err = readColumn[string](ctx, tx, fe.db.sql(selectTopics), after, maxTopics)
 	if err != nil {
 		return nil, false, err
 	}
 	cut = len(topics) == maxTopics
 	if after != "" {
-		first, err := readStrings(ctx, tx, fe.db.sql(selectTopics), "", maxTopics-len(topics))
+		first, err := readColumn[string](ctx, tx, fe.db.sql(selectTopics), "", maxTopics-len(topics))
 		if err != nil {
 			return nil, false, err
 		}
@@ -363,16 +364,12 @@ func probe(ctx context.Context, tx transaction, query string, ids []storeapi.Row
 	if len(ids) == 0 {
 		return probed, nil
 	}
-	found, err := collect(ctx, tx, query, []any{intList(rules.Integers(ids))}, func(rows *sql.Rows) (ref storeapi.Ref, err error) {
-		var id int64
-		var event string
-		err = rows.Scan(&id, &event)
-		ref.ID = storeapi.IntID(id)
+	var id int64
+	var event string
+	err := sqldialect.ForEachRow(ctx, tx, query, []any{intList(rules.Integers(ids))}, []any{&id, &event}, func() {
+		ref := storeapi.Ref{ID: storeapi.IntID(id)}
 		ref.EventID, _ = parseID(event)
-		return ref, err
-	})
-	for _, ref := range found {
 		probed[ref.ID] = ref
-	}
+	})
 	return probed, err
 }

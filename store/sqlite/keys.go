@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -157,21 +158,11 @@ func (kr *keyReader) stopAtUnheld(ctx context.Context, tx transaction, highest m
 // unheld returns the lowest row that is not held of each key of a topic, as
 // far as there is one up to the given id.
 func (kr *keyReader) unheld(ctx context.Context, tx transaction, topic string, upTo int64) (map[string]int64, error) {
-	rows, err := tx.QueryContext(ctx, kr.db.sql(selectUnheld), topic, upTo)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close() //nolint:errcheck // Err tells
 	lowest := map[string]int64{}
-	for rows.Next() {
-		var key string
-		var id int64
-		if err := rows.Scan(&key, &id); err != nil {
-			return nil, err
-		}
-		lowest[key] = id
-	}
-	return lowest, rows.Err()
+	var key string
+	var id int64
+	err := sqldialect.ForEachRow(ctx, tx, kr.db.sql(selectUnheld), []any{topic, upTo}, []any{&key, &id}, func() { lowest[key] = id })
+	return lowest, err
 }
 
 // keysLooked is how many closed keys one HeldKeys looks at.
@@ -190,25 +181,17 @@ func (kr *keyReader) HeldKeys(ctx context.Context, after storeapi.Key, limit int
 		}
 		keys, next = nil, storeapi.Key{}
 		args := []any{after.Topic, after.Key, limit, ms, kr.db.cfg.far(ctx, ms), keysLooked}
-		rows, err := tx.QueryContext(ctx, kr.db.sql(selectHeldKeys), args...)
-		if err != nil {
-			return err
-		}
-		defer rows.Close() //nolint:errcheck // Err tells
-		for rows.Next() {
-			var k storeapi.Key
-			var ready, last bool
-			if err := rows.Scan(&k.Topic, &k.Key, &ready, &last); err != nil {
-				return err
-			}
+		var k storeapi.Key
+		var ready, last bool
+		err = sqldialect.ForEachRow(ctx, tx, kr.db.sql(selectHeldKeys), args, []any{&k.Topic, &k.Key, &ready, &last}, func() {
 			if ready {
 				keys = append(keys, k)
 			}
 			if last {
 				next = k
 			}
-		}
-		if err := rows.Err(); err != nil {
+		})
+		if err != nil {
 			return err
 		}
 		keys, err = kr.large.withoutParkedKeys(ctx, tx, parked, keys)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/limits"
 )
@@ -236,21 +237,14 @@ func (r *report) reportParked() {
 }
 
 func (l *largeRows) findIDs(ctx context.Context, tx transaction, ids []int64) (rowsFound, error) {
-	rows, err := tx.QueryContext(ctx, l.bounded(ctx, nil, selectRefs), intList(ids))
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close() //nolint:errcheck // Err tells
 	found := make(rowsFound, len(ids))
-	for rows.Next() {
-		var id int64
-		var event string
-		var c current
-		if err := rows.Scan(&id, &event, &c.generation, &c.topic, &c.size); err != nil {
-			return nil, err
-		}
+	var id int64
+	var event string
+	var c current
+	into := []any{&id, &event, &c.generation, &c.topic, &c.size}
+	err := sqldialect.ForEachRow(ctx, tx, l.bounded(ctx, nil, selectRefs), []any{intList(ids)}, into, func() {
 		c.event, _ = parseID(event)
 		found[id] = c
-	}
-	return found, rows.Err()
+	})
+	return found, err
 }

@@ -2,13 +2,13 @@ package sqlite
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"slices"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/db/sql/schema"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
@@ -194,17 +194,18 @@ func (le *leaser) Leave(ctx context.Context, f driver.Fence) error {
 }
 
 // members returns all relays, the named one first.
-func (le *leaser) members(ctx context.Context, tx transaction, first string) ([]driver.Member, error) {
-	return collect(ctx, tx, le.db.sql(selectMembers), []any{first}, func(rows *sql.Rows) (m driver.Member, err error) {
-		var owner bool
-		var r lease.Row
-		err = rows.Scan(&r.Instance, &r.Epoch, &r.Beat, &r.Started, &r.Now, &r.Host, &r.Version, &r.Claim, &r.Protocol, &r.Report, &owner)
-		m = r.Member()
+func (le *leaser) members(ctx context.Context, tx transaction, first string) (all []driver.Member, _ error) {
+	var owner bool
+	var r lease.Row
+	into := []any{&r.Instance, &r.Epoch, &r.Beat, &r.Started, &r.Now, &r.Host, &r.Version, &r.Claim, &r.Protocol, &r.Report, &owner}
+	err := sqldialect.ForEachRow(ctx, tx, le.db.sql(selectMembers), []any{first}, into, func() {
+		m := r.Member()
 		if owner {
 			m.Lanes = storeapi.AllLanes
 		}
-		return m, err
+		all = append(all, m)
 	})
+	return all, err
 }
 
 // removeRelay removes a lease row and frees its lane, if the row still has the

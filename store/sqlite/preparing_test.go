@@ -28,7 +28,7 @@ func TestPrepareOnce_CompilesEachStatementOnce(t *testing.T) {
 	for n := range int64(10) {
 		_, err := execute(t.Context(), tx, "INSERT INTO outbox (topic) VALUES (?1)", "orders")
 		must(t, err)
-		ids, err := readInts(t.Context(), tx, "SELECT id FROM outbox WHERE id > ?1", n)
+		ids, err := readColumn[int64](t.Context(), tx, "SELECT id FROM outbox WHERE id > ?1", n)
 		if must(t, err); len(ids) != 1 || ids[0] != n+1 {
 			t.Fatalf("ids above %d: %v", n, ids)
 		}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/rules"
 )
@@ -93,7 +94,7 @@ func (r *report) sum() driver.Report {
 // countReady counts what a fetch would find. The lowest id of a topic is its
 // oldest, because ids and queued_at are drawn together.
 func (re *reporter) countReady(ctx context.Context, tx transaction, r *report) error {
-	topics, err := readStrings(ctx, tx, re.db.sql(selectTopics), "", maxTopics)
+	topics, err := readColumn[string](ctx, tx, re.db.sql(selectTopics), "", maxTopics)
 	if err != nil {
 		return err
 	}
@@ -125,20 +126,12 @@ func (re *reporter) countReady(ctx context.Context, tx transaction, r *report) e
 }
 
 func (re *reporter) countHeld(ctx context.Context, tx transaction, r *report) error {
-	rows, err := tx.QueryContext(ctx, re.large.bounded(ctx, r.parked, selectHeldRows), reportRows)
-	if err != nil {
-		return err
-	}
-	defer rows.Close() //nolint:errcheck // Err tells
-	n := 0
-	var last storeapi.Key
-	for ; rows.Next(); n++ {
-		var k storeapi.Key
-		var held string
-		var since int64
-		if err := rows.Scan(&k.Topic, &k.Key, &held, &since); err != nil {
-			return err
-		}
+	var k, last storeapi.Key
+	var held string
+	var n, since int64
+	query := re.large.bounded(ctx, r.parked, selectHeldRows)
+	err := sqldialect.ForEachRow(ctx, tx, query, []any{reportRows}, []any{&k.Topic, &k.Key, &held, &since}, func() {
+		n++
 		r.topic(k.Topic).HeldEvents++
 		r.pending(k.Topic, 1, since)
 		// The head of a key comes first. Without a key there is nothing to block.
@@ -146,55 +139,39 @@ func (re *reporter) countHeld(ctx context.Context, tx transaction, r *report) er
 			r.BlockedKeys++
 		}
 		last = k
-	}
+	})
 	if n == reportRows { // a later topic may have only held rows
 		r.Estimated, r.TopicsCut = true, true
 	}
-	return rows.Err()
+	return err
 }
 
 func (re *reporter) countScheduled(ctx context.Context, tx transaction, r *report) error {
-	rows, err := tx.QueryContext(ctx, re.large.bounded(ctx, r.parked, selectScheduledRows), reportRows)
-	if err != nil {
-		return err
-	}
-	defer rows.Close() //nolint:errcheck // Err tells
-	n := 0
-	for ; rows.Next(); n++ {
-		var topic string
-		var at int64
-		if err := rows.Scan(&topic, &at); err != nil {
-			return err
-		}
+	var topic string
+	var n, at int64
+	query := re.large.bounded(ctx, r.parked, selectScheduledRows)
+	err := sqldialect.ForEachRow(ctx, tx, query, []any{reportRows}, []any{&topic, &at}, func() {
+		n++
 		if at > r.now {
 			r.topic(topic).ScheduledEvents++
 		} else {
 			r.pending(topic, 1, at) // due, and promoted at the next poll
 		}
-	}
+	})
 	r.Estimated = r.Estimated || n == reportRows
-	return rows.Err()
+	return err
 }
 
 func (re *reporter) countDead(ctx context.Context, tx transaction, r *report) error {
-	rows, err := tx.QueryContext(ctx, re.db.sql(selectDeadRows), reportRows)
-	if err != nil {
-		return err
-	}
-	defer rows.Close() //nolint:errcheck // Err tells
-	var sum int64
-	for rows.Next() {
-		var topic string
-		var n, cancelled int64
-		if err := rows.Scan(&topic, &n, &cancelled); err != nil {
-			return err
-		}
+	var topic string
+	var n, cancelled, sum int64
+	err := sqldialect.ForEachRow(ctx, tx, re.db.sql(selectDeadRows), []any{reportRows}, []any{&topic, &n, &cancelled}, func() {
 		r.topic(topic).DeadEvents += n
 		r.topic(topic).CancelledEvents += cancelled
 		sum += n
-	}
+	})
 	r.Estimated = r.Estimated || sum == reportRows
-	return rows.Err()
+	return err
 }
 
 var _ storeapi.Sizer = (*Store)(nil)

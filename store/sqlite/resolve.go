@@ -49,14 +49,14 @@ func writtenOutbox(ctx context.Context, db *client, ids string) written.Outbox {
 		Topic: "CAST(substr(topic, 1, instr(topic || char(31, 64), char(31, 64)) - 1) AS TEXT)",
 		Describe: func() (_ string, columns []string, err error) {
 			err = db.read(ctx, func(tx transaction) (err error) {
-				columns, err = readStrings(ctx, tx, db.sql(selectColumnsForCopies), ids, db.cfg.Names.Table)
+				columns, err = readColumn[string](ctx, tx, db.sql(selectColumnsForCopies), ids, db.cfg.Names.Table)
 				return err
 			})
 			return db.cfg.Names.Schema, columns, db.explain("resolve payloads of outbox", err)
 		},
 		Definitions: func(names string) (found []string, err error) {
 			err = db.read(ctx, func(tx transaction) (err error) {
-				found, err = readStrings(ctx, tx, selectDefinitions, names)
+				found, err = readColumn[string](ctx, tx, selectDefinitions, names)
 				return err
 			})
 			return found, db.explain("resolve payloads of outbox", err)

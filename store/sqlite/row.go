@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/internal/branches"
 	"github.com/postrider/postrider/store/internal/limits"
@@ -75,29 +76,14 @@ func intList(ids []int64) string {
 	return string(append(b, ']'))
 }
 
-func readStrings(ctx context.Context, tx transaction, query string, args ...any) ([]string, error) {
-	return collect(ctx, tx, query, args, func(rows *sql.Rows) (v string, err error) { return v, rows.Scan(&v) })
-}
-
-func readInts(ctx context.Context, tx transaction, query string, args ...any) ([]int64, error) {
-	return collect(ctx, tx, query, args, func(rows *sql.Rows) (v int64, err error) { return v, rows.Scan(&v) })
-}
-
-func collect[T any](ctx context.Context, tx transaction, query string, args []any, scan func(*sql.Rows) (T, error)) ([]T, error) {
-	rows, err := tx.QueryContext(ctx, query, args...)
+// readColumn returns the values of a query of one column.
+func readColumn[T any](ctx context.Context, tx transaction, query string, args ...any) (all []T, _ error) {
+	var value T
+	err := sqldialect.ForEachRow(ctx, tx, query, args, []any{&value}, func() { all = append(all, value) })
 	if err != nil {
 		return nil, err
 	}
-	defer rows.Close() //nolint:errcheck // Err tells
-	var all []T
-	for rows.Next() {
-		v, err := scan(rows)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, v)
-	}
-	return all, rows.Err()
+	return all, nil
 }
 
 func execute(ctx context.Context, tx transaction, query string, args ...any) (int64, error) {

@@ -92,13 +92,7 @@ func (e *exam) table() string {
 
 // each runs a query, and calls row whenever it has scanned one into the variables.
 func (e *exam) each(ctx context.Context, query string, args, into []any, row func()) error {
-	return sqldialect.Each(ctx, e.DB, query, args, func(scan sqldialect.Scan) error {
-		err := scan(into...)
-		if err == nil {
-			row()
-		}
-		return err
-	})
+	return sqldialect.ForEachRow(ctx, e.DB, query, args, into, row)
 }
 
 // maxSkew is how far two clocks that are kept in time may differ.

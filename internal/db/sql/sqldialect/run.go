@@ -37,6 +37,22 @@ func Each(ctx context.Context, q Querier, text string, args []any, read func(Sca
 	return rows.Err()
 }
 
+// ForEachRow runs a query, scans each row into the same variables, and calls row after each.
+func ForEachRow(ctx context.Context, q Querier, text string, args, into []any, row func()) error {
+	rows, err := q.QueryContext(ctx, text, args...)
+	if err != nil {
+		return err
+	}
+	defer rows.Close() //nolint:errcheck // Err reports a failure
+	for rows.Next() {
+		if err := rows.Scan(into...); err != nil {
+			return err
+		}
+		row()
+	}
+	return rows.Err()
+}
+
 // Collect runs a query and returns what read makes of each row.
 func Collect[T any](ctx context.Context, q Querier, text string, args []any, read func(Scan) (T, error)) (all []T, _ error) {
 	err := Each(ctx, q, text, args, func(scan Scan) error {

@@ -122,19 +122,15 @@ func collect(ctx context.Context, q sqldialect.Querier, d *sqldialect.Dialect, q
 
 // collectIndexes runs a query that has a row for each column of each index, in their order.
 func collectIndexes(ctx context.Context, q sqldialect.Querier, query string, args ...any) (all []Index, _ error) {
-	err := sqldialect.Each(ctx, q, query, args, func(scan sqldialect.Scan) error {
-		var part Index
-		var column string
-		if err := scan(&part.Name, &part.Unique, &part.Primary, &part.Where, &column); err != nil {
-			return err
-		}
+	var part Index
+	var column string
+	err := sqldialect.ForEachRow(ctx, q, query, args, []any{&part.Name, &part.Unique, &part.Primary, &part.Where, &column}, func() {
 		if len(all) == 0 || all[len(all)-1].Name != part.Name {
 			all = append(all, part)
 		}
 		index := &all[len(all)-1]
 		index.Columns = append(index.Columns, column)
 		index.Unique = index.Unique && part.Unique
-		return nil
 	})
 	return all, err
 }

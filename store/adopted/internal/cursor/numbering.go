@@ -109,19 +109,15 @@ func (c *Cursor) sampleNumbers(ctx context.Context, within []string) (rows []num
 	}
 	query := fmt.Sprintf("SELECT %s, %s, %s FROM %s t WHERE %s%s LIMIT %d", t.Text(m.OrderBy), t.TimeText(m.CreatedAt), strings.Join(group, ", "),
 		t.Name, strings.Join(append(t.Readable(), "1 = 1"), " AND "), t.AndWhere(), numberingSample)
-	err := sqldialect.Each(ctx, c.Pool.DB, query, nil, func(scan sqldialect.Scan) error {
-		texts := make([]sql.NullString, 2+len(group))
-		targets := make([]any, len(texts))
-		for i := range texts {
-			targets[i] = &texts[i]
-		}
-		if err := scan(targets...); err != nil {
-			return err
-		}
+	texts := make([]sql.NullString, 2+len(group))
+	targets := make([]any, len(texts))
+	for i := range texts {
+		targets[i] = &texts[i]
+	}
+	err := sqldialect.ForEachRow(ctx, c.Pool.DB, query, nil, targets, func() {
 		if number, err := strconv.ParseInt(texts[0].String, 10, 64); err == nil { // other rows are left out
 			rows = append(rows, numberedRow{number, fmt.Sprint(texts[2:]), t.ParseCreated(texts[1].String)})
 		}
-		return nil
 	})
 	return rows, err
 }

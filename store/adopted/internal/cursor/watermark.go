@@ -68,14 +68,12 @@ type progress struct {
 // load locks the row of progress, and makes it if this is the first time.
 func (c *Cursor) load(ctx context.Context, tx *sql.Tx) (*progress, error) {
 	p, d := &progress{Cursor: c, tx: tx}, c.Table.Dialect
-	read := func() (bool, error) {
-		rows, err := sqldialect.Collect(ctx, tx, "SELECT closed, watermark, proven, seen, seen_at, writers, "+d.NowText()+" FROM "+c.ProgressTable+" WHERE source = "+c.source+d.ForChange, nil,
-			func(scan func(...any) error) (now string, err error) {
-				err = scan(&p.closed, &p.watermark, &p.proven, &p.seen, &p.seenAt, &p.writers, &now)
-				p.now = dialect.ParseTime(now)
-				return now, err
-			})
-		return len(rows) > 0, err
+	read := func() (found bool, _ error) {
+		var now string
+		text := "SELECT closed, watermark, proven, seen, seen_at, writers, " + d.NowText() + " FROM " + c.ProgressTable + " WHERE source = " + c.source + d.ForChange
+		into := []any{&p.closed, &p.watermark, &p.proven, &p.seen, &p.seenAt, &p.writers, &now}
+		err := sqldialect.ForEachRow(ctx, tx, text, nil, into, func() { found, p.now = true, dialect.ParseTime(now) })
+		return found, err
 	}
 	if found, err := read(); found || err != nil {
 		return p, err

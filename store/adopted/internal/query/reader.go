@@ -324,13 +324,10 @@ func (rd *Reader) loadAll(ctx context.Context, q sqldialect.Querier, rows []*Row
 	}
 	limit := storeapi.LimitsOf(ctx).RowBytes
 	st := rd.selectPayloads(xslices.Map(rows, func(r *Row) storeapi.RowID { return r.ID }), most, limit)
-	_, err := sqldialect.Collect(ctx, q, st.String(), st.Args, func(scan func(...any) error) (struct{}, error) {
-		var raw, guard string
-		var length sql.NullInt64
-		var payload []byte
-		if err := scan(&raw, &guard, &length, &payload); err != nil {
-			return struct{}{}, err
-		}
+	var raw, guard string
+	var length sql.NullInt64
+	var payload []byte
+	return sqldialect.ForEachRow(ctx, q, st.String(), st.Args, []any{&raw, &guard, &length, &payload}, func() {
 		id, _ := rd.table.ID.Parse(raw)
 		switch r := wanted[id]; {
 		case r == nil || r.Guard != guard:
@@ -346,9 +343,7 @@ func (rd *Reader) loadAll(ctx context.Context, q sqldialect.Querier, rows []*Row
 			}
 			r.setDigest()
 		}
-		return struct{}{}, nil
 	})
-	return err
 }
 
 // selectPayloads selects id, guard, the payload's length, and the payload unless it is
