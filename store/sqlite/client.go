@@ -236,6 +236,14 @@ func (db *client) write(ctx context.Context, durable bool, f func(tx transaction
 	})
 }
 
+// execDurably runs one statement in a durable transaction of its own.
+func (db *client) execDurably(ctx context.Context, query string, args ...any) error {
+	return db.write(ctx, true, func(tx transaction) error {
+		_, err := tx.ExecContext(ctx, db.sql(query), args...)
+		return err
+	})
+}
+
 // tries bounds how often a busy file is tried; each try has the whole busy
 // timeout. Some locks do not wait for that timeout at all (a change to WAL, a
 // recovery, a snapshot that another writer overtook), hence also the pause.

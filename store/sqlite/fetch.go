@@ -335,10 +335,7 @@ func (fe *fetcher) due(ctx context.Context, tx transaction, q storeapi.FetchQuer
 
 // SetPaused implements [storeapi.Pauser].
 func (s *Store) SetPaused(ctx context.Context, c storeapi.Control) error {
-	return s.db.explain("pause in outbox", s.db.write(ctx, true, func(tx transaction) error {
-		_, err := execute(ctx, tx, s.db.sql(insertControl), c.Kind, c.Name, c.By, c.Reason)
-		return err
-	}))
+	return s.db.explain("pause in outbox", s.db.execDurably(ctx, insertControl, c.Kind, c.Name, c.By, c.Reason))
 }
 
 func (fe *fetcher) paused(ctx context.Context, tx transaction, withoutRecords bool) ([]storeapi.Control, error) {

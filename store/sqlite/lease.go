@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -115,14 +116,7 @@ func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, report string, 
 // Evict implements [storeapi.Leaser].
 func (le *leaser) Evict(ctx context.Context, f driver.Fence, dead driver.Member) (bool, error) {
 	var done bool
-	err := le.db.write(ctx, true, func(tx transaction) error {
-		lost, err := le.lost(ctx, tx, f)
-		if err != nil {
-			return err
-		}
-		if lost {
-			return errclass.ErrLeaseLost
-		}
+	err := le.fenced(ctx, f, func(tx transaction) (err error) {
 		done, err = le.removeRelay(ctx, tx, dead.Fence, dead.Beat)
 		return err
 	})
@@ -135,15 +129,8 @@ func (le *leaser) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes)
 		return driver.Lanes{}, nil
 	}
 	var got driver.Lanes
-	err := le.db.write(ctx, true, func(tx transaction) error {
+	err := le.fenced(ctx, f, func(tx transaction) error {
 		got = driver.Lanes{}
-		lost, err := le.lost(ctx, tx, f)
-		if err != nil {
-			return err
-		}
-		if lost {
-			return errclass.ErrLeaseLost
-		}
 		n, err := execute(ctx, tx, le.db.sql(updateClaim), f.Instance)
 		if n > 0 {
 			got = storeapi.AllLanes
@@ -158,10 +145,7 @@ func (le *leaser) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes)
 
 // RestoreLanes implements [storeapi.LaneRestorer].
 func (s *Store) RestoreLanes(ctx context.Context) error {
-	return s.db.explain("restore lane of outbox", s.db.write(ctx, true, func(tx transaction) error {
-		_, err := execute(ctx, tx, s.db.sql(insertLane))
-		return err
-	}))
+	return s.db.explain("restore lane of outbox", s.db.execDurably(ctx, insertLane))
 }
 
 // Release implements [storeapi.Leaser]. It does nothing unless lanes are all
@@ -170,16 +154,7 @@ func (le *leaser) Release(ctx context.Context, f driver.Fence, lanes driver.Lane
 	if lanes != storeapi.AllLanes {
 		return nil
 	}
-	err := le.db.write(ctx, true, func(tx transaction) error {
-		lost, err := le.lost(ctx, tx, f)
-		if err != nil {
-			return err
-		}
-		if lost {
-			return errclass.ErrLeaseLost
-		}
-		return le.free(ctx, tx, f.Instance)
-	})
+	err := le.fenced(ctx, f, func(tx transaction) error { return le.free(ctx, tx, f.Instance) })
 	return le.db.explain("release outbox", err)
 }
 
@@ -248,6 +223,16 @@ func (le *leaser) removeGone(ctx context.Context, kept *storeapi.Kept) error {
 		}
 	}
 	return nil
+}
+
+// fenced runs change in a durable transaction, unless the lease of f is lost.
+func (le *leaser) fenced(ctx context.Context, f driver.Fence, change func(transaction) error) error {
+	return le.db.write(ctx, true, func(tx transaction) error {
+		if lost, err := le.lost(ctx, tx, f); err != nil || lost {
+			return cmp.Or(err, errclass.ErrLeaseLost)
+		}
+		return change(tx)
+	})
 }
 
 // lost reports whether the caller's lease is another's. The zero Fence is

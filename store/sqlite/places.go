@@ -15,8 +15,5 @@ func (s *Store) Places(ctx context.Context) (record string, err error) {
 
 // SetPlaces implements storeapi.Leaser.
 func (s *Store) SetPlaces(ctx context.Context, record string) error {
-	return s.db.explain("record the places of outbox", s.db.write(ctx, true, func(tx transaction) error {
-		_, err := tx.ExecContext(ctx, s.db.sql(replacePlaces), record)
-		return err
-	}))
+	return s.db.explain("record the places of outbox", s.db.execDurably(ctx, replacePlaces, record))
 }

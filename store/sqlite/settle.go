@@ -259,25 +259,18 @@ func (se *settler) deadLetter(ctx context.Context, tx transaction, st storeapi.S
 	if lost, err := se.leaser.lost(ctx, tx, st.Fence); err != nil || lost {
 		return 0, err
 	}
-	insert, err := tx.PrepareContext(ctx, se.db.sql(insertDead))
-	if err != nil {
-		return 0, err
-	}
-	defer insert.Close() //nolint:errcheck // its executions have reported their errors
-	remove, err := tx.PrepareContext(ctx, se.db.sql(deleteRow))
-	if err != nil {
-		return 0, err
-	}
-	defer remove.Close() //nolint:errcheck // its executions have reported their errors
+	tx, release := prepareOnce(tx)
+	defer release()
+	insert, remove := se.db.sql(insertDead), se.db.sql(deleteRow)
 	for _, d := range st.Dead {
 		if !found.take(d.Ref) {
 			continue
 		}
 		done++
-		if _, err := insert.ExecContext(ctx, d.ID.Int(), d.Attempts, d.Class, errclass.CleanText(d.Cause, maxError)); err != nil {
+		if _, err := tx.ExecContext(ctx, insert, d.ID.Int(), d.Attempts, d.Class, errclass.CleanText(d.Cause, maxError)); err != nil {
 			return 0, err
 		}
-		if _, err := remove.ExecContext(ctx, d.ID.Int()); err != nil {
+		if _, err := tx.ExecContext(ctx, remove, d.ID.Int()); err != nil {
 			return 0, err
 		}
 	}

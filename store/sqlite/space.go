@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -81,10 +82,7 @@ var errWasFull = errclass.Trouble(errors.New("the disk is full"), "database: no 
 
 // checkpoint waits for nobody. The next write shows whether it has helped.
 func (db *client) checkpoint(ctx context.Context, p *pool) {
-	conns := db.cfg.DB
-	if conns == nil {
-		conns = p.write
-	}
+	conns := cmp.Or(db.cfg.DB, p.write)
 	_, _ = conns.ExecContext(ctx, "PRAGMA wal_checkpoint(PASSIVE)")
 }
 
