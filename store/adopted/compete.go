@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/query"
 	"github.com/postrider/postrider/store/internal/limits"
+	"github.com/postrider/postrider/store/internal/rules"
 )
 
 // Compete implements storeapi.Claimer: the classical loop. Rows are claimed with their
@@ -267,7 +268,7 @@ func (c *claim) lease(ctx context.Context, publish func([]storeapi.Row) storeapi
 		if err := w.holds.Forget(long, tx, gone); err != nil {
 			return err
 		}
-		w.batch = only(batch, func(id storeapi.RowID) bool { return mine[id] })
+		w.batch = rules.Only(batch, func(id storeapi.RowID) bool { return mine[id] })
 		return w.run(long, tx)
 	})
 	if err == nil && lost > 0 {
@@ -282,16 +283,6 @@ func (c *claim) refs() []storeapi.Ref {
 		refs[i] = c.rows[i].Ref
 	}
 	return refs
-}
-
-// only leaves of a settlement what is about the given rows.
-func only(batch storeapi.Settlement, has func(storeapi.RowID) bool) storeapi.Settlement {
-	batch.Delivered = slices.DeleteFunc(slices.Clone(batch.Delivered), func(r storeapi.Ref) bool { return !has(r.ID) })
-	batch.Dropped = slices.DeleteFunc(slices.Clone(batch.Dropped), func(r storeapi.Ref) bool { return !has(r.ID) })
-	batch.Ignored = slices.DeleteFunc(slices.Clone(batch.Ignored), func(r storeapi.Ref) bool { return !has(r.ID) })
-	batch.Marks = slices.DeleteFunc(slices.Clone(batch.Marks), func(m storeapi.Mark) bool { return !has(m.ID) })
-	batch.Dead = slices.DeleteFunc(slices.Clone(batch.Dead), func(d storeapi.Death) bool { return !has(d.ID) })
-	return batch
 }
 
 // claimClock times the steps of a claim before and after its publish. A deadline cannot do that,

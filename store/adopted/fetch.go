@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/query"
+	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/limits"
 )
 
@@ -339,13 +340,10 @@ func (s *Store) Probe(ctx context.Context, ids []storeapi.RowID) (map[storeapi.R
 // probe answers [storeapi.FetchQuery].Probe where a guard tells a row from a later one with its id.
 // It follows the fetch's read, so it sees every reuse that the read may have seen.
 func probe(ctx context.Context, sess *session, ids []storeapi.RowID) (map[storeapi.RowID]storeapi.Ref, error) {
-	probed := map[storeapi.RowID]storeapi.Ref{}
 	if ids = slices.DeleteFunc(slices.Clone(ids), isReplay); len(ids) == 0 || !sess.table.ID.Integers() || sess.table.ID.Created != nil || sess.table.GuardColumn() == "" {
-		return probed, nil
+		return map[storeapi.RowID]storeapi.Ref{}, nil
 	}
-	for _, id := range ids {
-		probed[id] = storeapi.Ref{}
-	}
+	probed := horizon.Absent(ids)
 	m, st := sess.table.Mapping, sess.table.Dialect.NewStmt()
 	st.Add("SELECT ", sess.table.ID.Raw(), ", ", sess.table.Text(m.EventID), ", ", sess.table.TimeText(m.CreatedAt),
 		" FROM ", sess.table.Name, " t WHERE ", sess.table.ID.In(st, ids))

@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/store/adopted/internal/query"
+	"github.com/postrider/postrider/store/internal/rules"
 )
 
 // replays serves the events that operators send again from a table whose sent rows are
@@ -126,7 +127,7 @@ func (r *replays) settle(ctx context.Context, batch storeapi.Settlement) (rest s
 		return batch, storeapi.Settled{}, nil
 	}
 	own := ownPart(batch)
-	rest = only(batch, func(id storeapi.RowID) bool { return !isReplay(id) })
+	rest = rules.Only(batch, func(id storeapi.RowID) bool { return !isReplay(id) })
 	if len(own.Delivered)+len(own.Marks)+len(own.Dead) == 0 {
 		return rest, storeapi.Settled{}, nil
 	}
@@ -136,7 +137,7 @@ func (r *replays) settle(ctx context.Context, batch storeapi.Settlement) (rest s
 
 // ownPart is what a settlement says about replayed events, under their own ids.
 func ownPart(batch storeapi.Settlement) storeapi.Settlement {
-	own := only(batch, isReplay)
+	own := rules.Only(batch, isReplay)
 	for i := range own.Delivered {
 		own.Delivered[i].ID.Hi = 0
 	}

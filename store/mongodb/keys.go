@@ -25,7 +25,7 @@ const heldPage = 128
 // ordered sorts keys, and removes the repeated and the empty ones.
 func ordered(keys []storeapi.Key) []storeapi.Key {
 	keys = slices.DeleteFunc(keys, func(k storeapi.Key) bool { return k.Key == "" })
-	slices.SortFunc(keys, compareKeys)
+	slices.SortFunc(keys, rules.CompareKeys)
 	return slices.Compact(keys)
 }
 
@@ -44,7 +44,7 @@ func firstHeld(ctx context.Context, db *mongobase.DB, keys []storeapi.Key, n int
 			return nil, err
 		}
 		for _, e := range page {
-			if _, ok := slices.BinarySearchFunc(asked, e.Key, compareKeys); ok && len(held[e.Key]) < n {
+			if _, ok := slices.BinarySearchFunc(asked, e.Key, rules.CompareKeys); ok && len(held[e.Key]) < n {
 				held[e.Key] = append(held[e.Key], e)
 			}
 		}
@@ -53,7 +53,7 @@ func firstHeld(ctx context.Context, db *mongobase.DB, keys []storeapi.Key, n int
 			continue
 		}
 		last := page[len(page)-1].Key
-		done, found := slices.BinarySearchFunc(asked, last, compareKeys)
+		done, found := slices.BinarySearchFunc(asked, last, rules.CompareKeys)
 		if found && len(held[last]) == n {
 			done++
 		} else {
@@ -247,7 +247,7 @@ func (r keyReader) orphans(ctx context.Context, after storeapi.Key, limit int) (
 			return nil, storeapi.Key{}, err
 		}
 		for _, head := range page {
-			if compareKeys(head.Key, after) <= 0 {
+			if rules.CompareKeys(head.Key, after) <= 0 {
 				continue
 			}
 			if len(keys) >= limit {

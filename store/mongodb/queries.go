@@ -1,7 +1,6 @@
 package mongodb
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -190,10 +189,6 @@ func among(keys []storeapi.Key) bson.M {
 		topics[i], names[i] = k.Topic, k.Key
 	}
 	return bson.M{"topic": bson.M{"$in": slices.Compact(topics)}, "key": bson.M{"$in": names}}
-}
-
-func compareKeys(a, b storeapi.Key) int {
-	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Key, b.Key))
 }
 
 // array encodes a long list without reflection.

@@ -1,7 +1,6 @@
 package mysql
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -230,7 +229,7 @@ func (kr *keyReader) heldKeys(ctx context.Context, c *conn, after storeapi.Key, 
 		if err != nil {
 			return nil, storeapi.Key{}, err
 		}
-		for _, after = range slices.SortedFunc(maps.Keys(ready), compareKeys) {
+		for _, after = range slices.SortedFunc(maps.Keys(ready), rules.CompareKeys) {
 			if ready[after] {
 				keys = append(keys, after)
 			}
@@ -256,8 +255,4 @@ func (kr *keyReader) heldTopics(ctx context.Context, c *conn, sample []string, a
 	later := rawSQL(bind("t.topic > ?", bytesValue(after)))
 	err = c.query(ctx, bind(kr.db.sql.wantedTopics, later, bytesList(nil), isHeld, keysPerStatement), readTopics(&topics))
 	return topics, err
-}
-
-func compareKeys(a, b storeapi.Key) int {
-	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Key, b.Key))
 }

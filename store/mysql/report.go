@@ -1,7 +1,6 @@
 package mysql
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -26,7 +25,7 @@ func (s *Store) Report(ctx context.Context) (driver.Report, error) {
 	if s.db.opened.Load() == nil {
 		return driver.Report{}, errNotOpen
 	}
-	r := &counts{topics: map[string]*driver.TopicReport{}}
+	r := &counts{Report: driver.Report{Topics: []driver.TopicReport{}}, topics: rules.Topics{}}
 	var fresh freshTopics
 	names, floors, err := s.topicsToReport(ctx, &fresh)
 	if err != nil {
@@ -40,12 +39,12 @@ func (s *Store) Report(ctx context.Context) (driver.Report, error) {
 				r.pending(text(v[0]), integer(v[2]), v[3])
 				return nil
 			}
-			r.topic(text(v[0])).ScheduledEvents = integer(v[2])
+			r.topics.Of(text(v[0])).ScheduledEvents = integer(v[2])
 			return nil
 		},
 		func(v row) error {
 			dead += integer(v[1])
-			t := r.topic(text(v[0]))
+			t := r.topics.Of(text(v[0]))
 			t.DeadEvents, t.CancelledEvents = integer(v[1]), integer(v[2])
 			return nil
 		})
@@ -57,7 +56,7 @@ func (s *Store) Report(ctx context.Context) (driver.Report, error) {
 	if err != nil {
 		return driver.Report{}, wrap("report", err)
 	}
-	return r.sum(), nil
+	return r.topics.AddTo(r.Report), nil
 }
 
 // topicsToReport lists the topics that may have ready or held rows, and returns the floors that
@@ -94,7 +93,7 @@ func (s *Store) reportTopicsOf(ctx context.Context, names []string, floors *hori
 			func(v row) error {
 				r.pending(name, integer(v[0]), v[1])
 				if integer(v[0]) > 0 {
-					r.topic(name).HeldEvents = integer(v[0])
+					r.topics.Of(name).HeldEvents = integer(v[0])
 				}
 				r.BlockedKeys += integer(v[2])
 				return nil
@@ -106,16 +105,7 @@ func (s *Store) reportTopicsOf(ctx context.Context, names []string, floors *hori
 // counts collects what is counted, by topic.
 type counts struct {
 	driver.Report
-	topics map[string]*driver.TopicReport
-}
-
-func (r *counts) topic(name string) *driver.TopicReport {
-	t := r.topics[name]
-	if t == nil {
-		t = &driver.TopicReport{Topic: name}
-		r.topics[name] = t
-	}
-	return t
+	topics rules.Topics
 }
 
 // count notes a count that was cut.
@@ -129,19 +119,9 @@ func (r *counts) pending(topic string, n int64, age any) {
 	if n == 0 {
 		return
 	}
-	t := r.topic(topic)
+	t := r.topics.Of(topic)
 	t.PendingEvents += r.count(n)
 	t.OldestPendingSeconds = max(t.OldestPendingSeconds, float64(integer(age))/1e6)
-}
-
-func (r *counts) sum() driver.Report {
-	out := r.Report
-	out.Topics = []driver.TopicReport{}
-	for _, t := range r.topics {
-		rules.AddTopic(&out, *t)
-	}
-	slices.SortFunc(out.Topics, func(a, b driver.TopicReport) int { return cmp.Compare(a.Topic, b.Topic) })
-	return out
 }
 
 var _ storeapi.Sizer = (*Store)(nil)

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
+	"github.com/postrider/postrider/store/internal/rules"
 )
 
 // manyTopics inserts a row of the key "k" into each of n topics that sort before "healthy".
@@ -177,7 +178,7 @@ func TestHeldKeys_PagesWithinAndAcrossTopics(t *testing.T) {
 					break
 				}
 			}
-			if len(all) != 2*each || !slices.IsSortedFunc(all, compareKeys) || len(slices.Compact(all)) != 2*each {
+			if len(all) != 2*each || !slices.IsSortedFunc(all, rules.CompareKeys) || len(slices.Compact(all)) != 2*each {
 				t.Errorf("pages of %d: %d keys, want each of %d once and in order", limit, len(all), 2*each)
 			}
 		}

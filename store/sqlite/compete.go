@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/store/internal/limits"
+	"github.com/postrider/postrider/store/internal/rules"
 )
 
 // Competing claims on SQLite are a lease on the rows. Elsewhere a claim is an
@@ -53,7 +54,10 @@ func (cl *claimer) Compete(ctx context.Context, q storeapi.ClaimQuery, publish f
 	_, err = cl.settler.settle(settleCtx, st, func(ctx context.Context, tx transaction) (storeapi.Settlement, error) {
 		own, err := cl.restore(ctx, tx, c)
 		kept = len(own)
-		return limitTo(st, own), err
+		return rules.Only(st, func(id storeapi.RowID) bool {
+			_, ok := slices.BinarySearch(own, id.Int())
+			return ok
+		}), err
 	})
 	if err == nil && kept < len(c.rows) {
 		err = fmt.Errorf("%d of %d rows: the claim ran out before they were settled", len(c.rows)-kept, len(c.rows))
@@ -184,18 +188,4 @@ func (cl *claimer) restore(ctx context.Context, tx transaction, c claim) ([]int6
 		}
 	}
 	return slices.Sorted(slices.Values(slices.Concat(own, c.parked))), nil
-}
-
-// limitTo leaves of a settlement what is about the given rows.
-func limitTo(st storeapi.Settlement, own []int64) storeapi.Settlement {
-	foreign := func(ref storeapi.Ref) bool {
-		_, ok := slices.BinarySearch(own, ref.ID.Int())
-		return !ok
-	}
-	st.Delivered = slices.DeleteFunc(slices.Clone(st.Delivered), foreign)
-	st.Ignored = slices.DeleteFunc(slices.Clone(st.Ignored), foreign)
-	st.Dropped = slices.DeleteFunc(slices.Clone(st.Dropped), foreign)
-	st.Marks = slices.DeleteFunc(slices.Clone(st.Marks), func(m storeapi.Mark) bool { return foreign(m.Ref) })
-	st.Dead = slices.DeleteFunc(slices.Clone(st.Dead), func(d storeapi.Death) bool { return foreign(d.Ref) })
-	return st
 }

@@ -1,11 +1,9 @@
 package sqlite
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
-	"slices"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
@@ -27,7 +25,7 @@ type reporter struct {
 func (re *reporter) Report(ctx context.Context) (driver.Report, error) {
 	var r *report
 	err := re.db.read(ctx, func(tx transaction) error {
-		r = &report{topics: map[string]*driver.TopicReport{}, oldest: map[string]int64{}}
+		r = &report{topics: rules.Topics{}}
 		if err := tx.QueryRowContext(ctx, selectNow).Scan(&r.now); err != nil {
 			return err
 		}
@@ -48,7 +46,7 @@ func (re *reporter) Report(ctx context.Context) (driver.Report, error) {
 	if err != nil {
 		return driver.Report{}, re.db.explain("report on outbox", err)
 	}
-	return r.sum(), nil
+	return r.topics.AddTo(r.Report), nil
 }
 
 // report collects the counts by topic.
@@ -56,40 +54,17 @@ type report struct {
 	driver.Report
 	now    int64
 	parked parkedRows
-	topics map[string]*driver.TopicReport
-	oldest map[string]int64 // since when the oldest pending event is due
-}
-
-func (r *report) topic(name string) *driver.TopicReport {
-	t := r.topics[name]
-	if t == nil {
-		t = &driver.TopicReport{Topic: name}
-		r.topics[name] = t
-	}
-	return t
+	topics rules.Topics
 }
 
 func (r *report) pending(topic string, n, since int64) {
-	r.topic(topic).PendingEvents += n
-	if old, ok := r.oldest[topic]; !ok || since < old {
-		r.oldest[topic] = since
-	}
+	t := r.topics.Of(topic)
+	t.PendingEvents += n
+	t.OldestPendingSeconds = max(t.OldestPendingSeconds, r.age(since))
 }
 
 // age is how many seconds ago a time was.
 func (r *report) age(since int64) float64 { return max(0, (float64(r.now)-float64(since))/1000) }
-
-func (r *report) sum() driver.Report {
-	out := r.Report
-	for name, t := range r.topics {
-		if since, ok := r.oldest[name]; ok {
-			t.OldestPendingSeconds = r.age(since)
-		}
-		rules.AddTopic(&out, *t)
-	}
-	slices.SortFunc(out.Topics, func(a, b driver.TopicReport) int { return cmp.Compare(a.Topic, b.Topic) })
-	return out
-}
 
 // countReady counts what a fetch would find. The lowest id of a topic is its
 // oldest, because ids and queued_at are drawn together.
@@ -132,7 +107,7 @@ func (re *reporter) countHeld(ctx context.Context, tx transaction, r *report) er
 	query := re.large.bounded(ctx, r.parked, selectHeldRows)
 	err := sqldialect.ForEachRow(ctx, tx, query, []any{reportRows}, []any{&k.Topic, &k.Key, &held, &since}, func() {
 		n++
-		r.topic(k.Topic).HeldEvents++
+		r.topics.Of(k.Topic).HeldEvents++
 		r.pending(k.Topic, 1, since)
 		// The head of a key comes first. Without a key there is nothing to block.
 		if k != last && k.Key != "" && storeapi.Held(held) == storeapi.HeldBlocked {
@@ -153,7 +128,7 @@ func (re *reporter) countScheduled(ctx context.Context, tx transaction, r *repor
 	err := sqldialect.ForEachRow(ctx, tx, query, []any{reportRows}, []any{&topic, &at}, func() {
 		n++
 		if at > r.now {
-			r.topic(topic).ScheduledEvents++
+			r.topics.Of(topic).ScheduledEvents++
 		} else {
 			r.pending(topic, 1, at) // due, and promoted at the next poll
 		}
@@ -166,8 +141,8 @@ func (re *reporter) countDead(ctx context.Context, tx transaction, r *report) er
 	var topic string
 	var n, cancelled, sum int64
 	err := sqldialect.ForEachRow(ctx, tx, re.db.sql(selectDeadRows), []any{reportRows}, []any{&topic, &n, &cancelled}, func() {
-		r.topic(topic).DeadEvents += n
-		r.topic(topic).CancelledEvents += cancelled
+		r.topics.Of(topic).DeadEvents += n
+		r.topics.Of(topic).CancelledEvents += cancelled
 		sum += n
 	})
 	r.Estimated = r.Estimated || sum == reportRows

@@ -5,6 +5,7 @@ package rules
 import (
 	"cmp"
 	"encoding/binary"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -131,6 +132,25 @@ func AddTopic(r *driver.Report, t driver.TopicReport) {
 	r.Topics = append(r.Topics, t)
 }
 
+// Topics collects the counts of a report by the name of their topic.
+type Topics map[string]*driver.TopicReport
+
+// Of returns the counts of a topic, and adds the topic if it is new.
+func (all Topics) Of(name string) *driver.TopicReport {
+	if all[name] == nil {
+		all[name] = &driver.TopicReport{Topic: name}
+	}
+	return all[name]
+}
+
+// AddTo returns r with the topics in the order of their names, and with their sums.
+func (all Topics) AddTo(r driver.Report) driver.Report {
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		AddTopic(&r, *all[name])
+	}
+	return r
+}
+
 // postponement is how long an event waits after it could not become a dead letter.
 const postponement = 10 * time.Second
 
@@ -150,4 +170,20 @@ func PostponeDead(s *storeapi.Settlement) int {
 	}
 	s.Dead = nil
 	return len(dying)
+}
+
+// Only returns the part of a settlement that is about the rows for which has is true.
+func Only(s storeapi.Settlement, has func(storeapi.RowID) bool) storeapi.Settlement {
+	other := func(r storeapi.Ref) bool { return !has(r.ID) }
+	s.Delivered = slices.DeleteFunc(slices.Clone(s.Delivered), other)
+	s.Dropped = slices.DeleteFunc(slices.Clone(s.Dropped), other)
+	s.Ignored = slices.DeleteFunc(slices.Clone(s.Ignored), other)
+	s.Marks = slices.DeleteFunc(slices.Clone(s.Marks), func(m storeapi.Mark) bool { return other(m.Ref) })
+	s.Dead = slices.DeleteFunc(slices.Clone(s.Dead), func(d storeapi.Death) bool { return other(d.Ref) })
+	return s
+}
+
+// CompareKeys orders keys by topic, and then by key.
+func CompareKeys(a, b storeapi.Key) int {
+	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Key, b.Key))
 }
