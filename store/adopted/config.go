@@ -1,6 +1,7 @@
 package adopted
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -65,12 +66,8 @@ type Config struct {
 
 func (c Config) withDefaults() Config {
 	c.Names = c.Names.WithDefaults(c.Dialect)
-	if c.Schema == "" {
-		c.Schema = c.Names.Schema
-	}
-	if c.PublishTimeout == 0 {
-		c.PublishTimeout = 5 * time.Second
-	}
+	c.Schema = cmp.Or(c.Schema, c.Names.Schema)
+	c.PublishTimeout = cmp.Or(c.PublishTimeout, 5*time.Second)
 	return c
 }
 
@@ -101,10 +98,7 @@ func (c Config) validate() error {
 	if prune == PrunePartitions && c.Where != "" {
 		errs = append(errs, errors.New("where: a partition would take rows along that are no events (say prune: rows)"))
 	}
-	if err := errors.Join(errs...); err != nil {
-		return errclass.Misconfigured(err)
-	}
-	return nil
+	return errclass.Misconfigured(errors.Join(errs...))
 }
 
 func (c Config) tableSource(d dialect.Dialect) query.Config {

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/db/connpool"
 	"github.com/postrider/postrider/internal/db/mongodb/mongobase"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/retention"
 )
 
@@ -83,19 +84,12 @@ func (c Config) validate() error {
 	} else if c.URLFunc == nil {
 		errs = append(errs, errors.New("url: empty"))
 	}
-	for _, f := range []struct {
-		name  string
-		value time.Duration
-	}{
-		{"dead_retention", c.DeadRetention},
-		{"max_backoff", c.MaxBackoff},
-		{"statement_timeout", c.StatementTimeout},
-		{"connect_timeout", c.ConnectTimeout},
-	} {
-		if f.value < 0 {
-			errs = append(errs, fmt.Errorf("%s: %v is negative", f.name, f.value))
-		}
-	}
+	errs = append(errs,
+		limits.NotNegative("dead_retention", c.DeadRetention),
+		limits.NotNegative("max_backoff", c.MaxBackoff),
+		limits.NotNegative("statement_timeout", c.StatementTimeout),
+		limits.NotNegative("connect_timeout", c.ConnectTimeout),
+	)
 	if err := connpool.CheckLimit(c.MaxConnections, connpool.Least); err != nil {
 		errs = append(errs, fmt.Errorf("max_connections: %w", err))
 	}

@@ -102,26 +102,17 @@ func (c Config) validate() error {
 		}
 	}
 	errs = append(errs, retention.Validate(c.Retention, string(c.History))...)
-	for _, f := range []struct {
-		name  string
-		value time.Duration
-	}{
-		{"dead_retention", c.DeadRetention},
-		{"max_backoff", c.MaxBackoff},
-		{"publish_timeout", c.PublishTimeout},
-		{"statement_timeout", c.StatementTimeout},
-		{"connect_timeout", c.ConnectTimeout},
-	} {
-		if f.value < 0 {
-			errs = append(errs, fmt.Errorf("%s: %v is negative", f.name, f.value))
-		}
-	}
+	errs = append(errs,
+		limits.NotNegative("dead_retention", c.DeadRetention),
+		limits.NotNegative("max_backoff", c.MaxBackoff),
+		limits.NotNegative("publish_timeout", c.PublishTimeout),
+		limits.NotNegative("statement_timeout", c.StatementTimeout),
+		limits.NotNegative("connect_timeout", c.ConnectTimeout),
+	)
 	if err := connpool.CheckLimit(c.MaxConnections, connpool.Least); err != nil {
 		errs = append(errs, fmt.Errorf("max_connections: %w", err))
 	}
-	if err := c.Names.Validate(outbox.MySQL); err != nil {
-		errs = append(errs, err)
-	}
+	errs = append(errs, c.Names.Validate(outbox.MySQL))
 	return errclass.Misconfigured(errors.Join(errs...))
 }
 

@@ -141,22 +141,15 @@ func (c Config) validate() error {
 	if c.Doorbell != DoorbellAuto && c.Doorbell != DoorbellOn && c.Doorbell != DoorbellOff {
 		errs = append(errs, fmt.Errorf("doorbell: %q is not auto, on or off", c.Doorbell))
 	}
-	if c.DeadRetention < 0 {
-		errs = append(errs, fmt.Errorf("dead_retention: %v is negative", c.DeadRetention))
-	}
+	errs = append(errs, limits.NotNegative("dead_retention", c.DeadRetention))
 	if c.MaxConns < 1 {
 		errs = append(errs, fmt.Errorf("max_conns: %d is below 1", c.MaxConns))
 	}
 	if err := connpool.CheckLimit(c.MaxConnections, connpool.Least); err != nil {
 		errs = append(errs, fmt.Errorf("max_connections: %w", err))
 	}
-	if err := c.Names.Validate(outbox.Postgres); err != nil {
-		errs = append(errs, err)
-	}
-	if err := errors.Join(errs...); err != nil {
-		return errclass.Misconfigured(err)
-	}
-	return nil
+	errs = append(errs, c.Names.Validate(outbox.Postgres))
+	return errclass.Misconfigured(errors.Join(errs...))
 }
 
 // longestWait is how many microseconds ahead a retry_at may lie before it counts as due.

@@ -109,14 +109,14 @@ func (c Config) validate() error {
 		errs = append(errs, fmt.Errorf("schema: SQLite has only main, not %q", c.Names.Schema))
 	}
 	errs = append(errs, retention.Validate(c.Retention, string(c.History))...)
-	for name, d := range map[string]time.Duration{
-		"dead_retention": c.DeadRetention, "busy_timeout": c.BusyTimeout, "publish_timeout": c.PublishTimeout,
-		"max_backoff": c.MaxBackoff, "gone_after": c.GoneAfter, "wake_interval": c.WakeInterval,
-	} {
-		if d < 0 {
-			errs = append(errs, fmt.Errorf("%s: %v is negative", name, d))
-		}
-	}
+	errs = append(errs,
+		limits.NotNegative("dead_retention", c.DeadRetention),
+		limits.NotNegative("busy_timeout", c.BusyTimeout),
+		limits.NotNegative("publish_timeout", c.PublishTimeout),
+		limits.NotNegative("max_backoff", c.MaxBackoff),
+		limits.NotNegative("gone_after", c.GoneAfter),
+		limits.NotNegative("wake_interval", c.WakeInterval),
+	)
 	return errclass.Misconfigured(errors.Join(errs...))
 }
 

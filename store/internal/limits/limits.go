@@ -4,6 +4,7 @@ package limits
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
@@ -57,4 +58,12 @@ func Publish(ctx context.Context, timeout time.Duration, rows []storeapi.Row, pu
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return publish(ctx, rows)
+}
+
+// NotNegative returns an error that names a setting if its duration is negative.
+func NotNegative(name string, d time.Duration) error {
+	if d < 0 {
+		return fmt.Errorf("%s: %v is negative", name, d)
+	}
+	return nil
 }

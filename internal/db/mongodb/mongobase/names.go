@@ -1,7 +1,6 @@
 package mongobase
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"unicode"
@@ -28,13 +27,6 @@ type Collections struct {
 	Inbox, InboxVersion, InboxCrash, InboxDead *mongo.Collection
 }
 
-func withDefaults(n outbox.Names) outbox.Names {
-	n.Prefix = cmp.Or(n.Prefix, "outbox")
-	n.Table = cmp.Or(n.Table, n.Prefix)
-	n.Inbox = cmp.Or(n.Inbox, "inbox")
-	return n
-}
-
 // slot is a field of [Collections], the name of its collection, and the setting that it comes from.
 type slot struct {
 	collection  **mongo.Collection
@@ -42,7 +34,7 @@ type slot struct {
 }
 
 func (c *Collections) slots(n outbox.Names) []slot {
-	n = withDefaults(n)
+	n = n.WithDefaults("")
 	prefixed := func(to **mongo.Collection, tail string) slot { return slot{to, n.Prefix + "_" + tail, "Prefix"} }
 	inbox := func(to **mongo.Collection, tail string) slot { return slot{to, n.Inbox + tail, "Inbox"} }
 	return []slot{
@@ -74,7 +66,7 @@ func CheckNames(n outbox.Names) error {
 	if problem := databaseProblem(n.Schema); problem != "" {
 		return &outbox.NameError{Field: "Schema", Name: n.Schema, Reason: problem}
 	}
-	n = withDefaults(n)
+	n = n.WithDefaults("")
 	given := map[string]string{"Prefix": n.Prefix, "Table": n.Table, "Inbox": n.Inbox}
 	taken := map[string]bool{}
 	for _, s := range new(Collections).slots(n) {
