@@ -263,6 +263,22 @@ func readAnswers(rows driver.Rows, readers ...func(row) error) (err error) {
 	return nil
 }
 
+// readOne returns a reader that decodes the first column of a row into a variable.
+func readOne[T any](into *T, decode func(any) T) func(row) error {
+	return func(v row) error {
+		*into = decode(v[0])
+		return nil
+	}
+}
+
+// readAll returns a reader that decodes the first column of each row, and appends it to a list.
+func readAll[T any](into *[]T, decode func(any) T) func(row) error {
+	return func(v row) error {
+		*into = append(*into, decode(v[0]))
+		return nil
+	}
+}
+
 // errEnd names an answer that did not come.
 func errEnd(err error) error {
 	if errors.Is(err, io.EOF) {

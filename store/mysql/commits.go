@@ -56,7 +56,7 @@ func (w *commitWatch) committed(ctx context.Context) (bool, error) {
 func (w *commitWatch) awaitNext(ctx context.Context) (bool, error) {
 	if w.begun {
 		timedOut := false
-		err := w.conn.query(ctx, bind(queryAwaitGTID, textValue(w.gtid)), func(v row) error { timedOut = integer(v[0]) != 0; return nil })
+		err := w.conn.query(ctx, bind(queryAwaitGTID, textValue(w.gtid)), readOne(&timedOut, isTrue))
 		if err != nil || timedOut {
 			return false, err
 		}
@@ -69,7 +69,7 @@ func (w *commitWatch) awaitNext(ctx context.Context) (bool, error) {
 // visible, so each change is reported twice.
 func (w *commitWatch) compareLast(ctx context.Context) (bool, error) {
 	before, again := w.gtid, w.changed
-	err := w.conn.query(ctx, queryLastGTID, func(v row) error { w.gtid = text(v[0]); return nil })
+	err := w.conn.query(ctx, queryLastGTID, readOne(&w.gtid, text))
 	w.changed, w.begun = w.gtid != before || !w.begun, true
 	return w.changed || again, err
 }

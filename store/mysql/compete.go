@@ -69,7 +69,7 @@ func (cl *claimer) claimRows(ctx context.Context, c *conn, q storeapi.ClaimQuery
 	}
 	var topics []string
 	scheduled := bind(within(ctx, cl.db.sql.claimScheduled), bytesList(q.Without), limit-claimed.locked)
-	err := c.query(ctx, scheduled+";"+bind(cl.db.sql.topics, maxTopics), take, readTopics(&topics))
+	err := c.query(ctx, scheduled+";"+bind(cl.db.sql.topics, maxTopics), take, readAll(&topics, text))
 	if err == nil {
 		topics, _, err = cl.search.choose(ctx, c, &cl.db.sql, topics, wantedRows{without: q.Without, topics: maxTopics})
 	}

@@ -177,6 +177,8 @@ func integer(v any) int64 {
 	return n
 }
 
+func isTrue(v any) bool { return integer(v) != 0 }
+
 // moment reads "2006-01-02 15:04:05.000000" in UTC; NULL is the zero time.
 func moment(v any) time.Time {
 	b, _ := v.([]byte)

@@ -102,7 +102,7 @@ func (fl *floorer) committedUpTo(ctx context.Context, c *conn, low, high int64) 
 	var committed []int64
 	list, read := bind(fl.db.sql.ids, low, high, proofRows)+commit, 0
 	err := c.query(ctx, beginRead+list+";"+beginDirty+list,
-		func(v row) error { committed = append(committed, integer(v[0])); return nil },
+		readAll(&committed, integer),
 		func(v row) error {
 			id := integer(v[0])
 			if _, ok := slices.BinarySearch(committed, id); !ok {
@@ -154,7 +154,7 @@ func (fl *floorer) fromScratch(ctx context.Context, c *conn, next horizon.Horizo
 	}
 	fl.ofAllLanes.Store(nil)
 	var topics []string
-	if err := c.query(ctx, bind(fl.db.sql.topics, floorTopics), readTopics(&topics)); err != nil {
+	if err := c.query(ctx, bind(fl.db.sql.topics, floorTopics), readAll(&topics, text)); err != nil {
 		return horizon.Floors{}, err
 	}
 	if own, err = fl.byTopic(ctx, c, topics, nil, next, lanes); err == nil && own.Topics != nil && lanes == "" {

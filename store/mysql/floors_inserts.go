@@ -69,7 +69,7 @@ func (fl *floorer) needsLabel(floors *horizon.Floors) bool {
 func (w insertWatch) seesNone(ctx context.Context, c *conn) (bool, error) {
 	database := w.schema
 	if database == "" {
-		if err := c.query(ctx, "SELECT DATABASE()", func(v row) error { database = text(v[0]); return nil }); err != nil {
+		if err := c.query(ctx, "SELECT DATABASE()", readOne(&database, text)); err != nil {
 			return false, err
 		}
 	}

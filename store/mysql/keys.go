@@ -209,7 +209,7 @@ func (s *Store) HeldKeys(ctx context.Context, after storeapi.Key, limit int) (ke
 func (kr *keyReader) heldKeys(ctx context.Context, c *conn, after storeapi.Key, limit int) (keys []storeapi.Key, next storeapi.Key, err error) {
 	longest := kr.db.cfg.longestWait(ctx)
 	var sample []string
-	if err := c.query(ctx, bind(kr.db.sql.heldTopics, keysPerStatement), readTopics(&sample)); err != nil {
+	if err := c.query(ctx, bind(kr.db.sql.heldTopics, keysPerStatement), readAll(&sample, text)); err != nil {
 		return nil, storeapi.Key{}, err
 	}
 	for looked, inTopic := 0, after != (storeapi.Key{}); ; {
@@ -253,6 +253,6 @@ func (kr *keyReader) heldTopics(ctx context.Context, c *conn, sample []string, a
 		return slices.DeleteFunc(topics, func(topic string) bool { return topic <= after }), nil
 	}
 	later := rawSQL(bind("t.topic > ?", bytesValue(after)))
-	err = c.query(ctx, bind(kr.db.sql.wantedTopics, later, bytesList(nil), isHeld, keysPerStatement), readTopics(&topics))
+	err = c.query(ctx, bind(kr.db.sql.wantedTopics, later, bytesList(nil), isHeld, keysPerStatement), readAll(&topics, text))
 	return topics, err
 }

@@ -92,7 +92,7 @@ func (le *leaser) heartbeat(ctx context.Context, f driver.Fence, report string, 
 		members = nil
 		name := textValue(f.Instance)
 		return c.query(ctx, beginWrite+bind(le.db.sql.renew, attends, textValue(report), name, f.Epoch)+";"+bind(le.db.sql.members, name),
-			func(v row) error { renewed = integer(v[0]); return nil },
+			readOne(&renewed, integer),
 			func(v row) error {
 				instance := text(v[0])
 				if n := len(members); n == 0 || members[n-1].Instance != instance {

@@ -10,7 +10,7 @@ const (
 // Places implements storeapi.Leaser.
 func (s *Store) Places(ctx context.Context) (record string, err error) {
 	err = s.leaser.transact(ctx, "read the places", func(ctx context.Context, c *conn) error {
-		return c.query(ctx, s.db.cfg.expand(selectPlaces), func(v row) error { record = text(v[0]); return nil })
+		return c.query(ctx, s.db.cfg.expand(selectPlaces), readOne(&record, text))
 	})
 	return record, err
 }

@@ -67,8 +67,8 @@ func (s *Store) topicsToReport(ctx context.Context, fresh *freshTopics) (names [
 	err = s.db.on(ctx, report, func(ctx context.Context, c *conn) error {
 		if floors = s.floorer.forReport(); floors != nil {
 			var held []string
-			text := bind(s.db.sql.fresh, rawSQL(""), floors.High.Int(), rawSQL(""), freshRows) + ";" + bind(s.db.sql.heldTopics, freshRows)
-			if err := c.query(ctx, beginRead+text+commit, fresh.read, readTopics(&held)); err != nil {
+			query := bind(s.db.sql.fresh, rawSQL(""), floors.High.Int(), rawSQL(""), freshRows) + ";" + bind(s.db.sql.heldTopics, freshRows)
+			if err := c.query(ctx, beginRead+query+commit, fresh.read, readAll(&held, text)); err != nil {
 				return err
 			}
 			if ready, complete := fresh.with(floors); complete && len(held) < freshRows {
@@ -77,7 +77,7 @@ func (s *Store) topicsToReport(ctx context.Context, fresh *freshTopics) (names [
 				return nil
 			}
 		}
-		return c.query(ctx, bind(s.db.sql.topics, reportTopics)+commit, readTopics(&names))
+		return c.query(ctx, bind(s.db.sql.topics, reportTopics)+commit, readAll(&names, text))
 	})
 	return names, floors, err
 }
@@ -134,7 +134,7 @@ func (s *Store) DiskBytes(ctx context.Context) (n int64, err error) {
 	}
 	names := s.db.cfg.Names
 	query := bind(queryDiskBytes, textValue(names.Schema), textValue(names.Table), textValue(names.Prefix+"_delivered"), textValue(names.Prefix+"_dead"))
-	if err := s.db.run(ctx, report, query, func(v row) error { n = integer(v[0]); return nil }); err != nil {
+	if err := s.db.run(ctx, report, query, readOne(&n, integer)); err != nil {
 		return 0, wrap("size of the tables", err)
 	}
 	return n, nil

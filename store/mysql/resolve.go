@@ -77,10 +77,7 @@ func writtenOutbox(ctx context.Context, db *client, ids []storeapi.RowID) writte
 			return database, columns, wrap("resolve payloads", err)
 		},
 		Definitions: func(names string) (found []string, err error) {
-			err = db.run(ctx, work, bind(queryDefinitions, bytesValue(names), bytesValue(names)), func(v row) error {
-				found = append(found, text(v[0]))
-				return nil
-			})
+			err = db.run(ctx, work, bind(queryDefinitions, bytesValue(names), bytesValue(names)), readAll(&found, text))
 			return found, wrap("resolve payloads", err)
 		},
 	}

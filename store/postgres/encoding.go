@@ -147,12 +147,8 @@ func (d *decoder) row(v [][]byte, r *storeapi.Row) error {
 	r.Digest = branches.Digest(r.Topic)
 	r.Key.Key = string(v[4])
 	r.Type = d.intern(v[5])
-	if len(v[6]) == 4 {
-		r.SchemaVersion = int(int32(binary.BigEndian.Uint32(v[6])))
-	}
-	if len(v[7]) == 8 {
-		r.SubjectVersion = int64(binary.BigEndian.Uint64(v[7]))
-	}
+	r.SchemaVersion = int(int4Value(v[6]))
+	r.SubjectVersion = int8Value(v[7])
 	r.Payload = d.bytes(v[8])
 	r.ContentType = d.intern(v[9])
 	if r.Flaw = d.flaw(r.Key, v[10]); r.Flaw == "" && len(v[10]) > 0 { // jsonb in binary is a version byte, then JSON
@@ -162,9 +158,7 @@ func (d *decoder) row(v [][]byte, r *storeapi.Row) error {
 	r.Created = timestamp(v[11])
 	r.Queued = timestamp(v[12])
 	r.Available = timestamp(v[13])
-	if len(v[14]) == 4 {
-		r.Attempts = int(int32(binary.BigEndian.Uint32(v[14])))
-	}
+	r.Attempts = int(int4Value(v[14]))
 	r.LastError = string(v[15])
 	r.Failures = storeapi.DecodeFailures(r.LastError, string(v[16]))
 	if len(v) > 17 {
@@ -240,3 +234,21 @@ func int4Value(b []byte) int32 {
 }
 
 func boolValue(b []byte) bool { return len(b) == 1 && b[0] != 0 }
+
+func textValue(b []byte) string { return string(b) }
+
+// readOne returns a reader that decodes the first column of a row into a variable.
+func readOne[T any](into *T, decode func([]byte) T) func([][]byte) error {
+	return func(v [][]byte) error {
+		*into = decode(v[0])
+		return nil
+	}
+}
+
+// readAll returns a reader that decodes the first column of each row, and appends it to a list.
+func readAll[T any](into *[]T, decode func([]byte) T) func([][]byte) error {
+	return func(v [][]byte) error {
+		*into = append(*into, decode(v[0]))
+		return nil
+	}
+}

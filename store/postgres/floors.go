@@ -98,10 +98,7 @@ func (q *queries) observe(id int64, into *horizon.Observation) statement {
 
 // listWriters reads the open transactions that write the outbox.
 func (q *queries) listWriters(into *[]string) statement {
-	return statement{sql: q.writers, row: func(v [][]byte) error {
-		*into = append(*into, string(v[0]))
-		return nil
-	}}
+	return statement{sql: q.writers, row: readAll(into, textValue)}
 }
 
 func floorParams(q storeapi.FloorQuery, upTo int64) []param {

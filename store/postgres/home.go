@@ -66,7 +66,7 @@ func (ca *catalog) judgeSchema(ctx context.Context, server serverFacts, tables m
 		home = facts.Home
 	}
 	if home != "" && ca.choice.Delivers {
-		reads = append(reads, statement{sql: ca.db.cfg.expand(queryRivalHome), params: []param{textParam(home), rivalAge()}, row: textInto(&facts.Rival)})
+		reads = append(reads, statement{sql: ca.db.cfg.expand(queryRivalHome), params: []param{textParam(home), rivalAge()}, row: readOne(&facts.Rival, textValue)})
 	}
 	if schemas := ca.choice.Alternatives(); len(schemas) > 0 {
 		name := ca.db.cfg.Names.Table
@@ -95,7 +95,7 @@ func (ca *catalog) readHome(ctx context.Context) (string, error) {
 		return app.Home, nil
 	}
 	var path, current string
-	err := ca.db.run(ctx, nil, statement{sql: queryOwnPath, row: textInto(&path)}, statement{sql: queryHome, row: textInto(&current)})
+	err := ca.db.run(ctx, nil, statement{sql: queryOwnPath, row: readOne(&path, textValue)}, statement{sql: queryHome, row: readOne(&current, textValue)})
 	if current == "pg_catalog" { // like an empty path, it is a precaution and belongs to no application
 		return schemachoice.Default, err
 	}
@@ -118,10 +118,3 @@ func (le *leaser) recordHome(instance param, refusal *error) []statement {
 }
 
 func rivalAge() param { return int8Param(lease.RivalAge.Milliseconds()) }
-
-func textInto(text *string) func([][]byte) error {
-	return func(v [][]byte) error {
-		*text = string(v[0])
-		return nil
-	}
-}

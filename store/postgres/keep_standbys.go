@@ -34,10 +34,7 @@ SELECT EXISTS (
 // part that has waited for half a slot, because the ring is about to reuse that part.
 func (pr *pruner) truncateBesideStandbys(ctx context.Context, retention time.Duration) (storeapi.Kept, error) {
 	old := true // if the provider hides the standbys
-	err := pr.db.run(ctx, ringSettings, statement{sql: pr.db.cfg.expand(queryOldStandby), row: func(v [][]byte) error {
-		old = boolValue(v[0])
-		return nil
-	}})
+	err := pr.db.run(ctx, ringSettings, statement{sql: pr.db.cfg.expand(queryOldStandby), row: readOne(&old, boolValue)})
 	if err != nil && !sqlcode.Postgres(err).In(sqlcode.Denied, sqlcode.LockTimeout) {
 		return storeapi.Kept{}, err
 	}

@@ -49,7 +49,7 @@ func (le *leaser) insertLease(ctx context.Context, m driver.Member) (epoch int64
 		{sql: le.db.sql.rivals, params: []param{name, claim, number}, row: read},
 		{
 			sql: le.db.sql.join, params: []param{name, textParam(m.Host), textParam(m.Version), claim, number},
-			row: func(v [][]byte) error { epoch = int8Value(v[0]); return nil },
+			row: readOne(&epoch, int8Value),
 		},
 	}
 	var refusal error

@@ -9,10 +9,7 @@ const (
 
 // Places implements storeapi.Leaser.
 func (le *leaser) Places(ctx context.Context) (record string, err error) {
-	err = le.db.runLease(ctx, statement{sql: le.db.cfg.expand(selectPlaces), row: func(v [][]byte) error {
-		record = string(v[0])
-		return nil
-	}})
+	err = le.db.runLease(ctx, statement{sql: le.db.cfg.expand(selectPlaces), row: readOne(&record, textValue)})
 	return record, wrap("read the places", err)
 }
 

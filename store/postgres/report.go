@@ -61,7 +61,7 @@ func (s *Store) DiskBytes(ctx context.Context) (n int64, err error) {
 	tables := []string{s.db.cfg.expand("{{outbox}}"), s.db.cfg.expand("{{delivered}}"), s.db.cfg.expand("{{dead}}")}
 	err = s.db.run(ctx, nil, statement{
 		sql: queryDiskBytes, params: []param{texts(tables)},
-		row: func(v [][]byte) error { n = int8Value(v[0]); return nil },
+		row: readOne(&n, int8Value),
 	})
 	if err != nil {
 		return 0, wrap("size of the tables", err)

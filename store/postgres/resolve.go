@@ -59,17 +59,11 @@ func writtenOutbox(ctx context.Context, db *client, ids param) written.Outbox {
 		Dialect: sqldialect.Postgres, Syntax: sqlscan.Postgres, Table: db.cfg.Names.Table, Inline: "NOT MATERIALIZED",
 		Topic: "split_part(topic, chr(31) || '@', 1)",
 		Describe: func() (_ string, columns []string, err error) {
-			err = db.run(ctx, settleSettings, statement{sql: db.cfg.expand(queryColumnsForCopies), params: []param{ids}, row: func(v [][]byte) error {
-				columns = append(columns, string(v[0]))
-				return nil
-			}})
+			err = db.run(ctx, settleSettings, statement{sql: db.cfg.expand(queryColumnsForCopies), params: []param{ids}, row: readAll(&columns, textValue)})
 			return db.cfg.Names.Schema, columns, explain(err)
 		},
 		Definitions: func(names string) (found []string, err error) {
-			err = db.run(ctx, settleSettings, statement{sql: queryDefinitions, params: []param{textParam(names)}, row: func(v [][]byte) error {
-				found = append(found, string(v[0]))
-				return nil
-			}})
+			err = db.run(ctx, settleSettings, statement{sql: queryDefinitions, params: []param{textParam(names)}, row: readAll(&found, textValue)})
 			return found, explain(err)
 		},
 	}

@@ -60,7 +60,7 @@ SELECT coalesce((
 func (fe *fetcher) raiseSchedule(old *horizon.Floors, into *scheduleFloor) statement {
 	return statement{
 		sql: fe.db.sql.scheduleFloor, params: []param{int8Param(old.High.Int()), fe.schedule.Load().under(old)},
-		row: func(v [][]byte) error { into.at = int8Value(v[0]); return nil },
+		row: readOne(&into.at, int8Value),
 	}
 }
 
