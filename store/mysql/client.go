@@ -193,12 +193,17 @@ func (db *client) on(ctx context.Context, kind connpool.Kind, f func(context.Con
 	return cmp.Or(err, broken)
 }
 
+// bounded calls f with a connection, and limits the whole call to the statement timeout.
+func (db *client) bounded(ctx context.Context, kind connpool.Kind, f func(context.Context, *conn) error) error {
+	ctx, cancel := context.WithTimeout(ctx, db.cfg.StatementTimeout)
+	defer cancel()
+	return db.on(ctx, kind, f)
+}
+
 // run is on for a text whose answers have one reader each, with the call bounded in
 // time.
 func (db *client) run(ctx context.Context, kind connpool.Kind, text string, readers ...func(row) error) error {
-	ctx, cancel := context.WithTimeout(ctx, db.cfg.StatementTimeout)
-	defer cancel()
-	return db.on(ctx, kind, func(ctx context.Context, c *conn) error {
+	return db.bounded(ctx, kind, func(ctx context.Context, c *conn) error {
 		c.guard.single = true
 		return c.query(ctx, text, readers...)
 	})

@@ -49,10 +49,8 @@ func (s *Store) Floors(ctx context.Context, q storeapi.FloorQuery) (map[string]s
 		return nil, storeapi.RowID{}, nil // a node does not see the open transactions of the others
 	}
 	s.floorer.askedAt.Store(new(time.Now()))
-	ctx, cancel := context.WithTimeout(ctx, s.db.cfg.StatementTimeout)
-	defer cancel()
 	var out horizon.Floors
-	err := s.db.on(ctx, work, func(ctx context.Context, c *conn) error {
+	err := s.db.bounded(ctx, work, func(ctx context.Context, c *conn) error {
 		last := s.floorer.proof.Current()
 		next, err := s.floorer.prove(ctx, c, last)
 		if err == nil && next.ID > 0 {

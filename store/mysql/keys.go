@@ -61,9 +61,7 @@ func (kr *keyReader) read(ctx context.Context, floors *horizon.Floors, keys []st
 	}
 	out := make([]storeapi.KeyRead, len(keys))
 	held := make([][]heldRow, len(keys))
-	ctx, cancel := context.WithTimeout(ctx, kr.db.cfg.StatementTimeout)
-	defer cancel()
-	err := kr.db.on(ctx, work, func(ctx context.Context, c *conn) error {
+	err := kr.db.bounded(ctx, work, func(ctx context.Context, c *conn) error {
 		if err := kr.lookAtKeys(ctx, c, keys, limit, held, out); err != nil {
 			return err
 		}
@@ -187,9 +185,7 @@ func (s *Store) HeldKeys(ctx context.Context, after storeapi.Key, limit int) (ke
 	if s.db.opened.Load() == nil {
 		return nil, storeapi.Key{}, errNotOpen
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.db.cfg.StatementTimeout)
-	defer cancel()
-	err = s.db.on(ctx, work, func(ctx context.Context, c *conn) error {
+	err = s.db.bounded(ctx, work, func(ctx context.Context, c *conn) error {
 		if err := c.query(ctx, beginRead+"DO 0"); err != nil {
 			return err
 		}

@@ -62,9 +62,7 @@ func (s *Store) Report(ctx context.Context) (driver.Report, error) {
 // topicsToReport lists the topics that may have ready or held rows, and returns the floors that
 // hold for them.
 func (s *Store) topicsToReport(ctx context.Context, fresh *freshTopics) (names []string, floors *horizon.Floors, err error) {
-	ctx, cancel := context.WithTimeout(ctx, s.db.cfg.StatementTimeout)
-	defer cancel()
-	err = s.db.on(ctx, report, func(ctx context.Context, c *conn) error {
+	err = s.db.bounded(ctx, report, func(ctx context.Context, c *conn) error {
 		if floors = s.floorer.forReport(); floors != nil {
 			var held []string
 			query := bind(s.db.sql.fresh, rawSQL(""), floors.High.Int(), rawSQL(""), freshRows) + ";" + bind(s.db.sql.heldTopics, freshRows)

@@ -109,10 +109,8 @@ func (s *Store) resolve(ctx context.Context, query string, ids any, pass func(id
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.db.cfg.StatementTimeout)
-	defer cancel()
 	var refusal error
-	err = s.db.on(ctx, resolves, func(ctx context.Context, c *conn) error {
+	err = s.db.bounded(ctx, resolves, func(ctx context.Context, c *conn) error {
 		limit := s.db.cfg.StatementTimeout
 		if deadline, ok := ctx.Deadline(); ok { // the server gives up first: its answer says why
 			limit = max(time.Until(deadline)*9/10, time.Millisecond)

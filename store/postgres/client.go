@@ -200,24 +200,22 @@ var binaryResults = []int16{1}
 // READ COMMITTED is named because a role's default may be another; each
 // statement has a snapshot of its own.
 func (db *client) run(ctx context.Context, settings []setting, list ...statement) error {
-	ctx, cancel := silence.Bound(ctx, db.cfg.StatementTimeout+5*time.Second)
-	defer cancel()
-	conn, err := db.acquire(ctx)
-	if err != nil {
-		return err
-	}
-	return db.runOn(ctx, conn, settings, list)
+	return db.runAs(ctx, connpool.Work, settings, list)
 }
 
 // runLease does the same over the connection of the leases.
 func (db *client) runLease(ctx context.Context, list ...statement) error {
+	return db.runAs(ctx, connpool.Lease, leaseSettings, list)
+}
+
+func (db *client) runAs(ctx context.Context, kind connpool.Kind, settings []setting, list []statement) error {
 	ctx, cancel := silence.Bound(ctx, db.cfg.StatementTimeout+5*time.Second)
 	defer cancel()
-	conn, err := db.acquireFor(ctx, connpool.Lease)
+	conn, err := db.acquireFor(ctx, kind)
 	if err != nil {
 		return err
 	}
-	return db.runOn(ctx, conn, leaseSettings, list)
+	return db.runOn(ctx, conn, settings, list)
 }
 
 // runOn runs a transaction and gives the connection back.

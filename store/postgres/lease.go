@@ -109,36 +109,31 @@ func (le *leaser) Evict(ctx context.Context, f driver.Fence, dead driver.Member)
 
 // Claim implements storeapi.Leaser.
 func (le *leaser) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (driver.Lanes, error) {
-	var fenced int
 	var took driver.Lanes
-	err := le.db.runLease(ctx,
-		statement{sql: le.db.sql.fenced, params: fenceParams(f), affected: &fenced},
+	err := le.fenced(ctx, "claim", f,
 		statement{sql: le.db.sql.claim, params: append(fenceParams(f), laneArray(lanes)), row: func(v [][]byte) error {
 			took.Add(uint8(int4Value(v[0])))
 			return nil
 		}})
 	if err != nil {
-		return driver.Lanes{}, wrap("claim", err)
-	}
-	if fenced == 0 {
-		return driver.Lanes{}, lease.Lost(f)
+		return driver.Lanes{}, err
 	}
 	return took, nil
 }
 
 // Release implements storeapi.Leaser.
 func (le *leaser) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
-	var fenced int
-	err := le.db.runLease(ctx,
-		statement{sql: le.db.sql.fenced, params: fenceParams(f), affected: &fenced},
-		statement{sql: le.db.sql.release, params: append(fenceParams(f), laneArray(lanes))})
-	if err != nil {
-		return wrap("release", err)
-	}
-	if fenced == 0 {
+	return le.fenced(ctx, "release", f, statement{sql: le.db.sql.release, params: append(fenceParams(f), laneArray(lanes))})
+}
+
+// fenced runs a statement that changes lanes, and fails if the lease of f is lost.
+func (le *leaser) fenced(ctx context.Context, what string, f driver.Fence, change statement) error {
+	var live int
+	err := le.db.runLease(ctx, statement{sql: le.db.sql.fenced, params: fenceParams(f), affected: &live}, change)
+	if err == nil && live == 0 {
 		return lease.Lost(f)
 	}
-	return nil
+	return wrap(what, err)
 }
 
 // Leave implements storeapi.Leaser. Leaving a lease that has ended is no error.
