@@ -286,11 +286,7 @@ func addOtherTopics(ctx context.Context, db *mongobase.DB, floors *horizon.Floor
 		bson.M{"$group": bson.M{"_id": "$topic", "seq": bson.M{"$first": "$seq"}}},
 		bson.M{"$limit": floorTopics + 1},
 		bson.M{"$project": bson.M{"_id": 0, "topic": "$_id", "seq": 1}}))
-	var firsts []mongobase.Event
-	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
-		firsts = append(firsts, mongobase.Decode(doc))
-		return true
-	})
+	firsts, err := collect(ctx, cursor, err, mongobase.Decode)
 	return cmp.Or(err, addFloors(floors, firsts))
 }
 

@@ -71,13 +71,9 @@ func (q query) fields(ctx context.Context, db *mongobase.DB, names ...string) ([
 	return decodeAll(ctx, db, q.filter, q.options(), names...)
 }
 
-func decodeAll(ctx context.Context, db *mongobase.DB, filter bson.M, o *options.FindOptionsBuilder, names ...string) (events []mongobase.Event, err error) {
+func decodeAll(ctx context.Context, db *mongobase.DB, filter bson.M, o *options.FindOptionsBuilder, names ...string) ([]mongobase.Event, error) {
 	cursor, err := db.Outbox.Find(ctx, filter, o.SetProjection(append(mongobase.Ascending(names...), bson.E{Key: "_id", Value: 0})))
-	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
-		events = append(events, mongobase.Decode(doc))
-		return true
-	})
-	return events, err
+	return collect(ctx, cursor, err, mongobase.Decode)
 }
 
 // exists reports whether the query finds a document.
@@ -162,6 +158,15 @@ func each(ctx context.Context, cursor *mongo.Cursor, err error, f func(bson.Raw)
 		}
 	}
 	return cursor.Err()
+}
+
+// collect returns what decode makes of each document of a cursor.
+func collect[T any](ctx context.Context, cursor *mongo.Cursor, err error, decode func(bson.Raw) T) (all []T, _ error) {
+	err = each(ctx, cursor, err, func(doc bson.Raw) bool {
+		all = append(all, decode(doc))
+		return true
+	})
+	return all, err
 }
 
 // and returns a filter with the conditions of both. They must be on different fields.

@@ -55,14 +55,11 @@ func visitKeys(ctx context.Context, c *mongo.Collection, filter bson.M, fields s
 	if visit == nil {
 		return c.CountDocuments(ctx, filter)
 	}
-	var pairs []struct{ Topic, Key string }
 	cursor, err := c.Aggregate(ctx, bson.A{
 		bson.M{"$match": filter},
 		bson.M{"$project": bson.M{"_id": 0, "topic": "$" + fields + "topic", "key": "$" + fields + "key"}},
 	})
-	if err == nil {
-		err = cursor.All(ctx, &pairs)
-	}
+	pairs, err := mongobase.All[struct{ Topic, Key string }](ctx, cursor, err)
 	for _, p := range pairs {
 		visit(p.Topic, p.Key)
 	}
@@ -72,13 +69,11 @@ func visitKeys(ctx context.Context, c *mongo.Collection, filter bson.M, fields s
 // eraseParts removes the further documents of large dead letters. They go first, because only the
 // letter's own document has its key.
 func eraseParts(ctx context.Context, db *mongobase.DB, letters bson.M) error {
-	var large []struct {
+	type largeLetter struct {
 		ID struct{ Consumer, Event string } `bson:"_id"`
 	}
 	cursor, err := db.InboxDead.Find(ctx, bson.M{"$and": bson.A{letters, bson.M{"parts": bson.M{"$gt": 0}}}}, options.Find().SetProjection(bson.M{"_id": 1}))
-	if err == nil {
-		err = cursor.All(ctx, &large)
-	}
+	large, err := mongobase.All[largeLetter](ctx, cursor, err)
 	for _, letter := range large {
 		if err == nil {
 			_, err = db.InboxDead.DeleteMany(ctx, bson.M{"_id.consumer": letter.ID.Consumer, "_id.event": letter.ID.Event, "_id.part": bson.M{"$exists": true}})

@@ -28,14 +28,12 @@ func withdraw(ctx context.Context, db *mongobase.DB, w *dbapi.Withdrawal) error 
 		filter[field] = bson.Regex{Pattern: "^" + regexp.QuoteMeta(w.Prefix)}
 	}
 	cursor, err := db.Outbox.Find(ctx, filter, options.Find().SetProjection(bson.M{field: 1}))
-	if err != nil {
-		return err
-	}
-	var docs []struct {
+	type pending struct {
 		ID      bson.RawValue `bson:"_id"`
 		Headers map[string]string
 	}
-	if err := cursor.All(ctx, &docs); err != nil {
+	docs, err := mongobase.All[pending](ctx, cursor, err)
+	if err != nil {
 		return err
 	}
 	values := make([]string, len(docs))

@@ -27,7 +27,7 @@ type checkpointDoc struct {
 func (m monitor) Checkpoints(ctx context.Context) (map[string]string, error) {
 	docs, err := with(ctx, m.source, "checkpoints", func(db *mongobase.DB) ([]checkpointDoc, error) {
 		cursor, err := db.Counter.Find(ctx, bson.M{"checkpoint": bson.M{"$exists": true}})
-		return all(ctx, cursor, err, func(d checkpointDoc) checkpointDoc { return d })
+		return mongobase.All[checkpointDoc](ctx, cursor, err)
 	})
 	texts := map[string]string{}
 	for _, d := range docs {

@@ -83,11 +83,8 @@ func isRefusal(err error) bool {
 
 // all reads a cursor to its end, and converts each document. The list is never nil.
 func all[D, T any](ctx context.Context, cursor *mongo.Cursor, err error, convert func(D) T) ([]T, error) {
+	docs, err := mongobase.All[D](ctx, cursor, err)
 	if err != nil {
-		return nil, err
-	}
-	var docs []D
-	if err := cursor.All(ctx, &docs); err != nil {
 		return nil, err
 	}
 	list := make([]T, len(docs))

@@ -147,11 +147,8 @@ func (db *DB) catalog(ctx context.Context) (catalog, error) {
 		names = append(names, l.Name())
 	}
 	cursor, err := db.ListCollections(ctx, bson.M{"name": bson.M{"$in": names}})
+	all, err := All[collection](ctx, cursor, err)
 	if err != nil {
-		return nil, err
-	}
-	var all []collection
-	if err := cursor.All(ctx, &all); err != nil {
 		return nil, err
 	}
 	c := catalog{}

@@ -214,3 +214,11 @@ func (h hello) unfit() error {
 	}
 	return nil
 }
+
+// All decodes the documents of a cursor. It takes the error of the query too, and returns it if it is set.
+func All[T any](ctx context.Context, cursor *mongo.Cursor, err error) (docs []T, _ error) {
+	if err == nil {
+		err = cursor.All(ctx, &docs)
+	}
+	return docs, err
+}

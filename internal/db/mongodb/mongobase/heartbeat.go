@@ -117,12 +117,9 @@ type beatingSession struct {
 	User string      `bson:"user"`
 }
 
-func sessionsWith(ctx context.Context, db *DB, filter any) (sessions []beatingSession, err error) {
+func sessionsWith(ctx context.Context, db *DB, filter any) ([]beatingSession, error) {
 	cursor, err := db.heartbeats().Find(ctx, filter)
-	if err == nil {
-		err = cursor.All(ctx, &sessions)
-	}
-	return sessions, err
+	return All[beatingSession](ctx, cursor, err)
 }
 
 func killAll(ctx context.Context, db *DB, dead []beatingSession) error {

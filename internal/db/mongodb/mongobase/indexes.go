@@ -34,9 +34,7 @@ func (s indexSurvey) list(ctx context.Context, c *mongo.Collection) ([]storedInd
 		return all, nil
 	}
 	cursor, err := c.Indexes().List(ctx)
-	if err == nil {
-		err = cursor.All(ctx, &all)
-	}
+	all, err = All[storedIndex](ctx, cursor, err)
 	if err == nil {
 		s.listed[c.Name()] = all
 	}

@@ -30,15 +30,11 @@ type Lease struct {
 }
 
 // Leases returns all leases, oldest first. It must use find: see "Sharded clusters".
-func (db *DB) Leases(ctx context.Context) (leases []Lease, err error) {
+func (db *DB) Leases(ctx context.Context) ([]Lease, error) {
 	fields := Ascending("epoch", "beat", "host", "version", "claim", "lanes", "protocol", "report", "started_at", "renewed_at")
 	fields = append(fields, bson.E{Key: "now", Value: "$$NOW"})
 	cursor, err := db.Relay.Find(ctx, bson.M{}, options.Find().SetSort(Ascending("started_at", "_id")).SetProjection(fields))
-	if err != nil {
-		return nil, err
-	}
-	err = cursor.All(ctx, &leases)
-	return leases, err
+	return All[Lease](ctx, cursor, err)
 }
 
 // Member returns the relay that the lease describes.

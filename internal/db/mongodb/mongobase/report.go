@@ -131,7 +131,7 @@ func (c count) all(ctx context.Context) (all []tally, cut bool, err error) {
 	return all, true, nil
 }
 
-func (c count) once(ctx context.Context) (tallies []tally, err error) {
+func (c count) once(ctx context.Context) ([]tally, error) {
 	// A document that has bypassed the validator must not fail the report.
 	as := func(to, field string, otherwise any) bson.M {
 		return bson.M{"$convert": bson.M{"input": "$" + field, "to": to, "onError": otherwise, "onNull": otherwise}}
@@ -160,9 +160,5 @@ func (c count) once(ctx context.Context) (tallies []tally, err error) {
 		bson.M{"$sort": Ascending("_id")},
 	)
 	cursor, err := Latest(c.collection).Aggregate(ctx, pipeline, options.Aggregate().SetHint(c.index))
-	if err != nil {
-		return nil, err
-	}
-	err = cursor.All(ctx, &tallies)
-	return tallies, err
+	return All[tally](ctx, cursor, err)
 }
