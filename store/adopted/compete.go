@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/store/adopted/internal/query"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // Compete implements storeapi.Claimer: the classical loop. Rows are claimed with their
@@ -133,11 +134,7 @@ func (c *claim) nameRows(ctx context.Context) error {
 }
 
 func (c *claim) events() []storeapi.Row {
-	rows := make([]storeapi.Row, len(c.rows))
-	for i := range c.rows {
-		rows[i] = c.rows[i].Event()
-	}
-	return rows
+	return xslices.Map(c.rows, func(r query.Row) storeapi.Row { return r.Event() })
 }
 
 // carefulFor is how long claims mark rows with care after the table refused a mark.
@@ -278,11 +275,7 @@ func (c *claim) lease(ctx context.Context, publish func([]storeapi.Row) storeapi
 }
 
 func (c *claim) refs() []storeapi.Ref {
-	refs := make([]storeapi.Ref, len(c.rows))
-	for i := range c.rows {
-		refs[i] = c.rows[i].Ref
-	}
-	return refs
+	return xslices.Map(c.rows, func(r query.Row) storeapi.Ref { return r.Ref })
 }
 
 // claimClock times the steps of a claim before and after its publish. A deadline cannot do that,

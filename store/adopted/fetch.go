@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/store/adopted/internal/query"
 	"github.com/postrider/postrider/store/internal/horizon"
 	"github.com/postrider/postrider/store/internal/limits"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // A fetch is two queries, also when the outbox is idle: one of Postrider's store's, for
@@ -221,10 +222,7 @@ func (fe *fetcher) selectPending(way query.Scan, now time.Time, q storeapi.Fetch
 }
 
 func laneList(lanes driver.Lanes) string {
-	var list []string
-	for _, lane := range lanes.List() {
-		list = append(list, strconv.Itoa(int(lane)))
-	}
+	list := xslices.Map(lanes.List(), func(lane uint8) string { return strconv.Itoa(int(lane)) })
 	return strings.Join(list, ", ")
 }
 

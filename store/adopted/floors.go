@@ -22,8 +22,8 @@ import (
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/pool"
 	"github.com/postrider/postrider/store/adopted/internal/query"
-	"github.com/postrider/postrider/store/adopted/internal/xslices"
 	"github.com/postrider/postrider/store/internal/horizon"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // # Floors

@@ -24,8 +24,8 @@ import (
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/ledger"
 	"github.com/postrider/postrider/store/adopted/internal/query"
-	"github.com/postrider/postrider/store/adopted/internal/xslices"
 	"github.com/postrider/postrider/store/internal/rules"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // # Copies of events

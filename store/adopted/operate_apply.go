@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // # Sending a row again
@@ -203,10 +204,7 @@ func (o *operated) revive(ctx context.Context, tx *sql.Tx, op operate.Operation,
 	if err != nil {
 		return nil, err
 	}
-	refs := make([]operate.Ref, len(seen))
-	for i, e := range seen {
-		refs[i] = e.Ref
-	}
+	refs := xslices.Map(seen, func(e operate.Event) operate.Ref { return e.Ref })
 	sent, err := o.lockMarked(ctx, tx, operate.Dead, "1 = 1", refs)
 	if err != nil {
 		return nil, err

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
-	"github.com/postrider/postrider/store/adopted/internal/xslices"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // deleting is a table whose sent rows are deleted, as a sqlops.Table. Its history and

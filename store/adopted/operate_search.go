@@ -11,7 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/operate/sqlops"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/ledger"
-	"github.com/postrider/postrider/store/adopted/internal/xslices"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // narrow adds what the database can check of a search.

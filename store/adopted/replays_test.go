@@ -15,7 +15,7 @@ import (
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/store/adopted/internal/xslices"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // deletingTable makes a table whose sent rows are deleted.

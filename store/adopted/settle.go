@@ -18,8 +18,8 @@ import (
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 	"github.com/postrider/postrider/store/adopted/internal/query"
-	"github.com/postrider/postrider/store/adopted/internal/xslices"
 	"github.com/postrider/postrider/store/internal/limits"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // Settle implements storeapi.Store, in one transaction: it reads the rows that are

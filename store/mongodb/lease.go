@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/internal/db/mongodb/mongobase"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // # Leases
@@ -207,10 +208,7 @@ func (s *Store) removeGone(ctx context.Context, db *mongobase.DB) error {
 	if err != nil {
 		return err
 	}
-	list := make([]driver.Member, len(all))
-	for i, l := range all {
-		list[i] = l.Member()
-	}
+	list := xslices.Map(all, mongobase.Lease.Member)
 	for _, m := range s.watcher.Sweep(list, lease.GoneAge) {
 		if _, err := end(ctx, db, m); err != nil {
 			return err

@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/internal/db/mongodb/mongobase"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/limits"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // query is a read of the outbox along one index, in the order of that index. Every query names
@@ -219,11 +220,7 @@ func bySeq(ids []storeapi.RowID) query {
 }
 
 func laneList(lanes driver.Lanes) []int32 {
-	list := make([]int32, 0, lanes.Len())
-	for _, lane := range lanes.List() {
-		list = append(list, int32(lane))
-	}
-	return list
+	return xslices.Map(lanes.List(), func(lane uint8) int32 { return int32(lane) })
 }
 
 // clean makes a text that the validator accepts.

@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/lease"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // leaseTries is how often a lease's transaction runs if it is a deadlock's victim. The order of
@@ -223,11 +224,7 @@ func leaseRow(v row) driver.Member {
 }
 
 func laneList(l driver.Lanes) rawSQL {
-	ids := make([]int64, 0, l.Len())
-	for _, lane := range l.List() {
-		ids = append(ids, int64(lane))
-	}
-	return intList(ids)
+	return intList(xslices.Map(l.List(), func(lane uint8) int64 { return int64(lane) }))
 }
 
 // texts is a list of instances, in order.

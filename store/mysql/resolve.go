@@ -22,6 +22,7 @@ import (
 	"github.com/postrider/postrider/store/internal/rules"
 	"github.com/postrider/postrider/store/internal/sqlscan"
 	"github.com/postrider/postrider/store/internal/written"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 var _ storeapi.Resolver = (*Store)(nil)
@@ -66,10 +67,7 @@ func writtenOutbox(ctx context.Context, db *client, ids []storeapi.RowID) writte
 	return written.Outbox{
 		Dialect: sqldialect.MySQL, Syntax: sqlscan.MySQL, Table: db.cfg.Names.Table, Topic: "SUBSTRING_INDEX(topic, x'1f40', 1)",
 		Describe: func() (database string, columns []string, err error) {
-			refs := make([]*storeapi.Ref, len(ids))
-			for i, id := range ids {
-				refs[i] = &storeapi.Ref{ID: id}
-			}
+			refs := xslices.Map(ids, func(id storeapi.RowID) *storeapi.Ref { return &storeapi.Ref{ID: id} })
 			err = db.run(ctx, work, bind(db.cfg.expand(queryColumnsForCopies), idList(refs)), func(v row) error {
 				database, columns = text(v[0]), append(columns, text(v[1]))
 				return nil

@@ -5,6 +5,7 @@ import (
 
 	"github.com/postrider/postrider/internal/db/sql/schema"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // Convert implements storeapi.Leaser.
@@ -17,10 +18,7 @@ func (le *leaser) Convert(ctx context.Context) error {
 		return number, err
 	}
 	return wrap("convert the outbox", schema.Convert(outbox.Postgres, recorded, func(texts []string) error {
-		list := make([]statement, len(texts))
-		for i, text := range texts {
-			list[i].sql = le.db.cfg.expand(text)
-		}
+		list := xslices.Map(texts, func(text string) statement { return statement{sql: le.db.cfg.expand(text)} })
 		return le.db.run(ctx, leaseSettings, list...)
 	}))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/store/internal/rowlock"
 	"github.com/postrider/postrider/store/internal/rules"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // settleSettings force one look-up by primary key for each row: with the
@@ -274,10 +275,7 @@ func (se *settler) historyParams(batch storeapi.Settlement) []param {
 }
 
 func boundsParam(refs []storeapi.Ref) param {
-	ids := make([]storeapi.RowID, len(refs))
-	for i, ref := range refs {
-		ids[i] = ref.ID
-	}
+	ids := xslices.Map(refs, func(ref storeapi.Ref) storeapi.RowID { return ref.ID })
 	bounds := runBounds(ids)
 	return int8Array(len(bounds), func(i int) int64 { return bounds[i] })
 }

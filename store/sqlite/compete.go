@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/store/internal/limits"
 	"github.com/postrider/postrider/store/internal/rules"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // Competing claims on SQLite are a lease on the rows. Elsewhere a claim is an
@@ -41,10 +42,7 @@ func (cl *claimer) Compete(ctx context.Context, q storeapi.ClaimQuery, publish f
 	if err != nil || len(c.rows) == 0 {
 		return storeapi.Claimed{}, cl.db.explain("claim events of outbox", err)
 	}
-	rows := make([]storeapi.Row, len(c.rows))
-	for i, h := range c.rows {
-		rows[i] = h.Row
-	}
+	rows := xslices.Map(c.rows, func(h heldRow) storeapi.Row { return h.Row })
 	st := limits.Publish(ctx, cl.db.cfg.PublishTimeout, rows, publish)
 
 	// What was accepted is settled also when ctx is done by now.

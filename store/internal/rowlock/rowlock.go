@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/sqlcode"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // PostgresHolder is an expression that names the session which has locked the row t, or is empty.
@@ -75,10 +76,7 @@ func search(ctx context.Context, finder storeapi.LockFinder, due func(Locked) ([
 		if err != nil {
 			return locked, holders, err
 		}
-		refs := make([]storeapi.Ref, len(rows))
-		for i, row := range rows {
-			refs[i] = row.Ref
-		}
+		refs := xslices.Map(rows, func(r Row) storeapi.Ref { return r.Ref })
 		locks, err := finder.FindLocks(ctx, refs)
 		if err != nil {
 			return locked, holders, err

@@ -15,8 +15,8 @@ import (
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/db/sql/usertable"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/store/adopted/internal/xslices"
 	"github.com/postrider/postrider/store/internal/rowlock"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // postgres is the dialect of PostgreSQL 14 and later.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
-	"github.com/postrider/postrider/store/adopted/internal/xslices"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // Sorted returns the scan of the rows t that meet a condition, in the order of some expressions.

@@ -17,8 +17,8 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
-	"github.com/postrider/postrider/store/adopted/internal/xslices"
 	"github.com/postrider/postrider/store/internal/limits"
+	"github.com/postrider/postrider/store/internal/xslices"
 )
 
 // Config is what the configuration says about an adopted table.
@@ -135,11 +135,7 @@ func (t *Table) Key() string { return t.Value(t.Mapping.Key) }
 
 // Columns describes several columns.
 func (t *Table) Columns(names []string) []dialect.Column {
-	out := make([]dialect.Column, len(names))
-	for i, name := range names {
-		out[i] = t.Column(name)
-	}
-	return out
+	return xslices.Map(names, t.Column)
 }
 
 // AndValid returns the conditions of [Table.Valid] as the continuation of a WHERE clause.
@@ -273,10 +269,7 @@ func (t *Table) AddTopics(st *dialect.Stmt, topic string, without []string) {
 	if len(without) == 0 {
 		return
 	}
-	names := make([]string, len(without))
-	for i, name := range without {
-		names[i] = t.Dialect.Literal(name)
-	}
+	names := xslices.Map(without, t.Dialect.Literal)
 	st.Add(" AND ", topic, " NOT IN (", strings.Join(names, ", "), ")")
 }
 
