@@ -65,14 +65,15 @@ func (s *Store) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetc
 	if q.Lanes != nil && q.Lanes.Len() == 0 {
 		return out, nil
 	}
+	fe := &fetcher{sess, &s.fetches}
 	if rest, room := s.replays.take(own, q, &out); room {
-		if err := s.fetcher(sess).fetch(ctx, rest, &out); err != nil {
+		if err := fe.fetch(ctx, rest, &out); err != nil {
 			return storeapi.Fetched{}, s.pool.Wrap("fetch from", err)
 		}
 	}
 	out.Exempt = rowTime * time.Duration(len(out.Rows))
 	if !q.Peek && s.fetches.waiting.Load() {
-		if err := s.fetcher(sess).waits(ctx, q, &out); err != nil {
+		if err := fe.waits(ctx, q, &out); err != nil {
 			return storeapi.Fetched{}, s.pool.Wrap("look for retries of", err)
 		}
 	}
@@ -92,8 +93,6 @@ type fetchState struct {
 	replaying atomic.Bool // the last fetch had replayed rows, so the next one does without a floor
 	fairness  fairness
 }
-
-func (s *Store) fetcher(sess *session) *fetcher { return &fetcher{sess, &s.fetches} }
 
 func (fe *fetcher) fetch(ctx context.Context, q storeapi.FetchQuery, out *storeapi.Fetched) error {
 	rows, more, err := fe.lowest(ctx, out.Now, q)

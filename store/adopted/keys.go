@@ -230,7 +230,8 @@ func (s *Store) HeldKeys(ctx context.Context, after storeapi.Key, limit int) (ke
 	if err != nil {
 		return nil, next, err
 	}
-	if keys, next, err = s.fetcher(sess).heldKeys(ctx, after, limit); err != nil || s.replays == nil || next != (storeapi.Key{}) {
+	fe := &fetcher{sess, &s.fetches}
+	if keys, next, err = fe.heldKeys(ctx, after, limit); err != nil || s.replays == nil || next != (storeapi.Key{}) {
 		return keys, next, err
 	}
 	replayed, err := s.replays.heldKeys(ctx, limit)

@@ -26,7 +26,7 @@ func (s *Store) Join(ctx context.Context, m driver.Member) (driver.Fence, error)
 			return driver.Fence{}, s.pool.Wrap("record the used ids of", err)
 		}
 	}
-	m.Claim += " " + s.fingerprint()
+	m.Claim += " " + s.cfg.fingerprint()
 	fence, err := s.cfg.Own.Join(ctx, m)
 	if errors.Is(err, errclass.ErrClaimMode) {
 		err = errclass.Hint(err, "another relay reads this table with another claim, columns or where: give all the same configuration")
@@ -51,11 +51,11 @@ func (s *Store) beginRelaying(ctx context.Context, sess *session) error {
 	return sess.namer.Repair(ctx)
 }
 
-func (s *Store) fingerprint() string {
-	m := s.cfg.Mapping
+func (c Config) fingerprint() string {
+	m := c.Mapping
 	m.Sent.Prune, m.Start, m.Status.TakeOver, m.Status.Ignore = "", Start{}, false, nil // relays agree on events without these
 	m.AcceptDisorder, m.AcceptSkips = false, false
-	sum := sha256.Sum256([]byte(s.source + "\n" + m.YAML() + "\n" + s.cfg.Where))
+	sum := sha256.Sum256([]byte(c.source() + "\n" + m.YAML() + "\n" + c.Where))
 	return fmt.Sprintf("%x", sum[:4])
 }
 

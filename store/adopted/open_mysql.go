@@ -32,14 +32,14 @@ const queryEngine = `SELECT ENGINE FROM information_schema.TABLES JOIN informati
 WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) AND TABLE_NAME = ? AND TRANSACTIONS <> 'YES'`
 
 // checkEngine refuses a MySQL or MariaDB table whose storage engine has no transactions.
-func (s *Store) checkEngine(ctx context.Context) error {
-	if s.cfg.Dialect != outbox.MySQL {
+func checkEngine(ctx context.Context, c Config, d dialect.Dialect) error {
+	if c.Dialect != outbox.MySQL {
 		return nil
 	}
-	engines, err := sqldialect.Collect(ctx, s.pool.DB, queryEngine, []any{s.cfg.Schema, s.cfg.Table}, sqldialect.Value[string])
+	engines, err := sqldialect.Collect(ctx, c.DB, queryEngine, []any{c.Schema, c.Table}, sqldialect.Value[string])
 	if len(engines) == 0 {
 		return err
 	}
-	return mapping.Refuse("ALTER TABLE "+dialect.Qualified(s.d, s.cfg.Schema, s.cfg.Table)+" ENGINE = InnoDB",
+	return mapping.Refuse("ALTER TABLE "+dialect.Qualified(d, c.Schema, c.Table)+" ENGINE = InnoDB",
 		"the engine %s has no transactions, so events of rolled-back transactions would be published", engines[0])
 }

@@ -149,8 +149,8 @@ func TestOpen_RefusesATableWithoutTransactions(t *testing.T) {
 // Relays share a table only if their mappings have the same digest, so a release must not
 // change the digest of a mapping that an earlier release could read.
 func TestUpgrade_AMappingKeepsItsDigest(t *testing.T) {
-	s := &Store{source: "public.outboxevent", cfg: Config{Mapping: Debezium()}}
-	expect(t, "digest", s.fingerprint(), "67b837de")
+	c := Config{Schema: "public", Table: "outboxevent", Mapping: Debezium()}
+	expect(t, "digest", c.fingerprint(), "67b837de")
 }
 
 func TestUpgrade_HeldRowsOutliveTheMigrationsOfTheirTable(t *testing.T) {
