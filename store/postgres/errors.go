@@ -91,16 +91,7 @@ func explain(err error) error {
 // redact their own; this is for what they pass on.
 var passwords = regexp.MustCompile(`(?i)(://[^:/@\s]*:)[^@/\s]*(@)|(\bpassword\s*=\s*)(?:'[^']*'|[^\s'&]+)`)
 
-// redacted is an error whose text holds no password. The chain stays, so that
-// its causes can still be asked for.
-type redacted struct {
-	err  error
-	text string
-}
-
-func (r *redacted) Error() string { return r.text }
-func (r *redacted) Unwrap() error { return r.err }
-
+// redact returns err with a text that holds no password.
 func redact(err error) error {
 	if err == nil {
 		return nil
@@ -116,7 +107,7 @@ func redact(err error) error {
 	if clean == text {
 		return err
 	}
-	return &redacted{err, clean}
+	return pgtext.Reword(err, clean)
 }
 
 func milliseconds(d time.Duration) string {

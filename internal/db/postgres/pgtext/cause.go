@@ -32,16 +32,19 @@ func RealCause(err error) error {
 	if len(attempts) == 0 {
 		return err
 	}
-	return shortened{err, lines[0] + " " + strings.Join(attempts, "; ")}
+	return Reword(err, lines[0]+" "+strings.Join(attempts, "; "))
 }
 
 // RefusedTLS reports whether a connection failed only because the server offers no TLS.
 func RefusedTLS(err error) bool { return strings.HasSuffix(RealCause(err).Error(), refusedTLS) }
 
-type shortened struct {
+// Reword returns err with another text. The chain stays, so that its causes can still be asked for.
+func Reword(err error, text string) error { return reworded{err, text} }
+
+type reworded struct {
 	error
 	text string
 }
 
-func (s shortened) Error() string { return s.text }
-func (s shortened) Unwrap() error { return s.error }
+func (r reworded) Error() string { return r.text }
+func (r reworded) Unwrap() error { return r.error }
