@@ -110,13 +110,9 @@ func (p parkedRows) skip(inFlight []storeapi.RowID) []storeapi.RowID {
 	return all
 }
 
-// park parks a row, or gives a parked one a new cause.
-func (l *largeRows) park(ctx context.Context, tx transaction, id int64, c current, cause string) error {
-	return l.parkBehind(ctx, tx, id, c, cause, 0)
-}
-
-// parkBehind is park for a row that is due after some others, which are about to be promoted.
-func (l *largeRows) parkBehind(ctx context.Context, tx transaction, id int64, c current, cause string, others int) error {
+// park parks a row, or gives a parked one a new cause. others is the number of rows that are due
+// before it and about to be promoted.
+func (l *largeRows) park(ctx context.Context, tx transaction, id int64, c current, cause string, others int) error {
 	r := parkedRow{current: c, place: id}
 	if err := tx.QueryRowContext(ctx, l.db.sql(selectParked), id).Scan(&r.key.Topic, &r.key.Key, &r.since, &r.scheduled); err != nil {
 		return err
@@ -144,7 +140,7 @@ func (l *largeRows) parkLarge(ctx context.Context, tx transaction, ids []int64) 
 	for _, id := range ids {
 		if c := found[id]; c.size <= limits.Rewritable(ctx) {
 			small = append(small, id)
-		} else if err := l.parkBehind(ctx, tx, id, c, "", len(small)); err != nil {
+		} else if err := l.park(ctx, tx, id, c, "", len(small)); err != nil {
 			return nil, err
 		}
 	}

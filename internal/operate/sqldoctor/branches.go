@@ -34,13 +34,8 @@ var (
 	stringLiteral    = regexp.MustCompile(`'[^']*'`)
 )
 
-// branches finds what would keep a relay from splitting events.
+// branches finds what would keep a relay from splitting events: indexes that allow only one row for an event.
 func (e *exam) branches(ctx context.Context) error {
-	return e.uniqueIndexes(ctx)
-}
-
-// uniqueIndexes finds the indexes that allow only one row for an event.
-func (e *exam) uniqueIndexes(ctx context.Context) error {
 	query, err := sqldialect.Pick(listUnique, e.Dialect)
 	if err != nil {
 		return err
