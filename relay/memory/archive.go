@@ -16,14 +16,13 @@ func (s *Store) Archive() storeapi.Archive { return archive{s} }
 type archive struct{ s *Store }
 
 func (a archive) Update(ctx context.Context, broker string, change func(string, time.Time) string) error {
-	_, err := call(ctx, a.s, "Update", func() (none, error) {
+	return exec(ctx, a.s, "Update", func() error {
 		next := map[string]string{} // a backup may share the old map
 		maps.Copy(next, a.s.tables.checkpoints)
 		next[broker] = change(next[broker], time.Now())
 		a.s.tables.checkpoints = next
-		return none{}, nil
+		return nil
 	})
-	return err
 }
 
 func (archive) Position(storeapi.Ref) int64 { return 0 }

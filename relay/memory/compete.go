@@ -49,11 +49,10 @@ func (s *Store) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func
 
 // SetPaused implements [storeapi.Pauser].
 func (s *Store) SetPaused(ctx context.Context, c storeapi.Control) error {
-	_, err := call(ctx, s, "SetPaused", func() (none, error) {
+	return exec(ctx, s, "SetPaused", func() error {
 		s.tables.addControls(c)
-		return none{}, nil
+		return nil
 	})
-	return err
 }
 
 func (s *Store) unclaim(rows []*record) {

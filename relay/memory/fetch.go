@@ -168,7 +168,7 @@ func sooner(a, b time.Duration) time.Duration {
 func (s *Store) Floors(ctx context.Context, q storeapi.FloorQuery) (map[string]storeapi.RowID, storeapi.RowID, error) {
 	var upTo storeapi.RowID
 	floors := map[string]storeapi.RowID{}
-	_, err := call(ctx, s, "Floors", func() (none, error) {
+	err := exec(ctx, s, "Floors", func() error {
 		seen := s.tables.sequence
 		if q.High.Hi != s.rewrites {
 			q.Floors, q.High = nil, storeapi.RowID{}
@@ -179,7 +179,7 @@ func (s *Store) Floors(ctx context.Context, q storeapi.FloorQuery) (map[string]s
 		}
 		for tx := range s.open {
 			if len(tx.rows) > 0 {
-				return none{}, nil
+				return nil
 			}
 		}
 		upTo = storeapi.RowID{Hi: s.rewrites, Lo: uint64(seen)}
@@ -200,7 +200,7 @@ func (s *Store) Floors(ctx context.Context, q storeapi.FloorQuery) (map[string]s
 			}
 			floors[r.Topic] = floor
 		}
-		return none{}, nil
+		return nil
 	})
 	if err != nil {
 		return nil, storeapi.RowID{}, err

@@ -27,9 +27,6 @@ type lane struct {
 	epoch int64
 }
 
-// none is the reply of a method that has none.
-type none = struct{}
-
 func (t *tables) live(f driver.Fence) bool {
 	m := t.members[f.Instance]
 	return m != nil && m.Epoch == f.Epoch
@@ -74,8 +71,7 @@ func (s *Store) Join(ctx context.Context, m driver.Member) (driver.Fence, error)
 
 // Convert implements [storeapi.Leaser]. No other release has written to this database.
 func (s *Store) Convert(ctx context.Context) error {
-	_, err := call(ctx, s, "Convert", func() (none, error) { return none{}, nil })
-	return err
+	return exec(ctx, s, "Convert", func() error { return nil })
 }
 
 // Places implements [storeapi.Leaser].
@@ -85,11 +81,10 @@ func (s *Store) Places(ctx context.Context) (string, error) {
 
 // SetPlaces implements [storeapi.Leaser].
 func (s *Store) SetPlaces(ctx context.Context, record string) error {
-	_, err := call(ctx, s, "SetPlaces", func() (none, error) {
+	return exec(ctx, s, "SetPlaces", func() error {
 		s.tables.places = record
-		return none{}, nil
+		return nil
 	})
-	return err
 }
 
 // Renew implements [storeapi.Leaser].
@@ -185,28 +180,26 @@ func (s *Store) Claim(ctx context.Context, f driver.Fence, lanes driver.Lanes) (
 
 // Release implements [storeapi.Leaser].
 func (s *Store) Release(ctx context.Context, f driver.Fence, lanes driver.Lanes) error {
-	_, err := call(ctx, s, "Release", func() (none, error) {
+	return exec(ctx, s, "Release", func() error {
 		t := &s.tables
 		if err := t.check(f); err != nil {
-			return none{}, err
+			return err
 		}
 		for _, i := range lanes.List() {
 			if t.lanes[i].owner == f.Instance {
 				t.lanes[i] = lane{epoch: t.lanes[i].epoch + 1}
 			}
 		}
-		return none{}, nil
+		return nil
 	})
-	return err
 }
 
 // Leave implements [storeapi.Leaser]. Leaving a lease that has ended is no error.
 func (s *Store) Leave(ctx context.Context, f driver.Fence) error {
-	_, err := call(ctx, s, "Leave", func() (none, error) {
+	return exec(ctx, s, "Leave", func() error {
 		if s.tables.live(f) {
 			s.tables.end(f.Instance)
 		}
-		return none{}, nil
+		return nil
 	})
-	return err
 }

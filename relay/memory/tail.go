@@ -33,14 +33,14 @@ func (s *Store) Tail(ctx context.Context, t storeapi.Tail) error {
 		defer s.Database.mu.Unlock()
 		delete(s.streams, st)
 	}()
-	_, err := call(ctx, s, "Tail", func() (none, error) {
+	err := exec(ctx, s, "Tail", func() error {
 		s.streams[st] = struct{}{}
 		for tx := range s.open {
 			if tx.logged {
 				st.missed = append(st.missed, tx)
 			}
 		}
-		return none{}, nil
+		return nil
 	})
 	if err != nil {
 		return err

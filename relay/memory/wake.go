@@ -41,11 +41,10 @@ func (s *Store) Listen(ctx context.Context, ring func()) error {
 
 // Arm implements [storeapi.Waker].
 func (s *Store) Arm(ctx context.Context) error {
-	_, err := call(ctx, s, "Arm", func() (none, error) {
+	return exec(ctx, s, "Arm", func() error {
 		s.arm(armFor)
-		return none{}, nil
+		return nil
 	})
-	return err
 }
 
 func (d *Database) arm(wait time.Duration) {
