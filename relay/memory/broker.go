@@ -103,14 +103,11 @@ func (b *Broker) Publish(ctx context.Context, events []driver.Event) []error {
 	b.enter(cfg, events)
 	defer b.leave(events)
 
+	if err := b.isClosed(); err != nil {
+		return errclass.SameResult(err, len(events))
+	}
 	results := make([]error, len(events))
 	failed := map[string]bool{}
-	if err := b.isClosed(); err != nil {
-		for i := range results {
-			results[i] = err
-		}
-		return results
-	}
 	err := pause(ctx, cfg.PerCall)
 	for i, e := range events {
 		switch {

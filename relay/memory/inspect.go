@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/relay/driver"
 )
 
@@ -163,11 +164,7 @@ func (t *tables) report(now time.Time) (out driver.Report) {
 			out.ScheduledEvents++
 			continue
 		}
-		since := r.Queued
-		if r.Available.After(since) {
-			since = r.Available
-		}
-		age := now.Sub(since).Seconds()
+		age := now.Sub(instant.Later(r.Queued, r.Available)).Seconds()
 		c.PendingEvents++
 		out.PendingEvents++
 		c.OldestPendingSeconds = max(c.OldestPendingSeconds, age)

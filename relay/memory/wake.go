@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 // listener is one Listen that is under way.
@@ -48,9 +49,7 @@ func (s *Store) Arm(ctx context.Context) error {
 }
 
 func (d *Database) arm(wait time.Duration) {
-	if until := time.Now().Add(wait); until.After(d.armed) {
-		d.armed = until
-	}
+	d.armed = instant.Later(d.armed, time.Now().Add(wait))
 }
 
 // bell arms or disarms as a fetch asked.
