@@ -24,7 +24,7 @@ import (
 type Group struct {
 	*env.Env
 	cfg      Settings
-	archiver storeapi.Archiver // nil if the store is none
+	archiver storeapi.Archiver
 	plans    *routing.Plans
 	balancer *membership.Balancer
 	events   Events
@@ -125,11 +125,7 @@ func (g *Group) of(rt *routing.Route) *guard {
 	if r := g.all[kind]; r != nil {
 		return r
 	}
-	var archive storeapi.Archive = noArchive{}
-	if g.archiver != nil {
-		archive = g.archiver.Archive()
-	}
-	k := &keeper{Group: g, name: name, logger: g.Log.With("broker", name), archive: archive, gate: newGate(), optional: audited || counted, unkept: g.Metrics.HistoryLost()}
+	k := &keeper{Group: g, name: name, logger: g.Log.With("broker", name), archive: g.archiver.Archive(), gate: newGate(), optional: audited || counted, unkept: g.Metrics.HistoryLost()}
 	r := &guard{protocol: &resender{keeper: k}, gate: k.gate}
 	if audited {
 		r.protocol = newAuditor(k)
@@ -180,17 +176,4 @@ func (g *Group) settled(ctx context.Context, broker string) error {
 		}
 	}
 	return nil
-}
-
-// noArchive stands in for the archive of a store that is no [storeapi.Archiver].
-type noArchive struct{}
-
-func (noArchive) Update(context.Context, string, func(string, time.Time) string) error {
-	return errors.ErrUnsupported
-}
-
-func (noArchive) Position(storeapi.Ref) int64 { return 0 }
-
-func (noArchive) Recall(context.Context, storeapi.RecallQuery, func(storeapi.Row) error) (string, error) {
-	return "this kind of store cannot read its history", nil
 }
