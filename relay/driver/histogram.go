@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -24,15 +25,10 @@ var bounds = [...]time.Duration{
 }
 
 // Observe counts one duration.
-func (h *Histogram) Observe(d time.Duration) { h.observe(d, 1) }
-
-func (h *Histogram) observe(d time.Duration, times uint64) {
-	i := 0
-	for i < len(bounds) && d > bounds[i] {
-		i++
-	}
-	h.buckets[i].Add(times)
-	h.sum.Add(int64(d) * int64(times))
+func (h *Histogram) Observe(d time.Duration) {
+	i, _ := slices.BinarySearch(bounds[:], d)
+	h.buckets[i].Add(1)
+	h.sum.Add(int64(d))
 }
 
 // HistogramSnapshot is a histogram at one moment.

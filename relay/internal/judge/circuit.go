@@ -225,7 +225,7 @@ func (b *Circuit) open(err error, retryAfter time.Duration, c Call) {
 	}
 	b.asked = b.asked || retryAfter > 0
 	wait := max(b.pause(), retryAfter)
-	b.until = latest(b.until, c.Now.Add(wait+rand.N(wait/10)))
+	b.until = instant.Later(b.until, c.Now.Add(wait+rand.N(wait/10)))
 	b.state, b.cause, b.opened = Open, err, c.Ended
 }
 
@@ -239,5 +239,3 @@ func (b *Circuit) shortenPause(now time.Time) {
 func doubled(d time.Duration, n int, limit time.Duration) time.Duration {
 	return min(d<<min(max(n, 0), 20), limit)
 }
-
-func latest(a, b time.Time) time.Time { return instant.Later(a, b) }

@@ -3,6 +3,8 @@ package judge
 import (
 	"math/rand/v2"
 	"time"
+
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 // crashTest finds out whether an event crashes its destination. Such an event loses every
@@ -118,7 +120,7 @@ func (s *controls) admitTest(t *crashTest, down bool, now time.Time) bool {
 		span := doubled(time.Second, t.crashes, min(max(usualCalm, 2*strongRatio*t.took), longestCalm))
 		t.calm, t.deadline = rand.N(span), now.Add(span+doubled(time.Second, t.crashes-1, longestHunt))
 	}
-	uptime := s.lastPassed.Sub(latest(s.calmSince, t.upSince))
+	uptime := s.lastPassed.Sub(instant.Later(s.calmSince, t.upSince))
 	isCalm := s.failing == 0 && !s.calmSince.IsZero()
 	recentlyUp := isCalm && 2*strongRatio*now.Sub(s.lastPassed) <= uptime
 	isUp := !down && t.after != wentDown && recentlyUp
@@ -133,7 +135,7 @@ func (s *controls) admitTest(t *crashTest, down bool, now time.Time) bool {
 
 // deadline ends a long wait early if no controls pass, because no test is possible then.
 func (s *controls) deadline(t *crashTest) time.Time {
-	if quiet := latest(t.asked, s.lastPassed).Add(longestHunt); quiet.Before(t.deadline) {
+	if quiet := instant.Later(t.asked, s.lastPassed).Add(longestHunt); quiet.Before(t.deadline) {
 		return quiet
 	}
 	return t.deadline

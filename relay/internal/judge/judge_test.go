@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 // bench sends one event at a time to a judge. Events of the other keys have negative ids.
@@ -26,7 +28,7 @@ func (b *bench) call() Call {
 
 func (b *bench) try(id int, kind Kind) (v Verdict) {
 	if b.State() == Open {
-		b.now = latest(b.now, b.Until())
+		b.now = instant.Later(b.now, b.Until())
 		b.BeginProbes()
 	}
 	r, c := Result[int]{ID: id, Kind: kind, Err: errors.New("failed"), Failures: b.rows[id]}, b.call()

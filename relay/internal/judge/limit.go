@@ -1,6 +1,10 @@
 package judge
 
-import "time"
+import (
+	"time"
+
+	"github.com/postrider/postrider/internal/text/instant"
+)
 
 // limits decides whether a Retry-After is meant for the whole destination. It always delays its own event.
 //
@@ -34,7 +38,7 @@ func (l *limits) asked(wait time.Duration, c Call) {
 
 func (l *limits) answered(c Call) {
 	if c.Now.Before(l.until) && c.follows(l.ended) {
-		l.selectiveUntil, l.until = latest(l.selectiveUntil, l.until.Add(selectiveLife)), time.Time{}
+		l.selectiveUntil, l.until = instant.Later(l.selectiveUntil, l.until.Add(selectiveLife)), time.Time{}
 	}
 }
 

@@ -177,7 +177,7 @@ func (l *LockWaits) step(now time.Time) {
 	}
 	l.checking = true
 	l.Loop.Query(eventloop.SettleTimeout, func(ctx context.Context) func() {
-		locks := l.store.LockedAmong(ctx, rows)
+		locks, _ := l.store.SearchLocks(ctx, rows)
 		return func() {
 			l.checking, l.nextCheck = false, time.Now().Add(checkEvery)
 			for _, w := range asked {
