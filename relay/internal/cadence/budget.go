@@ -48,12 +48,9 @@ func (b *Budget) Charge(sent time.Time, took time.Duration, peek bool, relays in
 	}
 	kind.latest[kind.count%len(kind.latest)] = took
 	kind.count++
-	if saved := sent.Add(-budgetSaved); b.paidAt.Before(saved) {
-		b.paidAt = saved
-	}
-	if b.paidAt = b.paidAt.Add(pace.Budget(b.cost(min(took, kind.median())), relays)); b.paidAt.After(limit) {
-		b.paidAt = limit
-	}
+	b.paidAt = instant.Later(b.paidAt, sent.Add(-budgetSaved))
+	price := pace.Budget(b.cost(min(took, kind.median())), relays)
+	b.paidAt = instant.Earlier(b.paidAt.Add(price), limit)
 }
 
 func (t *timings) median() time.Duration {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/pace"
+	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/relay/internal/admit"
 )
 
@@ -32,9 +33,7 @@ type Pacer struct {
 // again. Until then it cannot tell whether the outbox is quiet.
 func (p *Pacer) Saw(rows int, now, nextLook time.Time) {
 	p.rows.Add(rows, now)
-	if p.quietSince = now; nextLook.After(now) {
-		p.quietSince = nextLook
-	}
+	p.quietSince = instant.Later(now, nextLook)
 }
 
 // Rate is the number of rows in the last second.

@@ -135,10 +135,8 @@ func (s *controls) admitTest(t *crashTest, down bool, now time.Time) bool {
 
 // deadline ends a long wait early if no controls pass, because no test is possible then.
 func (s *controls) deadline(t *crashTest) time.Time {
-	if quiet := instant.Later(t.asked, s.lastPassed).Add(longestHunt); quiet.Before(t.deadline) {
-		return quiet
-	}
-	return t.deadline
+	quiet := instant.Later(t.asked, s.lastPassed).Add(longestHunt)
+	return instant.Earlier(t.deadline, quiet)
 }
 
 // points scores the failure of a retry that followed a recovery.

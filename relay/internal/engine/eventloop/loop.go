@@ -6,6 +6,7 @@
 package eventloop
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -254,11 +255,7 @@ func (l *Loop) Call(ctx context.Context, do func()) {
 }
 
 // Fail ends a Drain that cannot continue.
-func (l *Loop) Fail(err error) {
-	if l.fatal == nil {
-		l.fatal = err
-	}
-}
+func (l *Loop) Fail(err error) { l.fatal = cmp.Or(l.fatal, err) }
 
 // Err returns the first error that was given to Fail.
 func (l *Loop) Err() error { return l.fatal }

@@ -1,6 +1,7 @@
 package readiness
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -185,10 +186,7 @@ func (r *reach) heard(now time.Time) {
 	for _, other := range r.balancer.Others() {
 		for _, entry := range other.Unreachable {
 			name := strings.TrimPrefix(entry, lanes.ProbeMark)
-			asked[name] = now
-			if !r.asked[name].IsZero() {
-				asked[name] = r.asked[name]
-			}
+			asked[name] = cmp.Or(r.asked[name], now)
 		}
 	}
 	r.asked = asked
