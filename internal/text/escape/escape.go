@@ -1,5 +1,5 @@
 // Package escape keeps the control characters in an event's fields out of metric labels and
-// terminals.
+// terminals, and stored JSON within ASCII.
 package escape
 
 import (
@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -52,6 +53,19 @@ func JSON(text string) string {
 		}
 	}
 	return out.String()
+}
+
+// ASCII escapes all characters of a JSON text that are not in ASCII. The text keeps its meaning.
+func ASCII(text []byte) string {
+	out := make([]byte, 0, len(text))
+	for _, unit := range utf16.Encode([]rune(string(text))) {
+		if unit < utf8.RuneSelf {
+			out = append(out, byte(unit))
+		} else {
+			out = fmt.Appendf(out, `\u%04x`, unit)
+		}
+	}
+	return string(out)
 }
 
 var plainWord = regexp.MustCompile(`^[\w./:][\w./:-]*$`)

@@ -15,12 +15,10 @@ package checkpoint
 import (
 	"cmp"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"time"
-	"unicode/utf16"
-	"unicode/utf8"
 
+	"github.com/postrider/postrider/internal/text/escape"
 	"github.com/postrider/postrider/internal/text/instant"
 )
 
@@ -138,7 +136,7 @@ func (r *Record) Encode() string {
 		return ""
 	}
 	text, _ := json.Marshal(r) // it has only texts, numbers and the database's times
-	return ascii(text)
+	return escape.ASCII(text)
 }
 
 // Admit returns a span in which events from the position lowest on may be sent to a server, for
@@ -262,17 +260,4 @@ func (r *Record) Acknowledge() {
 	r.Lost, r.Refusal = nil, ""
 	r.Spans = slices.DeleteFunc(r.Spans, func(s Span) bool { return s.Refused })
 	r.Periods = slices.DeleteFunc(r.Periods, func(p Period) bool { return p.Refused })
-}
-
-// ascii escapes the other characters of a JSON text.
-func ascii(text []byte) string {
-	var out []byte
-	for _, unit := range utf16.Encode([]rune(string(text))) {
-		if unit < utf8.RuneSelf {
-			out = append(out, byte(unit))
-		} else {
-			out = fmt.Appendf(out, `\u%04x`, unit)
-		}
-	}
-	return string(out)
 }

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"unicode/utf16"
 
 	"github.com/postrider/postrider/internal/contract/stored/protocol"
+	"github.com/postrider/postrider/internal/text/escape"
 	"github.com/postrider/postrider/relay/driver"
 )
 
@@ -20,7 +20,7 @@ func (r Report) Encode() string {
 	for {
 		text, _ := json.Marshal(r) // it has only texts and numbers
 		if len(text) <= maxBytes || !r.shorten() {
-			return inASCII(text)
+			return escape.ASCII(text) // so that no encoding of a database can fail a renewal
 		}
 	}
 }
@@ -41,19 +41,6 @@ func halve[T any](list *[]T) (shorter bool) {
 	before := len(*list)
 	*list = (*list)[:(before+1)/2]
 	return len(*list) < before
-}
-
-// inASCII escapes all other characters, so that no encoding of a database can fail a renewal.
-func inASCII(text []byte) string {
-	out := make([]byte, 0, len(text))
-	for _, unit := range utf16.Encode([]rune(string(text))) {
-		if unit < 0x80 {
-			out = append(out, byte(unit))
-		} else {
-			out = fmt.Appendf(out, `\u%04x`, unit)
-		}
-	}
-	return string(out)
 }
 
 // Decode returns a relay's report, which is zero before its first renewal. After an error, nothing
