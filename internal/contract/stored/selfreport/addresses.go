@@ -1,6 +1,6 @@
 package selfreport
 
-import "encoding/json"
+import "slices"
 
 // Address tells operators' commands how a route, or one of its branches, names the destinations of
 // its events. It never has a route's URL, whose path may be a password.
@@ -28,13 +28,9 @@ const addressBytes = 4 << 10
 
 // FirstAddresses returns as many of the addresses as an announcement can hold.
 func FirstAddresses(all []Address) []Address {
-	size := len(`{"topic":"*","cut":true},`)
-	for i, a := range all {
-		text, _ := json.Marshal(a) // it has only texts and booleans
-		size += len(text) + len(",")
-		if size > addressBytes {
-			return append(all[:i:i], Address{Topic: "*", Cut: true})
-		}
+	first := fitting(all, addressBytes-len(`{"topic":"*","cut":true},`))
+	if len(first) == len(all) {
+		return all
 	}
-	return all
+	return append(slices.Clip(first), Address{Topic: "*", Cut: true})
 }

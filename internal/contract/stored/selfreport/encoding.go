@@ -37,6 +37,17 @@ func (r *Report) shorten() (shorter bool) {
 	return shorter
 }
 
+// fitting returns the first entries of a list whose JSON has at most that many bytes.
+func fitting[T any](list []T, bytes int) []T {
+	for i, entry := range list {
+		text, _ := json.Marshal(entry) // it has only texts and booleans
+		if bytes -= len(text) + len(","); bytes < 0 {
+			return list[:i]
+		}
+	}
+	return list
+}
+
 func halve[T any](list *[]T) (shorter bool) {
 	before := len(*list)
 	*list = (*list)[:(before+1)/2]

@@ -1,9 +1,6 @@
 package selfreport
 
-import (
-	"encoding/json"
-	"slices"
-)
+import "slices"
 
 // RouteNames has the names under which a route sends events. Operators' commands resolve the name
 // of a branch against them.
@@ -30,14 +27,4 @@ func (x Exit) Has(name string) bool { return x.Name == name || slices.Contains(x
 const nameBytes = 6 << 10
 
 // FirstNames returns as many of the routes as an announcement can hold.
-func FirstNames(routes []RouteNames) []RouteNames {
-	size := 0
-	for i, r := range routes {
-		text, _ := json.Marshal(r) // it has only texts and booleans
-		size += len(text) + len(",")
-		if size > nameBytes {
-			return routes[:i]
-		}
-	}
-	return routes
-}
+func FirstNames(routes []RouteNames) []RouteNames { return fitting(routes, nameBytes) }

@@ -2,7 +2,6 @@ package selfreport
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
@@ -39,16 +38,7 @@ const (
 )
 
 // FirstRoutes returns as many of the routes as an announcement can hold.
-func FirstRoutes(routes []Route) []Route {
-	size := 0
-	for i, r := range routes {
-		text, _ := json.Marshal(r) // it has only texts
-		if size += len(text) + len(","); size > routeBytes {
-			return routes[:i]
-		}
-	}
-	return routes
-}
+func FirstRoutes(routes []Route) []Route { return fitting(routes, routeBytes) }
 
 // Conflict is a topic that two relays send to different places. Each event reaches only one of them.
 type Conflict struct {

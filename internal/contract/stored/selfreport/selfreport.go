@@ -2,7 +2,10 @@
 // and other relays learn it from the database. It is stored as JSON in the lease's column report.
 package selfreport
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // Report has a relay's settings, and what it has found wrong.
 type Report struct {
@@ -114,10 +117,7 @@ func (o Outage) FullName() string { return o.Broker + "/" + o.Destination }
 
 // AllTopics returns the topics that are known to be affected, in order.
 func (o Outage) AllTopics() []string {
-	all := slices.Clone(o.Topics)
-	for topic := range o.Keys {
-		all = append(all, topic)
-	}
+	all := slices.AppendSeq(slices.Clone(o.Topics), maps.Keys(o.Keys))
 	slices.Sort(all)
 	return all
 }
