@@ -123,14 +123,20 @@ func (p Private) findParts(s *search) {
 // spare takes back the masks that lie within a quotation of the topic. Only that form counts,
 // so that a topic cannot uncover a value elsewhere in the text.
 func (r *redaction) spare(topic string) {
-	quoted := strconv.Quote(topic)
-	for from := 0; topic != ""; from += len(quoted) {
-		at := strings.Index(r.text[from:], quoted)
+	if topic != "" {
+		r.spareWithin(strconv.Quote(topic), func(c excision) bool { return c.with == Placeholder })
+	}
+}
+
+// spareWithin takes back the masks that match and lie within an occurrence of a text.
+func (r *redaction) spareWithin(text string, match func(excision) bool) {
+	for from := 0; text != ""; from += len(text) {
+		at := strings.Index(r.text[from:], text)
 		if at < 0 {
 			return
 		}
 		from += at
-		r.cuts = slices.DeleteFunc(r.cuts, func(c excision) bool { return c.with == Placeholder && c.from >= from && c.to <= from+len(quoted) })
+		r.cuts = slices.DeleteFunc(r.cuts, func(c excision) bool { return c.from >= from && c.to <= from+len(text) && match(c) })
 	}
 }
 

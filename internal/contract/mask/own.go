@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -66,15 +65,6 @@ func inAddress(before, value, after string) bool {
 // because a handler may have dialed an address from its event.
 func (r *redaction) spareOwn(texts []string) {
 	for _, own := range texts {
-		for from := 0; own != ""; from += len(own) {
-			at := strings.Index(r.text[from:], own)
-			if at < 0 {
-				break
-			}
-			from += at
-			r.cuts = slices.DeleteFunc(r.cuts, func(c excision) bool {
-				return c.from >= from && c.to <= from+len(own) && !ipAddress.MatchString(r.text[c.from:c.to])
-			})
-		}
+		r.spareWithin(own, func(c excision) bool { return !ipAddress.MatchString(r.text[c.from:c.to]) })
 	}
 }
