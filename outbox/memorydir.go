@@ -22,43 +22,44 @@ func (d memoryDir) Open(name string) (fs.File, error) {
 	if !ok || !fs.ValidPath(name) {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
 	}
-	return &openFile{Reader: bytes.NewReader(text), entry: memoryEntry{name, int64(len(text))}}, nil
+	return &openFile{Reader: bytes.NewReader(text), info: d.info(name)}, nil
 }
 
 func (d memoryDir) entries() []fs.DirEntry {
 	entries := make([]fs.DirEntry, 0, len(d))
 	for _, name := range slices.Sorted(maps.Keys(d)) {
-		entries = append(entries, memoryEntry{name, int64(len(d[name]))})
+		entries = append(entries, fs.FileInfoToDirEntry(d.info(name)))
 	}
 	return entries
 }
 
-// memoryEntry is a file's DirEntry and FileInfo in one.
-type memoryEntry struct {
+func (d memoryDir) info(name string) fileInfo { return fileInfo{name, int64(len(d[name])), 0o444} }
+
+// fileInfo describes a file, or the directory itself.
+type fileInfo struct {
 	name string
 	size int64
+	mode fs.FileMode
 }
 
-func (e memoryEntry) Name() string               { return e.name }
-func (e memoryEntry) Size() int64                { return e.size }
-func (e memoryEntry) Mode() fs.FileMode          { return 0o444 }
-func (e memoryEntry) Type() fs.FileMode          { return 0 }
-func (e memoryEntry) ModTime() time.Time         { return time.Time{} }
-func (e memoryEntry) IsDir() bool                { return false }
-func (e memoryEntry) Sys() any                   { return nil }
-func (e memoryEntry) Info() (fs.FileInfo, error) { return e, nil }
+func (i fileInfo) Name() string       { return i.name }
+func (i fileInfo) Size() int64        { return i.size }
+func (i fileInfo) Mode() fs.FileMode  { return i.mode }
+func (i fileInfo) ModTime() time.Time { return time.Time{} }
+func (i fileInfo) IsDir() bool        { return i.mode.IsDir() }
+func (i fileInfo) Sys() any           { return nil }
 
 type openFile struct {
 	*bytes.Reader
-	entry memoryEntry
+	info fileInfo
 }
 
-func (f *openFile) Stat() (fs.FileInfo, error) { return f.entry, nil }
+func (f *openFile) Stat() (fs.FileInfo, error) { return f.info, nil }
 func (f *openFile) Close() error               { return nil }
 
 type openDir struct{ entries []fs.DirEntry }
 
-func (f *openDir) Stat() (fs.FileInfo, error) { return dirInfo{}, nil }
+func (f *openDir) Stat() (fs.FileInfo, error) { return fileInfo{".", 0, fs.ModeDir | 0o555}, nil }
 func (f *openDir) Close() error               { return nil }
 func (f *openDir) Read([]byte) (int, error) {
 	return 0, &fs.PathError{Op: "read", Path: ".", Err: fs.ErrInvalid}
@@ -79,12 +80,3 @@ func (f *openDir) ReadDir(n int) ([]fs.DirEntry, error) {
 	f.entries = f.entries[n:]
 	return page, nil
 }
-
-type dirInfo struct{}
-
-func (dirInfo) Name() string       { return "." }
-func (dirInfo) Size() int64        { return 0 }
-func (dirInfo) Mode() fs.FileMode  { return fs.ModeDir | 0o555 }
-func (dirInfo) ModTime() time.Time { return time.Time{} }
-func (dirInfo) IsDir() bool        { return true }
-func (dirInfo) Sys() any           { return nil }
