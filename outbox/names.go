@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
@@ -28,15 +29,9 @@ func (n Names) WithDefaults(d Dialect) Names {
 	if n.Schema == "" {
 		n.Schema = map[Dialect]string{Postgres: "public", SQLite: "main"}[d]
 	}
-	if n.Prefix == "" {
-		n.Prefix = "outbox"
-	}
-	if n.Table == "" {
-		n.Table = n.Prefix
-	}
-	if n.Inbox == "" {
-		n.Inbox = "inbox"
-	}
+	n.Prefix = cmp.Or(n.Prefix, "outbox")
+	n.Table = cmp.Or(n.Table, n.Prefix)
+	n.Inbox = cmp.Or(n.Inbox, "inbox")
 	return n
 }
 

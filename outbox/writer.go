@@ -55,12 +55,8 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.MaxPayload == 0 {
-		c.MaxPayload = defaultMaxPayload
-	}
-	if c.MaxHeaders == 0 {
-		c.MaxHeaders = defaultMaxHeaders
-	}
+	c.MaxPayload = cmp.Or(c.MaxPayload, defaultMaxPayload)
+	c.MaxHeaders = cmp.Or(c.MaxHeaders, defaultMaxHeaders)
 	return c
 }
 
@@ -88,9 +84,7 @@ func (c Config) Prepare(ctx context.Context, events ...Event) ([]Event, error) {
 		if e.ID.IsZero() {
 			e.ID = NewID()
 		}
-		if e.ContentType == "" {
-			e.ContentType = ContentTypeJSON
-		}
+		e.ContentType = cmp.Or(e.ContentType, ContentTypeJSON)
 		if err := c.check(i, &e); err != nil {
 			return nil, err
 		}

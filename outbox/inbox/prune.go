@@ -1,6 +1,7 @@
 package inbox
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
@@ -52,18 +53,9 @@ var ErrRetention = errors.New("inbox: retention")
 
 // Age returns the age from which an event is forgotten, or [ErrRetention].
 func (r Retention) Age() (time.Duration, error) {
-	r = r.withDefaults()
+	r.Replay = cmp.Or(r.Replay, 24*time.Hour)
+	r.Keep = cmp.Or(r.Keep, r.Replay+r.Redelivery)
 	return r.Keep, r.validate()
-}
-
-func (r Retention) withDefaults() Retention {
-	if r.Replay == 0 {
-		r.Replay = 24 * time.Hour
-	}
-	if r.Keep == 0 {
-		r.Keep = r.Replay + r.Redelivery
-	}
-	return r
 }
 
 func (r Retention) validate() error {
