@@ -121,8 +121,3 @@ func (o Outage) AllTopics() []string {
 	slices.Sort(all)
 	return all
 }
-
-// IsZero reports whether nothing is wrong.
-func (r Report) IsZero() bool {
-	return r.Error == "" && len(r.Outages)+len(r.Failing)+len(r.NoRoute)+len(r.Drains)+len(r.Locks) == 0
-}
