@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/store/adopted/internal/dialect"
 	"github.com/postrider/postrider/store/adopted/internal/query"
+	"github.com/postrider/postrider/store/internal/limits"
 )
 
 // Own is the store of our tables in the same database: *postgres.Store, *mysql.Store or *sqlite.Store.
@@ -98,6 +99,7 @@ func (c Config) validate() error {
 	if prune == PrunePartitions && c.Where != "" {
 		errs = append(errs, errors.New("where: a partition would take rows along that are no events (say prune: rows)"))
 	}
+	errs = append(errs, limits.NotNegative("publish_timeout", c.PublishTimeout))
 	return errclass.Misconfigured(errors.Join(errs...))
 }
 

@@ -141,7 +141,13 @@ func (c Config) validate() error {
 	if c.Doorbell != DoorbellAuto && c.Doorbell != DoorbellOn && c.Doorbell != DoorbellOff {
 		errs = append(errs, fmt.Errorf("doorbell: %q is not auto, on or off", c.Doorbell))
 	}
-	errs = append(errs, limits.NotNegative("dead_retention", c.DeadRetention))
+	errs = append(errs,
+		limits.NotNegative("dead_retention", c.DeadRetention),
+		limits.NotNegative("max_backoff", c.MaxBackoff),
+		limits.NotNegative("publish_timeout", c.PublishTimeout),
+		limits.NotNegative("statement_timeout", c.StatementTimeout),
+		limits.NotNegative("connect_timeout", c.ConnectTimeout),
+	)
 	if c.MaxConns < 1 {
 		errs = append(errs, fmt.Errorf("max_conns: %d is below 1", c.MaxConns))
 	}
