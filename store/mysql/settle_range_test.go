@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -157,7 +158,7 @@ func TestSettle_OnlyItsOwnMissingPrivilegeCostsTheHistory(t *testing.T) {
 		s.write(t, outbox.Event{Topic: "orders", Key: "a", Payload: []byte("{}")})
 		batch := storeapi.Settlement{Delivered: []storeapi.Ref{fetchRows(t, store, storeapi.FetchQuery{Rows: 1}).Rows[0].Ref}}
 
-		s.Exec(t, "REVOKE DELETE ON {{outbox}} FROM "+account(s.relayUser))
+		s.Exec(t, "REVOKE DELETE ON {{outbox}} FROM "+sqldialect.MySQLAccount(s.relayUser))
 		failure := store.db.on(t.Context(), work, func(ctx context.Context, c *conn) error {
 			_, err := store.settler.attempt(ctx, c, batch, true)
 			if err != nil && store.settler.historyAtFault(ctx, c, batch, err) {
@@ -169,8 +170,8 @@ func TestSettle_OnlyItsOwnMissingPrivilegeCostsTheHistory(t *testing.T) {
 			t.Fatalf("without DELETE, the result is %v, and the history has %d rows", failure, n)
 		}
 
-		s.Exec(t, "GRANT DELETE ON {{outbox}} TO "+account(s.relayUser))
-		s.Exec(t, "REVOKE INSERT ON {{delivered}} FROM "+account(s.relayUser))
+		s.Exec(t, "GRANT DELETE ON {{outbox}} TO "+sqldialect.MySQLAccount(s.relayUser))
+		s.Exec(t, "REVOKE INSERT ON {{delivered}} FROM "+sqldialect.MySQLAccount(s.relayUser))
 		if got, err := store.Settle(t.Context(), batch); err != nil || got.Missed != 0 || !errors.Is(got.History, errclass.ErrNoHistory) {
 			t.Errorf("without INSERT on the history: %+v, %v", got, err)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/driver"
 )
@@ -138,7 +139,7 @@ func TestListen_LeavesAServerThatTheStoreHasLeft(t *testing.T) {
 func TestListen_LeavesALimitedUserItsConnections(t *testing.T) {
 	onBoth(t, func(t *testing.T, d *database) {
 		l := listen(t, d)
-		l.Exec(t, "ALTER USER "+account(l.relayUser)+" WITH MAX_USER_CONNECTIONS 5")
+		l.Exec(t, "ALTER USER "+sqldialect.MySQLAccount(l.relayUser)+" WITH MAX_USER_CONNECTIONS 5")
 		l.deliver(t)
 		l.arm(t)
 		if err := receive(t, "the end", l.ended); !errors.Is(err, errRationed) {

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/sqlcode"
 	"github.com/postrider/postrider/internal/db/mysql/mysqlserver"
 	"github.com/postrider/postrider/internal/db/mysql/mysqlurl"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/db/switchover"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -132,7 +133,7 @@ func connectMySQL(read func() (string, error), follow bool, adjust func(*driver.
 func mysqlGrants(d config.Database, roles Roles, tail bool) ([]string, error) {
 	statements := mysql.Grants(NamesOf(d), mysql.Roles{Writer: roles.Writer, Relay: roles.Relay, Monitor: roles.Monitor})
 	if roles.Handler != "" {
-		statements = append(statements, sqlconsume.HandlerGrants(outbox.MySQL, NamesOf(d).WithDefaults(outbox.MySQL), mysqlAccount(roles.Handler), sqlconsume.OptionalMySQLGrant)...)
+		statements = append(statements, sqlconsume.HandlerGrants(outbox.MySQL, NamesOf(d).WithDefaults(outbox.MySQL), sqldialect.MySQLAccount(roles.Handler), sqlconsume.OptionalMySQLGrant)...)
 	}
 	if d.Columns != nil && roles.Relay != "" {
 		grant, _, err := adoptedGrant(outbox.MySQL, d, roles.Relay)
@@ -142,8 +143,8 @@ func mysqlGrants(d config.Database, roles Roles, tail bool) ([]string, error) {
 		statements = append(statements, grant)
 	}
 	if roles.Relay != "" {
-		statements = append(statements, consumerGrants(outbox.MySQL, d, roles, mysqlAccount(roles.Relay))...)
-		statements = append(statements, mysqlCaptureGrants(d, mysqlAccount(roles.Relay))...)
+		statements = append(statements, consumerGrants(outbox.MySQL, d, roles, sqldialect.MySQLAccount(roles.Relay))...)
+		statements = append(statements, mysqlCaptureGrants(d, sqldialect.MySQLAccount(roles.Relay))...)
 	}
 	if tail && roles.Relay != "" {
 		statements = append(statements, "-- Lets the relay read the changes of every table on the server.\n"+mysql.TailGrant(roles.Relay))

@@ -36,12 +36,3 @@ func mysqlCaptureGrants(d config.Database, account string) (statements []string)
 	}
 	return statements
 }
-
-// mysqlAccount quotes USER or USER@HOST.
-func mysqlAccount(user string) string {
-	user, host, found := strings.CutLast(user, "@")
-	if !found {
-		host = "%"
-	}
-	return sqldialect.MySQL.Quote(user) + "@" + sqldialect.MySQL.Quote(host)
-}

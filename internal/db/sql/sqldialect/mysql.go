@@ -84,6 +84,15 @@ WHERE TABLE_SCHEMA = COALESCE(NULLIF(?, ''), DATABASE()) GROUP BY TABLE_NAME`,
 	classify:      classifyMySQL,
 }
 
+// MySQLAccount quotes USER or USER@HOST for a GRANT. A user's name may contain @, and a host may not.
+func MySQLAccount(account string) string {
+	user, host, found := strings.CutLast(account, "@")
+	if !found {
+		host = "%"
+	}
+	return MySQL.Quote(user) + "@" + MySQL.Quote(host)
+}
+
 // MySQLChunks cuts the rows of a statement into runs that fit into a max_allowed_packet of 1 MiB, or
 // have one row. A server answers a larger statement by closing the connection, each time it is tried.
 func MySQLChunks[T any](rows []T, length func(T) int) (chunks [][]T) {
