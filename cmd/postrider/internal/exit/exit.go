@@ -20,8 +20,13 @@ type mistake struct{ error }
 
 func (m mistake) Unwrap() error { return m.error }
 
-// Mistake marks an error as one of usage or configuration.
-func Mistake(err error) error { return mistake{err} }
+// Mistake marks an error as one of usage or configuration. It returns nil for nil.
+func Mistake(err error) error {
+	if err == nil {
+		return nil
+	}
+	return mistake{err}
+}
 
 // IsMistake reports whether [Mistake] has marked an error.
 func IsMistake(err error) bool {
