@@ -13,6 +13,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -24,6 +25,7 @@ import (
 	"github.com/postrider/postrider/database/internal/sqldb"
 	"github.com/postrider/postrider/internal/db/postgres/pgserver"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/pgxinbox"
 	store "github.com/postrider/postrider/store/postgres"
 )
@@ -92,6 +94,21 @@ func (d pgxDatabase) MaxConns() int { return int(d.pool.Stat().MaxConns()) }
 func (d pgxDatabase) LendDB() (*sql.DB, func() error) {
 	db := stdlib.OpenDBFromPool(d.pool)
 	return db, db.Close
+}
+
+func (d pgxDatabase) HistoryRetention() time.Duration {
+	cfg, _ := configure(outbox.Names{}, d.options)
+	return cfg.Retention
+}
+
+func (d pgxDatabase) PruneInbox(ctx context.Context, names outbox.Names, consumer string, r inbox.Retention) (int64, error) {
+	box, err := inbox.New(outbox.Postgres, inbox.Config{Names: names})
+	if err != nil {
+		return 0, err
+	}
+	db, release := d.LendDB()
+	defer release() //nolint:errcheck // the connections stay in the pool
+	return box.Prune(ctx, db, consumer, r)
 }
 
 // configure applies the options. It reports whether they say how to connect.
