@@ -77,15 +77,5 @@ func plain(err error) error {
 	if category, _ := mysqlserver.Kind(err).Trouble(); !ok || category != "" {
 		return err
 	}
-	return &quoting{err, fmt.Sprintf("error %d (%s) of the server: %s", e.Number, e.SQLState[:], mysqlserver.Message(e))}
+	return errclass.Reword(err, fmt.Sprintf("error %d (%s) of the server: %s", e.Number, e.SQLState[:], mysqlserver.Message(e)))
 }
-
-// quoting is an error with a text of its own. The chain stays, so that its cause
-// can still be asked for.
-type quoting struct {
-	err  error
-	text string
-}
-
-func (q *quoting) Error() string { return q.text }
-func (q *quoting) Unwrap() error { return q.err }

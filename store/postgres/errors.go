@@ -107,7 +107,7 @@ func redact(err error) error {
 	if clean == text {
 		return err
 	}
-	return pgtext.Reword(err, clean)
+	return errclass.Reword(err, clean)
 }
 
 func milliseconds(d time.Duration) string {

@@ -282,6 +282,18 @@ func (h *hinted) Error() string { return h.err.Error() }
 
 func (h *hinted) Unwrap() error { return h.err }
 
+// Reword returns err with another text. The chain stays, so its marks and causes can still be found.
+func Reword(err error, text string) error { return &reworded{err, text} }
+
+type reworded struct {
+	err  error
+	text string
+}
+
+func (r *reworded) Error() string { return r.text }
+
+func (r *reworded) Unwrap() error { return r.err }
+
 func mark(err error, c class, after time.Duration) error {
 	if err == nil {
 		return nil

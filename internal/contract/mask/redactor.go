@@ -51,7 +51,7 @@ func (r Redactor) Failure(err error, row *storeapi.Row, routeHeaders map[string]
 		text = strings.ReplaceAll(text, p.KeyAlias, row.Key.Key)
 	}
 	if text != whole {
-		err = &redactedError{err, text}
+		err = errclass.Reword(err, text)
 	}
 	p.advice = true
 	if text, changed := p.Redact(keptPart(hint)); changed {
@@ -59,16 +59,6 @@ func (r Redactor) Failure(err error, row *storeapi.Row, routeHeaders map[string]
 	}
 	return err
 }
-
-// redactedError is an error whose text has lost what it quoted of an event.
-type redactedError struct {
-	err  error
-	text string
-}
-
-func (e *redactedError) Error() string { return e.text }
-
-func (e *redactedError) Unwrap() error { return e.err }
 
 // keptPart returns the part of an error's text that can reach a log or a table.
 func keptPart(text string) string { return text[:min(len(text), 4*errclass.MaxErrorBytes)] }

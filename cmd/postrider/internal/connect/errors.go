@@ -8,6 +8,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/exit"
 	"github.com/postrider/postrider/cmd/postrider/internal/plugins"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -23,19 +24,9 @@ func Explain(d config.Database, err error) error {
 	}
 	// pgx wraps a nil error when a server of another kind answers.
 	text := strings.ReplaceAll(TrimName(d, err), ": %!w(<nil>)", "")
-	err = named{fmt.Sprintf("database %q: %s", d.Name, text), err}
+	err = errclass.Reword(err, fmt.Sprintf("database %q: %s", d.Name, text))
 	return relay.Hint(err, hint)
 }
-
-// named is an error with the database's name in its text.
-type named struct {
-	text string
-	err  error
-}
-
-func (n named) Error() string { return n.text }
-
-func (n named) Unwrap() error { return n.err }
 
 // TrimName is an error's text without the database's name at its head.
 func TrimName(d config.Database, err error) string {

@@ -191,13 +191,5 @@ func plain(err error) error {
 	if found {
 		text = before + text
 	}
-	return &reworded{err, text}
+	return errclass.Reword(err, text)
 }
-
-type reworded struct {
-	err  error
-	text string
-}
-
-func (r *reworded) Error() string { return r.text }
-func (r *reworded) Unwrap() error { return r.err }

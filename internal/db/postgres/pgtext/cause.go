@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/postrider/postrider/internal/contract/errclass"
 )
 
 // refusedTLS is the text of pgx for a server that offers no TLS. It has no error value.
@@ -32,19 +34,8 @@ func RealCause(err error) error {
 	if len(attempts) == 0 {
 		return err
 	}
-	return Reword(err, lines[0]+" "+strings.Join(attempts, "; "))
+	return errclass.Reword(err, lines[0]+" "+strings.Join(attempts, "; "))
 }
 
 // RefusedTLS reports whether a connection failed only because the server offers no TLS.
 func RefusedTLS(err error) bool { return strings.HasSuffix(RealCause(err).Error(), refusedTLS) }
-
-// Reword returns err with another text. The chain stays, so that its causes can still be asked for.
-func Reword(err error, text string) error { return reworded{err, text} }
-
-type reworded struct {
-	error
-	text string
-}
-
-func (r reworded) Error() string { return r.text }
-func (r reworded) Unwrap() error { return r.error }
