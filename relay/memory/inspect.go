@@ -150,28 +150,18 @@ func (s *Store) Report(ctx context.Context) (driver.Report, error) {
 }
 
 func (t *tables) report(now time.Time) (out driver.Report) {
-	topics := map[string]*driver.TopicReport{}
-	of := func(topic string) *driver.TopicReport {
-		if topics[topic] == nil {
-			topics[topic] = &driver.TopicReport{Topic: topic}
-		}
-		return topics[topic]
-	}
+	topics := storeapi.Topics{}
 	for _, r := range t.rows {
-		c := of(r.Topic)
+		c := topics.Of(r.Topic)
 		if r.Available.After(now) {
 			c.ScheduledEvents++
-			out.ScheduledEvents++
 			continue
 		}
 		age := now.Sub(instant.Later(r.Queued, r.Available)).Seconds()
 		c.PendingEvents++
-		out.PendingEvents++
 		c.OldestPendingSeconds = max(c.OldestPendingSeconds, age)
-		out.OldestPendingSeconds = max(out.OldestPendingSeconds, age)
 		if r.held != "" {
 			c.HeldEvents++
-			out.HeldEvents++
 		}
 	}
 	for _, r := range t.heads() {
@@ -180,14 +170,10 @@ func (t *tables) report(now time.Time) (out driver.Report) {
 		}
 	}
 	for _, r := range t.dead {
-		of(r.Topic).DeadEvents++
-		out.DeadEvents++
+		topics.Of(r.Topic).DeadEvents++
 		if r.Class == "cancelled" {
-			of(r.Topic).CancelledEvents++
+			topics.Of(r.Topic).CancelledEvents++
 		}
 	}
-	for _, topic := range slices.Sorted(maps.Keys(topics)) {
-		out.Topics = append(out.Topics, *topics[topic])
-	}
-	return out
+	return topics.AddTo(out)
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/horizon"
-	"github.com/postrider/postrider/store/internal/rules"
 )
 
 const (
@@ -25,7 +24,7 @@ func (s *Store) Report(ctx context.Context) (driver.Report, error) {
 	if s.db.opened.Load() == nil {
 		return driver.Report{}, errNotOpen
 	}
-	r := &counts{Report: driver.Report{Topics: []driver.TopicReport{}}, topics: rules.Topics{}}
+	r := &counts{Report: driver.Report{Topics: []driver.TopicReport{}}, topics: storeapi.Topics{}}
 	var fresh freshTopics
 	names, floors, err := s.topicsToReport(ctx, &fresh)
 	if err != nil {
@@ -103,7 +102,7 @@ func (s *Store) reportTopicsOf(ctx context.Context, names []string, floors *hori
 // counts collects what is counted, by topic.
 type counts struct {
 	driver.Report
-	topics rules.Topics
+	topics storeapi.Topics
 }
 
 // count notes a count that was cut.

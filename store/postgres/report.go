@@ -7,7 +7,6 @@ import (
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/store/internal/horizon"
-	"github.com/postrider/postrider/store/internal/rules"
 )
 
 // reportRows is how many rows a count of one topic and state reads at most.
@@ -42,7 +41,7 @@ func (fe *fetcher) count(limit int32, floors *horizon.Floors, out *driver.Report
 				PendingEvents: int8Value(v[1]), HeldEvents: int8Value(v[3]), ScheduledEvents: int8Value(v[4]), DeadEvents: int8Value(v[5]),
 				OldestPendingSeconds: float64(int8Value(v[2])) / 1e6, CancelledEvents: int8Value(v[8]),
 			}
-			rules.AddTopic(out, t)
+			storeapi.AddTopic(out, t)
 			out.BlockedKeys += int8Value(v[6])
 			out.Estimated = out.Estimated || boolValue(v[7])
 			return nil

@@ -8,7 +8,6 @@ import (
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/store/internal/rules"
 )
 
 // reportRows bounds each count, and what all counts of ready rows read
@@ -25,7 +24,7 @@ type reporter struct {
 func (re *reporter) Report(ctx context.Context) (driver.Report, error) {
 	var r *report
 	err := re.db.read(ctx, func(tx transaction) error {
-		r = &report{topics: rules.Topics{}}
+		r = &report{topics: storeapi.Topics{}}
 		if err := tx.QueryRowContext(ctx, selectNow).Scan(&r.now); err != nil {
 			return err
 		}
@@ -54,7 +53,7 @@ type report struct {
 	driver.Report
 	now    int64
 	parked parkedRows
-	topics rules.Topics
+	topics storeapi.Topics
 }
 
 func (r *report) pending(topic string, n, since int64) {

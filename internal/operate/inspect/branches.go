@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/text/escape"
@@ -61,12 +62,7 @@ func (s *Status) Narrow(branch string) {
 	s.Report = driver.Report{Topics: []driver.TopicReport{}, Estimated: all.Estimated, TopicsCut: all.TopicsCut}
 	for _, t := range all.Topics {
 		if s.Covers(t.Topic, t.Branch) {
-			s.Topics = append(s.Topics, t)
-			s.PendingEvents += t.PendingEvents
-			s.HeldEvents += t.HeldEvents
-			s.ScheduledEvents += t.ScheduledEvents
-			s.DeadEvents += t.DeadEvents
-			s.OldestPendingSeconds = max(s.OldestPendingSeconds, t.OldestPendingSeconds)
+			storeapi.AddTopic(&s.Report, t)
 		}
 	}
 	s.BlockedKeys = min(all.BlockedKeys, s.HeldEvents)

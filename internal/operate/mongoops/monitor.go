@@ -89,13 +89,10 @@ func (m monitor) Health(ctx context.Context) (driver.Report, error) {
 	source := m.unchecked.requiring(new(mongoapp.Presence), func(db *mongobase.DB) string { return db.Health.Name() })
 	return with(ctx, source, "health view", func(db *mongobase.DB) (r driver.Report, err error) {
 		cursor, err := mongobase.Latest(db.Health).Find(ctx, bson.M{}, options.Find().SetSort(bson.D{{Key: "topic", Value: 1}, {Key: "branch", Value: 1}}))
-		r.Topics, err = all(ctx, cursor, err, topicHealth.report)
-		for _, t := range r.Topics {
-			r.PendingEvents += t.PendingEvents
-			r.OldestPendingSeconds = max(r.OldestPendingSeconds, t.OldestPendingSeconds)
-			r.HeldEvents += t.HeldEvents
-			r.ScheduledEvents += t.ScheduledEvents
-			r.DeadEvents += t.DeadEvents
+		topics, err := all(ctx, cursor, err, topicHealth.report)
+		r.Topics = []driver.TopicReport{}
+		for _, t := range topics {
+			storeapi.AddTopic(&r, t)
 		}
 		return r, err
 	})

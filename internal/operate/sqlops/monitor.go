@@ -100,12 +100,7 @@ func (m monitor) Health(ctx context.Context) (driver.Report, error) {
 		if branch != "" {
 			t.Topic = naming.CopyTopic(t.Topic, branch)
 		}
-		report.Topics = append(report.Topics, t)
-		report.PendingEvents += t.PendingEvents
-		report.OldestPendingSeconds = max(report.OldestPendingSeconds, t.OldestPendingSeconds)
-		report.HeldEvents += t.HeldEvents
-		report.ScheduledEvents += t.ScheduledEvents
-		report.DeadEvents += t.DeadEvents
+		storeapi.AddTopic(&report, t)
 		return err
 	})
 	return report, err

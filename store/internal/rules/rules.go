@@ -1,11 +1,10 @@
 // Package rules holds the decisions that are the same for every database: which held rows may
-// be sent, what fits into a read, and how a report adds up. It contains no SQL and does no I/O.
+// be sent, and what fits into a read. It contains no SQL and does no I/O.
 package rules
 
 import (
 	"cmp"
 	"encoding/binary"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/driver"
 )
 
 // RetryWait returns how long a retry still waits if its time lies ahead by the given amount. A
@@ -120,35 +118,6 @@ func UUIDTexts(ids []storeapi.RowID) []string {
 		list = append(list, text, bare, strings.ToUpper(text), strings.ToUpper(bare))
 	}
 	return list
-}
-
-// AddTopic appends a topic to a report and updates the report's totals.
-func AddTopic(r *driver.Report, t driver.TopicReport) {
-	r.PendingEvents += t.PendingEvents
-	r.HeldEvents += t.HeldEvents
-	r.ScheduledEvents += t.ScheduledEvents
-	r.DeadEvents += t.DeadEvents
-	r.OldestPendingSeconds = max(r.OldestPendingSeconds, t.OldestPendingSeconds)
-	r.Topics = append(r.Topics, t)
-}
-
-// Topics collects the counts of a report by the name of their topic.
-type Topics map[string]*driver.TopicReport
-
-// Of returns the counts of a topic, and adds the topic if it is new.
-func (all Topics) Of(name string) *driver.TopicReport {
-	if all[name] == nil {
-		all[name] = &driver.TopicReport{Topic: name}
-	}
-	return all[name]
-}
-
-// AddTo returns r with the topics in the order of their names, and with their sums.
-func (all Topics) AddTo(r driver.Report) driver.Report {
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		AddTopic(&r, *all[name])
-	}
-	return r
 }
 
 // postponement is how long an event waits after it could not become a dead letter.

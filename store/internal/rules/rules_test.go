@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
-	"github.com/postrider/postrider/relay/driver"
 )
 
 func equal[T any](t *testing.T, got, want T) {
@@ -71,15 +70,5 @@ func TestUUIDTexts_HasAllFourForms(t *testing.T) {
 	equal(t, UUIDTexts([]storeapi.RowID{{Hi: 0xa, Lo: 0xb}}), []string{
 		"00000000-0000-000a-0000-00000000000b", "000000000000000a000000000000000b",
 		"00000000-0000-000A-0000-00000000000B", "000000000000000A000000000000000B",
-	})
-}
-
-func TestAddTopic_SumsCountsAndKeepsTheOldest(t *testing.T) {
-	topic := driver.TopicReport{PendingEvents: 1, HeldEvents: 2, ScheduledEvents: 3, DeadEvents: 4, OldestPendingSeconds: 5}
-	var r driver.Report
-	AddTopic(&r, topic)
-	AddTopic(&r, topic)
-	equal(t, r, driver.Report{
-		PendingEvents: 2, HeldEvents: 4, ScheduledEvents: 6, DeadEvents: 8, OldestPendingSeconds: 5, Topics: []driver.TopicReport{topic, topic},
 	})
 }

@@ -2,8 +2,6 @@ package mongobase
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -51,7 +49,7 @@ func (db *DB) ReportFrom(ctx context.Context, id storeapi.RowID) (driver.Report,
 // report takes the counts that together cover the hot events.
 func (db *DB) report(ctx context.Context, hot ...count) (driver.Report, error) {
 	r := driver.Report{Topics: []driver.TopicReport{}}
-	topics := map[string]*driver.TopicReport{}
+	topics := storeapi.Topics{}
 	pending := func(t *driver.TopicReport, n tally) {
 		t.PendingEvents += n.Rows - n.Future
 		t.ScheduledEvents += n.Future
@@ -84,22 +82,10 @@ func (db *DB) report(ctx context.Context, hot ...count) (driver.Report, error) {
 		r.Estimated = r.Estimated || cut
 		r.TopicsCut = r.TopicsCut || cut && c.index != IndexTime // dead letters are not pending
 		for _, n := range tallies {
-			if topics[n.Topic] == nil {
-				topics[n.Topic] = &driver.TopicReport{Topic: n.Topic}
-			}
-			c.add(topics[n.Topic], n)
+			c.add(topics.Of(n.Topic), n)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(topics)) {
-		t := topics[name]
-		r.PendingEvents += t.PendingEvents
-		r.HeldEvents += t.HeldEvents
-		r.ScheduledEvents += t.ScheduledEvents
-		r.DeadEvents += t.DeadEvents
-		r.OldestPendingSeconds = max(r.OldestPendingSeconds, t.OldestPendingSeconds)
-		r.Topics = append(r.Topics, *t)
-	}
-	return r, nil
+	return topics.AddTo(r), nil
 }
 
 // count counts the documents of one index.
