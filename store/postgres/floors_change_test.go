@@ -91,7 +91,7 @@ func TestFloors_StayBelowAnImportedID(t *testing.T) {
 	store := s.open(t)
 	s.insert(t, 3)
 	s.Exec(t, fmt.Sprintf(importRow, 1_000_000))
-	if _, high, err := store.Floors(t.Context(), storeapi.FloorQuery{Seen: storeapi.IntID(1_000_000)}); err != nil || high.Int() != 3 {
+	if _, high, err := store.Floors(t.Context(), storeapi.FloorQuery{}); err != nil || high.Int() != 3 {
 		t.Errorf("proven up to %v, want 3: %v", high, err)
 	}
 }

@@ -27,12 +27,12 @@ func TestFloors_S06_NothingIsProvenWhileAWriterIsOpen(t *testing.T) {
 	must(t, late.QueryRow(s.names.Expand("postgres", insert)).Scan(&lower))
 	seen := storeapi.IntID(int64(s.Count(t, insert)))
 	for range 3 {
-		if _, upTo, err := store.Floors(t.Context(), storeapi.FloorQuery{Seen: seen}); err != nil || upTo != (storeapi.RowID{}) {
+		if _, upTo, err := store.Floors(t.Context(), storeapi.FloorQuery{}); err != nil || upTo != (storeapi.RowID{}) {
 			t.Fatalf("proven up to %v, %v while a writer is open", upTo, err)
 		}
 	}
 	must(t, late.Commit())
-	floors, upTo, err := store.Floors(t.Context(), storeapi.FloorQuery{Seen: seen})
+	floors, upTo, err := store.Floors(t.Context(), storeapi.FloorQuery{})
 	if err != nil || upTo != seen {
 		t.Fatalf("proven up to %v, %v, want %v", upTo, err, seen)
 	}
@@ -55,7 +55,7 @@ func TestFloors_S03_AnUnrelatedTransactionDoesNotMatter(t *testing.T) {
 	}
 	s.insert(t, 3)
 	seen := storeapi.IntID(int64(s.Count(t, `SELECT max(id) FROM {{outbox}}`)))
-	if _, upTo, err := store.Floors(t.Context(), storeapi.FloorQuery{Seen: seen}); err != nil || upTo != seen {
+	if _, upTo, err := store.Floors(t.Context(), storeapi.FloorQuery{}); err != nil || upTo != seen {
 		t.Errorf("proven up to %v, %v, want %v", upTo, err, seen)
 	}
 }

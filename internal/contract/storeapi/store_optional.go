@@ -44,9 +44,6 @@ type FloorAdviser interface {
 
 // FloorQuery says for whom floors are.
 type FloorQuery struct {
-	// Seen is the highest id that the caller has fetched. It may be that of an
-	// imported row, far above the ids that writers draw.
-	Seen RowID
 	// Lanes are the lanes whose rows count; nil means all of them.
 	Lanes *driver.Lanes
 	// Floors and High are what the last call returned for the same lanes, if there

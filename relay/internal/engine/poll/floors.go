@@ -6,7 +6,6 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
-	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/cadence"
 )
 
@@ -34,12 +33,11 @@ type Floors struct {
 	known   map[string]storeapi.RowID
 	high    storeapi.RowID // everything up to it is decided
 	inUse   bool
-	seen    storeapi.RowID // the highest id fetched
-	streak  int            // the weight of the fetches without floors that were slow, one after the other
-	fastest time.Duration  // of all fetches
-	floored time.Duration  // the fastest fetch with the last floors
-	rows    int            // fetched since floors were last asked for
-	busyAsk time.Time      // replaces nextAsk after busyRows
+	streak  int           // the weight of the fetches without floors that were slow, one after the other
+	fastest time.Duration // of all fetches
+	floored time.Duration // the fastest fetch with the last floors
+	rows    int           // fetched since floors were last asked for
+	busyAsk time.Time     // replaces nextAsk after busyRows
 	slow    bool
 	nextAsk time.Time
 	rescan  time.Time // from when on they are computed from scratch
@@ -83,14 +81,9 @@ func (f *Floors) Apply(q *storeapi.FetchQuery, now time.Time) {
 	}
 }
 
-// learn notes the highest id and whether a fetch without floors was slow for
-// what it brought. took is the time without the network.
+// learn notes whether a fetch without floors was slow for what it brought. took is the time
+// without the network.
 func (f *Floors) learn(q *storeapi.FetchQuery, r *storeapi.Fetched, took time.Duration) {
-	for i := range r.Rows {
-		if id := r.Rows[i].ID; adapter.CompareIDs(f.seen, id) < 0 {
-			f.seen = id
-		}
-	}
 	f.fastest = min(cmp.Or(f.fastest, took), took)
 	rows := len(r.Rows) + len(r.Closed)
 	f.rows += rows
@@ -141,7 +134,7 @@ func (f *Floors) NextRequest() (at time.Time, wanted bool) { return f.nextAsk, f
 func (f *Floors) Request(lanes *driver.Lanes, relays int, now time.Time) (storeapi.FloorQuery, func(lowest map[string]storeapi.RowID, upTo storeapi.RowID)) {
 	f.nextAsk, f.busyAsk, f.rows = now.Add(floorEvery), now.Add(floorEvery), 0
 	gained := f.lanes
-	q := storeapi.FloorQuery{Seen: f.seen, Lanes: lanes}
+	q := storeapi.FloorQuery{Lanes: lanes}
 	if f.inUse && now.Before(f.rescan) {
 		q.Floors, q.High = f.known, f.high
 	}
