@@ -107,7 +107,7 @@ func TestOpen_Finds(t *testing.T) {
 	for _, f := range server.Findings {
 		found = found || strings.Contains(f.Problem, "CACHE 20")
 	}
-	if !found || !strings.HasPrefix(server.Describe, "PostgreSQL ") || server.Schema != outbox.SchemaVersion {
+	if !found || !strings.HasPrefix(server.Describe, "PostgreSQL ") {
 		t.Errorf("%+v", server)
 	}
 }

@@ -163,8 +163,6 @@ type Server struct {
 	Address string
 	// Describe is for people: "PostgreSQL 15.18".
 	Describe string
-	// Schema is the version of our tables, 0 for an adopted table.
-	Schema int
 	// Lanes is false where all keys share one lane.
 	Lanes bool
 	// Remote says that the store uses connections which can go silent. Calls then time out within
