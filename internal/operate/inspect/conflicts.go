@@ -25,7 +25,7 @@ func (s *Status) conflicts() (all []Concern) {
 	}
 	for i, a := range distinct {
 		for _, b := range distinct[i+1:] {
-			conflict, found := a.report.Fleet.Conflict(b.report.Fleet, naming.MatchTopic)
+			conflict, found := a.report.Fleet.Conflict(b.report.Fleet)
 			if rollout := conflict.Branches && (a.yields() || b.yields()); found && !rollout {
 				all = append(all, Concern{
 					Kind: "loss", Text: fmt.Sprintf("The relays %s and %s send %s", a.describe(), b.describe(), conflict),
@@ -65,7 +65,7 @@ func (r Relay) heldForMove() []Concern {
 	if r.report.Fleet == nil || r.report.Fleet.Misplaced.Reason == "" || r.yields() {
 		return nil
 	}
-	cause, hint := r.report.Fleet.Misplaced.Explain(naming.CutBranch)
+	cause, hint := r.report.Fleet.Misplaced.Explain()
 	return []Concern{{
 		Kind: "down", Text: "The relay on " + r.name() + " has another broker than the outbox, so some topics wait",
 		Cause: cause, Hint: capital(hint) + ".",
@@ -78,7 +78,7 @@ func (s *Status) standbys() (all []Concern) {
 		if r.expired || r.report.Fleet == nil || r.report.Fleet.Standby.Reason == "" {
 			continue
 		}
-		cause, hint := r.currentStandby().Explain(naming.CutBranch, r.report.Fleet.Lacks...)
+		cause, hint := r.currentStandby().Explain(r.report.Fleet.Lacks...)
 		c := Concern{Kind: "note", Text: "The relay on " + r.name() + " stands by", Cause: cause, Hint: capital(hint) + "."}
 		if r.report.Fleet.Standby.Unfit() {
 			c.Text += ", and is not ready"

@@ -17,11 +17,11 @@ func (a *Announcement) SameRoutes(o *Announcement) bool {
 }
 
 // Conflict is [Compare] for the routes and the branches of two relays. It finds none if either is nil.
-func (a *Announcement) Conflict(o *Announcement, match func(pattern, topic string) bool) (c Conflict, found bool) {
+func (a *Announcement) Conflict(o *Announcement) (c Conflict, found bool) {
 	if a == nil || o == nil {
 		return c, false
 	}
-	c, found = Compare(a.Routes, o.Routes, match)
+	c, found = Compare(a.Routes, o.Routes)
 	if !found && a.Competes && o.Competes { // one may drop a topic for which the other has no route
 		return c, false
 	}

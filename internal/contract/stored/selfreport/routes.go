@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/contract/stored/place"
 )
 
@@ -80,8 +81,8 @@ func (c Conflict) String() string {
 }
 
 // Compare finds a conflict between the routes of two relays, an exclusive one if there is any. A
-// topic for which one of them has no route is no conflict. match is naming.MatchTopic.
-func Compare(a, b []Route, match func(pattern, topic string) bool) (c Conflict, found bool) {
+// topic for which one of them has no route is no conflict.
+func Compare(a, b []Route) (c Conflict, found bool) {
 	if reflect.DeepEqual(a, b) {
 		return c, false
 	}
@@ -92,7 +93,9 @@ func Compare(a, b []Route, match func(pattern, topic string) bool) (c Conflict, 
 				continue
 			}
 			next.Topic, next.Schema = overlap(x.Topic, y.Topic), overlap(cmp.Or(x.Schema, "*"), cmp.Or(y.Schema, "*"))
-			takes := func(r Route) bool { return match(r.Topic, next.Topic) && match(cmp.Or(r.Schema, "*"), next.Schema) }
+			takes := func(r Route) bool {
+				return naming.MatchTopic(r.Topic, next.Topic) && naming.MatchTopic(cmp.Or(r.Schema, "*"), next.Schema)
+			}
 			if next.Topic == "" || !takes(x) || !takes(y) || slices.ContainsFunc(a[:i], takes) || slices.ContainsFunc(b[:j], takes) {
 				continue
 			}

@@ -50,10 +50,10 @@ func TestCompare(t *testing.T) {
 		},
 	} {
 		got := ""
-		if conflict, found := selfreport.Compare(c.a, c.b, naming.MatchTopic); found {
+		if conflict, found := selfreport.Compare(c.a, c.b); found {
 			got = conflict.String()
 		}
-		if _, mirrored := selfreport.Compare(c.b, c.a, naming.MatchTopic); got != c.want || mirrored != (got != "") {
+		if _, mirrored := selfreport.Compare(c.b, c.a); got != c.want || mirrored != (got != "") {
 			t.Errorf("%s: got %q (the other way round: %v), want %q", name, got, mirrored, c.want)
 		}
 	}
@@ -82,7 +82,7 @@ func TestCompare_AgreesWithRoutingEachTopic(t *testing.T) {
 			i, j := slices.IndexFunc(a, takes), slices.IndexFunc(b, takes)
 			return i >= 0 && j >= 0 && a[i].Kind != b[j].Kind
 		}
-		conflict, found := selfreport.Compare(a, b, naming.MatchTopic)
+		conflict, found := selfreport.Compare(a, b)
 		if found && !splits(strings.ReplaceAll(conflict.Topic, "*", "c")) || !found && slices.ContainsFunc(topics[1:], splits) {
 			t.Fatalf("%v and %v: %v, %v", a, b, conflict, found)
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/internal/contract/advice"
+	"github.com/postrider/postrider/internal/contract/naming"
 )
 
 // Reason is why a relay leaves all events to another.
@@ -68,9 +69,9 @@ func describeBranches(topic string, branches []string) string {
 	return fmt.Sprintf(`the branches "%s" of topic %q`, strings.Join(branches, `", "`), topic)
 }
 
-// Explain returns the cause and the next step. cutBranch is naming.CutBranch, and lacks is [Announcement].Lacks.
-func (s Standby) Explain(cutBranch func(stored string) (topic, branch string), lacks ...string) (cause, hint string) {
-	switch topic, branch := cutBranch(s.Subject); {
+// Explain returns the cause and the next step. lacks is [Announcement].Lacks.
+func (s Standby) Explain(lacks ...string) (cause, hint string) {
+	switch topic, branch := naming.CutBranch(s.Subject); {
 	case s.Reason == UnknownRoutes:
 		return fmt.Sprintf("the report of the relay on %s cannot be read, so it may send the events elsewhere", s.Host), "restart that relay"
 	case s.Reason == OtherPlace:
@@ -78,7 +79,7 @@ func (s Standby) Explain(cutBranch func(stored string) (topic, branch string), l
 	case s.Reason == NoRoute && branch != "":
 		branches, further := []string{branch}, ""
 		for _, stored := range lacks {
-			if of, other := cutBranch(stored); of == topic && other != "" {
+			if of, other := naming.CutBranch(stored); of == topic && other != "" {
 				branches = append(branches, other)
 			} else if other != "" {
 				further = "; " + advice.AllLackedBranches

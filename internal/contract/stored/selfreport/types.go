@@ -5,6 +5,8 @@ import (
 	"encoding/hex"
 	"fmt"
 	"time"
+
+	"github.com/postrider/postrider/internal/contract/naming"
 )
 
 // TypeRule is one entry of an application's table of handlers.
@@ -42,10 +44,9 @@ func NewTypes(handler string, rules []TypeRule) Types {
 }
 
 // MayHandle reports whether the table has a handler for a type, or is too large to tell.
-// match is naming.MatchTopic.
-func (t Types) MayHandle(eventType string, match func(pattern, name string) bool) bool {
+func (t Types) MayHandle(eventType string) bool {
 	for _, rule := range t.Rules {
-		if match(rule.Type, eventType) {
+		if naming.MatchTopic(rule.Type, eventType) {
 			return !rule.Ignored
 		}
 	}

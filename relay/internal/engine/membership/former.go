@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/contract/stored/selfreport"
 	"github.com/postrider/postrider/relay/internal/lanes"
 )
@@ -55,7 +54,7 @@ func mayReturn(table selfreport.FormerTypes, now time.Time) bool {
 // awaited says that it may only be restarting.
 func (l *Lease) FormerHandlerOf(eventType string) (host string, awaited, found bool) {
 	for _, table := range l.former {
-		if table.Types.MayHandle(eventType, naming.MatchTopic) {
+		if table.Types.MayHandle(eventType) {
 			return table.Host, mayReturn(table, l.connection.Now()), true
 		}
 	}

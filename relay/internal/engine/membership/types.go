@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/internal/contract/naming"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 )
@@ -19,7 +18,7 @@ func (l *Lease) HandlerOf(eventType string) (host string, found bool) {
 		}
 		ours, theirs := relays[0].Says.Types, other.Says.Types
 		otherVersion := theirs.Handler == ours.Handler && theirs.Digest != ours.Digest
-		if otherVersion && theirs.MayHandle(eventType, naming.MatchTopic) {
+		if otherVersion && theirs.MayHandle(eventType) {
 			return other.Host, true
 		}
 	}
@@ -33,7 +32,7 @@ func (l *Lease) AwaitedByOthers() string {
 			continue
 		}
 		awaited, ours := other.Says.Awaits, l.balancer.All()[0].Says.Types
-		if _, found := l.HandlerOf(awaited); found && !ours.MayHandle(awaited, naming.MatchTopic) {
+		if _, found := l.HandlerOf(awaited); found && !ours.MayHandle(awaited) {
 			return awaited
 		}
 	}
