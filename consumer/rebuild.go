@@ -9,7 +9,6 @@ import (
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/receive/attempt"
-	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/rebuilding"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
@@ -75,7 +74,7 @@ func (c sqlConn) transact(ctx context.Context, do func(context.Context, *sqlTx) 
 
 func (c sqlConn) Exec(ctx context.Context, text string, args ...any) (rows int64, err error) {
 	err = c.transact(ctx, func(ctx context.Context, t *sqlTx) (err error) {
-		rows, err = inboxdb.Affected(t.tx.ExecContext(ctx, text, args...))
+		rows, err = sqldialect.Affected(t.tx.ExecContext(ctx, text, args...))
 		return err
 	})
 	return rows, err

@@ -217,7 +217,7 @@ func crashQueriesOf(d *sqldialect.Dialect, n outbox.Names) crashQueries {
 }
 
 func (t *sqlTx) InitCrashes(ctx context.Context, id string) (crashes int, _ error) {
-	added, err := inboxdb.Affected(t.tx.ExecContext(ctx, t.db.crashes.add, t.db.cfg.Consumer, id))
+	added, err := sqldialect.Affected(t.tx.ExecContext(ctx, t.db.crashes.add, t.db.cfg.Consumer, id))
 	if err == nil && added == 0 {
 		err = t.row(ctx, t.db.crashes.find, t.db.cfg.Consumer, id).Scan(&crashes)
 	}

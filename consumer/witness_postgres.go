@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
-	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
@@ -54,7 +53,7 @@ func (s *sqlInbox) witnessedClaim(w witness, m inbox.Message) (query string, arg
 }
 
 func (t *sqlTx) processWitnessed(ctx context.Context, query string, args []any, fn func(context.Context) error) error {
-	rows, err := inboxdb.Affected(t.tx.ExecContext(ctx, query, args...))
+	rows, err := sqldialect.Affected(t.tx.ExecContext(ctx, query, args...))
 	switch {
 	case err != nil:
 		return fmt.Errorf("claim the event in the inbox: %w", err)

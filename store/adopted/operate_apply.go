@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/advice"
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
+	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/store/adopted/internal/mapping"
 	"github.com/postrider/postrider/store/internal/xslices"
@@ -279,11 +280,7 @@ func (o *operated) remove(ctx context.Context, tx *sql.Tx, refs []operate.Ref) e
 		return nil
 	}
 	st := o.table.ID.Remove(relayRefs(refs))
-	result, err := tx.ExecContext(ctx, st.String(), st.Args...)
-	if err != nil {
-		return err
-	}
-	removed, err := result.RowsAffected()
+	removed, err := sqldialect.Affected(tx.ExecContext(ctx, st.String(), st.Args...))
 	if err == nil && removed != int64(len(refs)) {
 		err = errclass.Hint(fmt.Errorf("%d rows would be removed in place of %d", removed, len(refs)), "see the triggers and rules of the table")
 	}

@@ -87,9 +87,5 @@ func readColumn[T any](ctx context.Context, tx transaction, query string, args .
 }
 
 func execute(ctx context.Context, tx transaction, query string, args ...any) (int64, error) {
-	result, err := tx.ExecContext(ctx, query, args...)
-	if err != nil {
-		return 0, err
-	}
-	return result.RowsAffected()
+	return sqldialect.Affected(tx.ExecContext(ctx, query, args...))
 }

@@ -40,11 +40,7 @@ func (o ownTables) requeue(ctx context.Context, tx *sql.Tx, op operate.Operation
 		return 0, err
 	}
 	for _, some := range sqldialect.MySQLChunks(rows, func(row string) int { return len(row) }) {
-		result, err := tx.ExecContext(ctx, head+strings.Join(some, ", "))
-		if err != nil {
-			return 0, err
-		}
-		n, err := result.RowsAffected()
+		n, err := sqldialect.Affected(tx.ExecContext(ctx, head+strings.Join(some, ", ")))
 		if err != nil {
 			return 0, err
 		}

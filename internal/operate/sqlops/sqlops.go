@@ -133,11 +133,7 @@ func (i instant) Scan(value any) error {
 }
 
 func (db Database) exec(ctx context.Context, q sqldialect.Conn, text string, args ...any) (rows int64, err error) {
-	result, err := db.on(q).ExecContext(ctx, text, args...)
-	if err != nil {
-		return 0, err
-	}
-	return result.RowsAffected()
+	return sqldialect.Affected(db.on(q).ExecContext(ctx, text, args...))
 }
 
 // collect reads all rows of a query; fields says where the columns go.

@@ -2,7 +2,6 @@ package inboxdb
 
 import (
 	"context"
-	"database/sql"
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
@@ -36,17 +35,9 @@ func MoveInSQL(ctx context.Context, tx outbox.Tx, d *sqldialect.Dialect, names o
 	if m.From != sourcelog.Absent {
 		statement, args = updatePosition, append(args, m.From)
 	}
-	rows, err := Affected(tx.ExecContext(ctx, d.Static(names, statement), args...))
+	rows, err := sqldialect.Affected(tx.ExecContext(ctx, d.Static(names, statement), args...))
 	if err == nil && rows == 0 {
 		return sourcelog.ErrMoved
 	}
 	return err
-}
-
-// Affected returns how many rows a statement has changed. It takes the results of ExecContext.
-func Affected(result sql.Result, err error) (int64, error) {
-	if err != nil {
-		return 0, err
-	}
-	return result.RowsAffected()
 }

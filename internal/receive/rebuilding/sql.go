@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"github.com/postrider/postrider/internal/db/sql/sqldialect"
-	"github.com/postrider/postrider/internal/receive/inboxdb"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -111,7 +110,7 @@ func NewSQLTables(db *sql.DB, d *sqldialect.Dialect, names outbox.Names) Tables 
 type pool struct{ db *sql.DB }
 
 func (p pool) Exec(ctx context.Context, text string, args ...any) (int64, error) {
-	return inboxdb.Affected(p.db.ExecContext(ctx, text, args...))
+	return sqldialect.Affected(p.db.ExecContext(ctx, text, args...))
 }
 
 func (p pool) Each(ctx context.Context, text string, args []any, read func(sqldialect.Scan) error) error {

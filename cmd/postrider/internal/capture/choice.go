@@ -143,11 +143,7 @@ func (c *choice) refuseRemovedKeys(removed removals) error {
 func (r *rowScan) copy(ctx context.Context, tx *sql.Tx, statement string, c choice, generation int) error {
 	run := func(condition, repeats string, rows int) error {
 		parts := strings.SplitN(statement, placeholder, 3)
-		result, err := tx.ExecContext(ctx, parts[0]+fmt.Sprintf("CASE WHEN %s THEN %d ELSE 0 END", repeats, generation)+parts[1]+condition+parts[2])
-		if err != nil {
-			return err
-		}
-		n, err := result.RowsAffected()
+		n, err := sqldialect.Affected(tx.ExecContext(ctx, parts[0]+fmt.Sprintf("CASE WHEN %s THEN %d ELSE 0 END", repeats, generation)+parts[1]+condition+parts[2]))
 		if err == nil && n < int64(rows) {
 			err = relay.Hint(errors.New("rows were deleted or changed while they were copied, so none was written"), "run the command again")
 		}

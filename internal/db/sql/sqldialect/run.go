@@ -72,6 +72,14 @@ func Value[T any](scan Scan) (value T, err error) {
 	return value, err
 }
 
+// Affected returns how many rows a statement has changed. It takes the results of ExecContext.
+func Affected(result sql.Result, err error) (int64, error) {
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}
+
 // Runner runs statements that are written once for all databases: with the placeholders
 // $1, $2 … and with table names in double braces. If its dialect is unknown, every method
 // returns an error and sends nothing.

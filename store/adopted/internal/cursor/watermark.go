@@ -259,10 +259,7 @@ func (p *progress) close(ctx context.Context) (kept storeapi.Kept, late int, err
 		return kept, 0, err
 	}
 	p.closed, kept.More = upTo, upTo == full && full < limit
-	result, err := p.tx.ExecContext(ctx, "DELETE"+p.entries("place <= %d AND sent_at IS NOT NULL", p.closed))
-	if err == nil {
-		kept.Removed, err = result.RowsAffected()
-	}
+	kept.Removed, err = sqldialect.Affected(p.tx.ExecContext(ctx, "DELETE"+p.entries("place <= %d AND sent_at IS NOT NULL", p.closed)))
 	return kept, late, err
 }
 

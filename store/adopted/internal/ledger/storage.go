@@ -126,14 +126,10 @@ func (s storage) swap(ctx context.Context, q sqldialect.Querier, text string, wa
 	if want == 0 {
 		return nil
 	}
-	result, err := q.ExecContext(ctx, text)
+	n, err := sqldialect.Affected(q.ExecContext(ctx, text))
 	if sqlcode.Postgres(err) == sqlcode.Serialization && !inTransaction(q) { // the default isolation is stricter than READ COMMITTED
 		return errConflict
 	}
-	if err != nil {
-		return err
-	}
-	n, err := result.RowsAffected()
 	if err == nil && n != int64(want) {
 		return errConflict
 	}

@@ -150,10 +150,7 @@ func (pr *Pruner) deleteUnlocked(ctx context.Context, rows []storeapi.Ref, cut t
 		if err != nil || len(locked) == 0 {
 			return err
 		}
-		result, err := pr.deleteLocked(ctx, tx, locked, cut)
-		if err == nil {
-			removed, err = result.RowsAffected()
-		}
+		removed, err = sqldialect.Affected(pr.deleteLocked(ctx, tx, locked, cut))
 		return err
 	})
 	return removed, err

@@ -75,15 +75,13 @@ func (t *Table) claim(ctx context.Context, tx *sql.Tx, b dbapi.Batch, indexes []
 	}
 	for _, some := range t.statements(claims) {
 		args := slices.Concat(some...)
-		result, err := tx.ExecContext(ctx, insert.Of(t.render("INTO {{inbox}} (consumer, identity) VALUES ")+t.dialect.ParamLists(0, len(some), "text", "text")), args...)
+		rows, err := sqldialect.Affected(tx.ExecContext(ctx, insert.Of(t.render("INTO {{inbox}} (consumer, identity) VALUES ")+t.dialect.ParamLists(0, len(some), "text", "text")), args...))
 		if err != nil && isDuplicate != nil && isDuplicate(err) {
 			return dbapi.ErrClaimed
 		} else if err != nil {
 			return err
 		}
-		if rows, err := result.RowsAffected(); err != nil {
-			return err
-		} else if rows < int64(len(some)) {
+		if rows < int64(len(some)) {
 			return dbapi.ErrClaimed
 		}
 	}

@@ -78,11 +78,7 @@ func (t *Table) moveTogether(ctx context.Context, tx *sql.Tx, consumer string, m
 		names[i] = param(m.Name, "text")
 	}
 	text += " AND key IN (" + strings.Join(names, ", ") + ") AND version = " + byName(func(m sourcelog.Move) int64 { return m.From })
-	result, err := tx.ExecContext(ctx, t.render(text), args...)
-	if err != nil {
-		return err
-	}
-	rows, err := result.RowsAffected()
+	rows, err := sqldialect.Affected(tx.ExecContext(ctx, t.render(text), args...))
 	if err == nil && rows < int64(len(moves)) {
 		return sourcelog.ErrMoved
 	}

@@ -64,11 +64,7 @@ func (t *Table) withdrawListed(ctx context.Context, tx *sql.Tx, w *dbapi.Withdra
 		if _, err := tx.ExecContext(ctx, t.render(keep), dbapi.WithdrawnCause); err != nil {
 			return 0, err
 		}
-		result, err := tx.ExecContext(ctx, t.render("DELETE FROM {{outbox}} WHERE ")+among(some))
-		if err != nil {
-			return 0, err
-		}
-		deleted, err := result.RowsAffected()
+		deleted, err := sqldialect.Affected(tx.ExecContext(ctx, t.render("DELETE FROM {{outbox}} WHERE ")+among(some)))
 		if err != nil {
 			return 0, err
 		}
