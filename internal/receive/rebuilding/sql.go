@@ -161,11 +161,9 @@ func (t sqlTables) Erasures(ctx context.Context, keyHashes ...string) (Erasures,
 		query += " WHERE key_hash IN " + t.dialect.ParamLists(0, 1, slices.Repeat([]string{"text"}, len(args))...)
 	}
 	all := Erasures{}
-	err := sqldialect.Each(ctx, t.db, query, args, func(scan sqldialect.Scan) error {
-		var e Erasure
-		err := scan(&e.KeyHash, &e.Topic, &e.At)
+	var e Erasure
+	err := sqldialect.ForEachRow(ctx, t.db, query, args, []any{&e.KeyHash, &e.Topic, &e.At}, func() {
 		all.Add(e)
-		return err
 	})
 	return all, t.explain(err)
 }

@@ -50,35 +50,27 @@ func (t *Table) readNeighbours(ctx context.Context, db *sql.DB) error {
 	}
 	t.Neighbours = nil
 	args := []any{t.Schema, t.Name}
-	err = sqldialect.Each(ctx, db, queries.neighbours, args, func(scan func(...any) error) error {
-		var table string
-		var c Column
-		if err := scan(&table, &c.Name, &c.Type); err != nil {
-			return err
-		}
+	var table string
+	var c Column
+	err = sqldialect.ForEachRow(ctx, db, queries.neighbours, args, []any{&table, &c.Name, &c.Type}, func() {
 		if len(t.Neighbours) == 0 || t.Neighbours[len(t.Neighbours)-1].Name != table {
 			t.Neighbours = append(t.Neighbours, Neighbour{Name: table})
 		}
 		c.kind = queries.kindOf(c.Column)
 		n := &t.Neighbours[len(t.Neighbours)-1]
 		n.Columns = append(n.Columns, c)
-		return nil
 	})
 	if err != nil {
 		return err
 	}
-	return sqldialect.Each(ctx, db, queries.references, args, func(scan func(...any) error) error {
-		var child, parent string
-		if err := scan(&child, &parent); err != nil {
-			return err
-		}
+	var child, parent string
+	return sqldialect.ForEachRow(ctx, db, queries.references, args, []any{&child, &parent}, func() {
 		if n := t.Neighbours.find(child); n != nil {
 			n.Child = true
 		}
 		if n := t.Neighbours.find(parent); n != nil {
 			n.Parent = true
 		}
-		return nil
 	})
 }
 

@@ -182,10 +182,9 @@ func (b *Backfill) knownEvents(ctx context.Context) (map[TableName]map[string]kn
 	copies := branchCopies{}
 	for _, token := range eventTables {
 		query := d.expand("SELECT " + d.sql.Header.Of(SourceHeader) + ", topic, generation, " + d.surveyor().text("event_id") + " FROM {{" + token + "}}")
-		err := sqldialect.Each(ctx, d.db, query, nil, func(scan sqldialect.Scan) error {
-			var source, topic, id string
-			var generation int
-			err := scan(&source, &topic, &generation, &id)
+		var source, topic, id string
+		var generation int
+		err := sqldialect.ForEachRow(ctx, d.db, query, nil, []any{&source, &topic, &generation, &id}, func() {
 			b.generation = max(b.generation, generation+1)
 			table := b.selection.sourceTable(source)
 			events := known[table]
@@ -194,7 +193,6 @@ func (b *Backfill) knownEvents(ctx context.Context) (map[TableName]map[string]kn
 			} else if events != nil {
 				events[id] = knownEvent{count: events[id].count + 1, dead: token == "dead"}
 			}
-			return err
 		})
 		if err != nil {
 			return nil, err
@@ -391,14 +389,11 @@ func (b *Backfill) dropWaiting(ctx context.Context, tx *sql.Tx, newest int64) er
 	var ids []string
 	query := d.expand("SELECT id, " + s.text("event_id") + ", topic, " + d.sql.Quote("key") + ", content_type, coalesce(" + s.text("headers") +
 		", ''), type, " + s.digest.Of("payload") + ", held IS NULL, generation FROM {{outbox}} ORDER BY id DESC")
-	err := sqldialect.Each(ctx, tx, query, nil, func(scan sqldialect.Scan) error {
-		var id int64
-		var c content
-		var free bool
-		var generation int
-		if err := scan(&id, &c.event, &c.topic, &c.key, &c.contentType, &c.headers, &c.eventType, &c.payload, &free, &generation); err != nil {
-			return err
-		}
+	var id int64
+	var c content
+	var free bool
+	var generation int
+	err := sqldialect.ForEachRow(ctx, tx, query, nil, []any{&id, &c.event, &c.topic, &c.key, &c.contentType, &c.headers, &c.eventType, &c.payload, &free, &generation}, func() {
 		switch key := [2]string{c.topic, c.key}; {
 		case id > newest:
 			copies[c]++
@@ -409,7 +404,6 @@ func (b *Backfill) dropWaiting(ctx context.Context, tx *sql.Tx, newest int64) er
 			copies[c]--
 			ids = append(ids, strconv.FormatInt(id, 10))
 		}
-		return nil
 	})
 	if err != nil {
 		return err

@@ -170,14 +170,12 @@ type reader struct {
 // installed returns the triggers whose code writes to this outbox.
 func (d *Database) installed(ctx context.Context, schema string) ([]trigger, error) {
 	var own []trigger
-	err := sqldialect.Each(ctx, d.db, d.kind.triggers, nil, func(scan sqldialect.Scan) error {
-		var t trigger
-		var home string
-		err := scan(&t.table.Schema, &t.table.Name, &t.name, &t.body, &t.enabled, &home, &t.definer)
-		if err == nil && d.kind.writesTo(t.body, home, TableName{schema, d.names.Table}) {
+	var t trigger
+	var home string
+	err := sqldialect.ForEachRow(ctx, d.db, d.kind.triggers, nil, []any{&t.table.Schema, &t.table.Name, &t.name, &t.body, &t.enabled, &home, &t.definer}, func() {
+		if d.kind.writesTo(t.body, home, TableName{schema, d.names.Table}) {
 			own = append(own, t)
 		}
-		return err
 	})
 	return own, err
 }

@@ -58,12 +58,10 @@ func postgresInstaller(ctx context.Context, db *sql.DB, outbox TableName) (insta
 	if err := db.QueryRowContext(ctx, self, outbox.Schema).Scan(&user.name, &mayCreate); err != nil {
 		return user, err
 	}
-	return user, sqldialect.Each(ctx, db, postgresInstallerQuery, []any{outbox.Schema, outbox.Name}, func(scan sqldialect.Scan) error {
-		var t TableName
-		var owns bool
-		var role sql.NullString
-		err := scan(&t.Schema, &t.Name, &owns, &role)
+	var t TableName
+	var owns bool
+	var role sql.NullString
+	return user, sqldialect.ForEachRow(ctx, db, postgresInstallerQuery, []any{outbox.Schema, outbox.Name}, []any{&t.Schema, &t.Name, &owns, &role}, func() {
 		owned[t], roles[t] = owns, nonEmpty(role.String)
-		return err
 	})
 }

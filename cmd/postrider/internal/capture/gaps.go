@@ -44,11 +44,9 @@ func (d Coverage) records(ctx context.Context, s *Selection, source string) (map
 	if !s.exists[TableName{s.schema, sqldialect.BareName(d.names, "outbox_tracked")}] {
 		return all, nil
 	}
-	err := sqldialect.Each(ctx, d.db, d.expand(selectRecords)+"'"+source+"'", nil, func(scan sqldialect.Scan) error {
-		var r record
-		err := scan(&r.id, &r.first, &r.last)
+	var r record
+	err := sqldialect.ForEachRow(ctx, d.db, d.expand(selectRecords)+"'"+source+"'", nil, []any{&r.id, &r.first, &r.last}, func() {
 		all[s.recordKey(r.id)] = r
-		return err
 	})
 	return all, err
 }

@@ -34,12 +34,10 @@ func eachChild(ctx context.Context, d *Database, see func(ancestor, child TableN
 	if d.kind.children == "" {
 		return nil
 	}
-	return sqldialect.Each(ctx, d.db, d.kind.children, nil, func(scan sqldialect.Scan) error {
-		var ancestor, child TableName
-		var hasCopies bool
-		err := scan(&ancestor.Schema, &ancestor.Name, &child.Schema, &child.Name, &hasCopies)
+	var ancestor, child TableName
+	var hasCopies bool
+	return sqldialect.ForEachRow(ctx, d.db, d.kind.children, nil, []any{&ancestor.Schema, &ancestor.Name, &child.Schema, &child.Name, &hasCopies}, func() {
 		see(ancestor, child, hasCopies)
-		return err
 	})
 }
 

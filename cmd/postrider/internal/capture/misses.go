@@ -27,18 +27,14 @@ func readMisses(ctx context.Context, d *Database, c config.Capture, ids []string
 	for chunk := range slices.Chunk(ids, chunkRows) {
 		query := "SELECT id, " + d.surveyor().missedRow(&Column{Name: c.ID}, &Column{Name: c.Payload}) +
 			d.expand(" FROM {{outbox}} WHERE id IN (") + strings.Join(chunk, ", ") + ") ORDER BY id"
-		err := sqldialect.Each(ctx, d.db, query, nil, func(scan sqldialect.Scan) error {
-			var record string
-			var id, payload sql.NullString
-			if err := scan(&record, &id, &payload); err != nil {
-				return err
-			}
+		var record string
+		var id, payload sql.NullString
+		err := sqldialect.ForEachRow(ctx, d.db, query, nil, []any{&record, &id, &payload}, func() {
 			if id.Valid {
 				m.byID[id.String] = append(m.byID[id.String], record)
 			} else if payload.Valid {
 				m.byPayload[payload.String] = append(m.byPayload[payload.String], record)
 			}
-			return nil
 		})
 		if err != nil {
 			return nil, err

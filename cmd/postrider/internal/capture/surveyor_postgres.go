@@ -57,12 +57,10 @@ FROM pg_publication_tables t WHERE pubname = $1`
 func describePostgresLog(ctx context.Context, d *Database, publication string, log *Log) error {
 	db := d.db
 	log.Unlogged, log.Subscribed, log.Partitioned = map[TableName]bool{}, map[TableName]bool{}, map[TableName]bool{}
-	err := sqldialect.Each(ctx, db, postgresUnusualTables, nil, func(scan sqldialect.Scan) error {
-		var t TableName
-		var unlogged, subscribed, partitioned bool
-		err := scan(&t.Schema, &t.Name, &unlogged, &subscribed, &partitioned)
+	var t TableName
+	var unlogged, subscribed, partitioned bool
+	err := sqldialect.ForEachRow(ctx, db, postgresUnusualTables, nil, []any{&t.Schema, &t.Name, &unlogged, &subscribed, &partitioned}, func() {
 		log.Unlogged[t], log.Subscribed[t], log.Partitioned[t] = unlogged, subscribed, partitioned
-		return err
 	})
 	if err != nil {
 		return err

@@ -62,11 +62,9 @@ func (d *Database) Misses(ctx context.Context) (map[string][]string, error) {
 	if d.kind.misses == "" {
 		return misses, nil
 	}
-	return misses, sqldialect.Each(ctx, d.db, d.names.Expand(d.dialect, d.kind.misses), nil, func(scan sqldialect.Scan) error {
-		var source, id string
-		err := scan(&source, &id)
+	var source, id string
+	return misses, sqldialect.ForEachRow(ctx, d.db, d.names.Expand(d.dialect, d.kind.misses), nil, []any{&source, &id}, func() {
 		misses[source] = append(misses[source], id)
-		return err
 	})
 }
 

@@ -320,11 +320,9 @@ func (postgres) Describe(ctx context.Context, q sqldialect.Querier, schema, name
 			t.Heads = append(t.Heads, index.Columns[:2])
 		}
 	}
-	return t, sqldialect.Each(ctx, q, postgresTable, []any{schema, name}, func(scan sqldialect.Scan) error {
-		var restricted string
-		err := scan(&t.Unlockable, &restricted, &t.Lanes, &t.Inserts, &t.Deletes)
+	var restricted string
+	return t, sqldialect.ForEachRow(ctx, q, postgresTable, []any{schema, name}, []any{&t.Unlockable, &restricted, &t.Lanes, &t.Inserts, &t.Deletes}, func() {
 		t.Restricted = strings.Split(restricted, ",")
-		return err
 	})
 }
 

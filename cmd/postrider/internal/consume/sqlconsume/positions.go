@@ -20,12 +20,10 @@ const (
 // Positions implements [dbapi.Intake].
 func (t *Table) Positions(ctx context.Context, consumer string) (map[string]int64, error) {
 	all := map[string]int64{}
-	return all, sqldialect.Each(ctx, t.db, t.render(selectPositions), []any{consumer, sourcelog.PositionTopic}, func(scan sqldialect.Scan) error {
-		var name string
-		var position int64
-		err := scan(&name, &position)
+	var name string
+	var position int64
+	return all, sqldialect.ForEachRow(ctx, t.db, t.render(selectPositions), []any{consumer, sourcelog.PositionTopic}, []any{&name, &position}, func() {
 		all[name] = position
-		return err
 	})
 }
 

@@ -40,12 +40,10 @@ func (t *Table) withdrawListed(ctx context.Context, tx *sql.Tx, w *dbapi.Withdra
 	var values []string
 	header := t.dialect.Header.Of(w.Header)
 	query := "SELECT id, " + header + t.render(" FROM {{outbox}} WHERE ") + header + t.render(" LIKE $1::text")
-	err := sqldialect.Each(ctx, tx, query, []any{w.Prefix + "%"}, func(scan sqldialect.Scan) error {
-		var id int64
-		var value string
-		err := scan(&id, &value)
+	var id int64
+	var value string
+	err := sqldialect.ForEachRow(ctx, tx, query, []any{w.Prefix + "%"}, []any{&id, &value}, func() {
 		ids, values = append(ids, id), append(values, value)
-		return err
 	})
 	if err != nil {
 		return 0, err
@@ -85,14 +83,12 @@ func (t *Table) removeCopies(ctx context.Context, tx *sql.Tx, c dbapi.Copies) er
 	}
 	var numbers []int64
 	from := t.render(" FROM {{dead}} WHERE cause_class = '"+operate.WithdrawnClass+"'") + " AND event_id IN (" + strings.Join(list, ", ") + ")"
-	err := sqldialect.Each(ctx, tx, "SELECT id, topic, "+t.dialect.Header.Of(c.Header)+from, nil, func(scan sqldialect.Scan) error {
-		var number int64
-		var topic, value string
-		err := scan(&number, &topic, &value)
+	var number int64
+	var topic, value string
+	err := sqldialect.ForEachRow(ctx, tx, "SELECT id, topic, "+t.dialect.Header.Of(c.Header)+from, nil, []any{&number, &topic, &value}, func() {
 		if slices.Contains(c.Values, value) && slices.Contains(c.Topics, topic) {
 			numbers = append(numbers, number)
 		}
-		return err
 	})
 	if err != nil || len(numbers) == 0 {
 		return err
