@@ -22,11 +22,13 @@ WHERE NOT w.granted AND w.waitstart < clock_timestamp() - interval '5 seconds'
 ORDER BY cardinality(pg_blocking_pids(b.pid)), w.waitstart DESC LIMIT 1`
 
 // mysqlWaits counts such statements that wait for a table. The server itself ends a wait for a row.
+// The user's name ends at the last @ of USER(), because it may contain one itself.
 //
 // $1 and $2 as postgresBlocker.
 const mysqlWaits = `
 SELECT COUNT(*) FROM information_schema.PROCESSLIST
-WHERE USER = SUBSTRING_INDEX(USER(), '@', 1) AND DB <=> DATABASE() AND TIME >= 5 AND (LOCATE($1, INFO) OR LOCATE($2, INFO))
+WHERE USER = LEFT(USER(), CHAR_LENGTH(USER()) - LOCATE('@', REVERSE(USER())))
+	AND DB <=> DATABASE() AND TIME >= 5 AND (LOCATE($1, INFO) OR LOCATE($2, INFO))
 	AND STATE LIKE 'Waiting for%lock'`
 
 // mysqlBlocker names the oldest transaction that does not wait, or else a change of a table. It needs
