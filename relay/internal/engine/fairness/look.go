@@ -8,7 +8,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/adapter"
 	"github.com/postrider/postrider/relay/internal/admit"
 	"github.com/postrider/postrider/relay/internal/cadence"
-	"github.com/postrider/postrider/relay/internal/engine/buffer"
 	"github.com/postrider/postrider/relay/internal/engine/destinations"
 )
 
@@ -146,7 +145,7 @@ const (
 // place decides about a row of the reply, and skips it if that is the decision.
 func (l *look) place(row *storeapi.Row, t *destinations.Topic) Placement {
 	s := l.skipped
-	k := s.keys[buffer.LockNameOf(row)]
+	k := s.keys[skipNameOf(row)]
 	if k != nil && k.recalled > 0 {
 		return l.placeRecalled(k, row)
 	}

@@ -27,7 +27,7 @@ type skippedRows struct {
 	router *destinations.Router
 	buffer *buffer.Buffer
 
-	keys   map[buffer.LockName]*skippedKey
+	keys   map[skipName]*skippedKey
 	turns  map[*destinations.Destination][]*skippedKey // the keys that wait for each, with some that are forgotten
 	topics map[string]int                              // the number of keys of each
 	rows   int
@@ -37,9 +37,22 @@ type skippedRows struct {
 	loweredAt time.Time // when they did
 }
 
+// skipName names a key, or a row without a key.
+type skipName struct {
+	storeapi.Key
+	id storeapi.RowID
+}
+
+func skipNameOf(r *storeapi.Row) skipName {
+	if r.Key.Key == "" {
+		return skipName{r.Key, r.ID}
+	}
+	return skipName{Key: r.Key}
+}
+
 // skippedKey is the list of one key.
 type skippedKey struct {
-	name     buffer.LockName
+	name     skipName
 	route    *routing.Route // that gave its rows their destinations
 	lane     uint8
 	rows     []skippedRow // empty once the key is forgotten
@@ -72,7 +85,7 @@ func newSkippedRows(router *destinations.Router, b *buffer.Buffer) *skippedRows 
 	s := &skippedRows{router: router, buffer: b}
 	s.forgetAll()
 	b.Changes.OnTouch(func(key storeapi.Key) {
-		if k := s.keys[buffer.LockName{Key: key}]; k != nil && key.Key != "" {
+		if k := s.keys[skipName{Key: key}]; k != nil && key.Key != "" {
 			s.forget(k)
 		}
 	})
@@ -103,7 +116,7 @@ func (s *skippedRows) waitFor(d *destinations.Destination) bool { return len(s.t
 
 // rowsOf returns the number of a key's skipped rows.
 func (s *skippedRows) rowsOf(key storeapi.Key) int {
-	if k := s.keys[buffer.LockName{Key: key}]; k != nil {
+	if k := s.keys[skipName{Key: key}]; k != nil {
 		return len(k.rows)
 	}
 	return 0
@@ -132,7 +145,7 @@ func (s *skippedRows) skip(row *storeapi.Row, t *destinations.Topic, d *destinat
 
 // keyOf returns the list of a row's key. A new one gets the last turn of the destination.
 func (s *skippedRows) keyOf(row *storeapi.Row, t *destinations.Topic, d *destinations.Destination) *skippedKey {
-	name := buffer.LockNameOf(row)
+	name := skipNameOf(row)
 	if k := s.keys[name]; k != nil {
 		return k
 	}
@@ -178,7 +191,7 @@ func (s *skippedRows) forget(k *skippedKey) {
 }
 
 func (s *skippedRows) forgetAll() {
-	s.keys, s.turns, s.topics = map[buffer.LockName]*skippedKey{}, map[*destinations.Destination][]*skippedKey{}, map[string]int{}
+	s.keys, s.turns, s.topics = map[skipName]*skippedKey{}, map[*destinations.Destination][]*skippedKey{}, map[string]int{}
 	s.rows = 0
 	s.buffer.Memory.EndLoans()
 }
