@@ -24,8 +24,11 @@ func UnescapeToken(token string) string { return percent.Unescape(token) }
 // EscapeTopic implements [relay.TopicAddresser]: the slashes of a topic separate
 // the levels of its name, so that "site/7/doors" is found by "site/+/doors".
 func (b *Broker) EscapeTopic(topic string) string {
+	if topic == "" {
+		return b.EscapeToken(topic)
+	}
 	return percent.EscapeParts(topic, "/", func(level string) string {
-		if level == "" && topic != "" { // MQTT knows empty levels, and the writer chose this one
+		if level == "" { // MQTT knows empty levels, and the writer chose this one
 			return ""
 		}
 		return b.EscapeToken(level)

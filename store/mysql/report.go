@@ -24,7 +24,7 @@ func (s *Store) Report(ctx context.Context) (driver.Report, error) {
 	if s.db.opened.Load() == nil {
 		return driver.Report{}, errNotOpen
 	}
-	r := &counts{Report: driver.Report{Topics: []driver.TopicReport{}}, topics: storeapi.Topics{}}
+	r := &counts{Report: driver.Report{Topics: []driver.TopicReport{}}, topics: storeapi.Topics{}} // in JSON, no topics are [], not null
 	var fresh freshTopics
 	names, floors, err := s.topicsToReport(ctx, &fresh)
 	if err != nil {

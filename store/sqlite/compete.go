@@ -52,10 +52,11 @@ func (cl *claimer) Compete(ctx context.Context, q storeapi.ClaimQuery, publish f
 	_, err = cl.settler.settle(settleCtx, st, func(ctx context.Context, tx transaction) (storeapi.Settlement, error) {
 		own, err := cl.restore(ctx, tx, c)
 		kept = len(own)
-		return rules.Only(st, func(id storeapi.RowID) bool {
+		isOwn := func(id storeapi.RowID) bool {
 			_, ok := slices.BinarySearch(own, id.Int())
 			return ok
-		}), err
+		}
+		return rules.Only(st, isOwn), err
 	})
 	if err == nil && kept < len(c.rows) {
 		err = fmt.Errorf("%d of %d rows: the claim ran out before they were settled", len(c.rows)-kept, len(c.rows))

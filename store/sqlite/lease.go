@@ -1,7 +1,6 @@
 package sqlite
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -228,8 +227,12 @@ func (le *leaser) removeGone(ctx context.Context, kept *storeapi.Kept) error {
 // fenced runs change in a durable transaction, unless the lease of f is lost.
 func (le *leaser) fenced(ctx context.Context, f driver.Fence, change func(transaction) error) error {
 	return le.db.write(ctx, true, func(tx transaction) error {
-		if lost, err := le.lost(ctx, tx, f); err != nil || lost {
-			return cmp.Or(err, errclass.ErrLeaseLost)
+		lost, err := le.lost(ctx, tx, f)
+		if err != nil {
+			return err
+		}
+		if lost {
+			return errclass.ErrLeaseLost
 		}
 		return change(tx)
 	})

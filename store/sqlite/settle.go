@@ -230,7 +230,7 @@ func (se *settler) mark(ctx context.Context, tx transaction, marks []storeapi.Ma
 		switch {
 		case m.Held == "" && m.Keep:
 		case found[id].size > limits.Rewritable(ctx):
-			err = se.large.park(ctx, tx, id, found[id], m.Error, 0)
+			err = se.large.park(ctx, tx, id, found[id], m.Error, 0) // no row is about to be promoted
 		case m.Held == "":
 			err = run(updateTried, id, m.Attempts, nullable(errclass.CleanText(m.Error, maxError)))
 		case m.Keep && m.Held == storeapi.HeldBehind:

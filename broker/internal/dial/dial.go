@@ -34,7 +34,7 @@ func Error(broker string, err error, hint string) error {
 }
 
 // Within waits for a round trip no longer than ctx lasts, for clients that know no context.
-// The trip may outlast the call, so what it writes is safe to read only if the result is nil.
+// The trip may last until its connection ends, so what it writes is safe to read only if the result is nil.
 func Within(ctx context.Context, trip func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- trip() }()

@@ -1,4 +1,4 @@
-// Package sqldb implements postrider.Database for a pool of database/sql.
+// Package sqldb implements postrider.Database for a pool of database/sql, and applies the options of any database.
 package sqldb
 
 import (

@@ -1,5 +1,5 @@
-// Package limits holds what the SQL stores share to enforce [storeapi.Limits]: the bounds on
-// rows, headers and waits.
+// Package limits holds what the stores share to check their settings, and to enforce
+// [storeapi.Limits]: the bounds on rows, headers and waits.
 package limits
 
 import (

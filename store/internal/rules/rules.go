@@ -1,5 +1,5 @@
 // Package rules holds the decisions that are the same for every database: which held rows may
-// be sent, and what fits into a read. It contains no SQL and does no I/O.
+// be sent, what fits into a read, and which part of a settlement counts. It contains no SQL and does no I/O.
 package rules
 
 import (

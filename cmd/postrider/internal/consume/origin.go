@@ -160,7 +160,8 @@ func (o Origin) scanRows(ctx context.Context, state operate.State, visit func(re
 		rows, next, err := o.Outbox.Events(ctx, state, operate.Filter{}, cursor, pageRows)
 		for len(rows) > 0 && err == nil {
 			refs := LeadingRefs(rows, pageRows, pageBytes)
-			err, rows = o.visitRows(ctx, state, rows[:len(refs)], refs, visit), rows[len(refs):]
+			err = o.visitRows(ctx, state, rows[:len(refs)], refs, visit)
+			rows = rows[len(refs):]
 		}
 		if cursor = next; err != nil {
 			return err

@@ -20,7 +20,7 @@ func ownLimit(d config.Database) int {
 // PeakConnections returns the most connections that one relay opens to a database. resolves says
 // that one of its routes has a resolve query. The manual has the same sums.
 func PeakConnections(d config.Database, resolves bool) int {
-	kind, err := KindOf(d) // a database without a URL has no kind
+	kind, err := KindOf(d)
 	if err != nil || kind.connections == nil {
 		return 0
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
-	"github.com/postrider/postrider/internal/text/instant"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/engine/routing"
 	"github.com/postrider/postrider/relay/internal/engine/storeconn"
@@ -130,7 +129,9 @@ func (k *keeper) countGaps(n int) {
 
 // noteOwn is told when a gap would end that had some events of this run.
 func (k *keeper) noteOwn(end time.Time) {
-	k.ownGaps = instant.Earlier(cmp.Or(k.ownGaps, end), end)
+	if k.ownGaps.IsZero() || end.Before(k.ownGaps) {
+		k.ownGaps = end
+	}
 }
 
 // ownGapError ends a run. It returns an error for a gap with events that the run has sent, or that wait to
