@@ -3,6 +3,7 @@ package connect
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -78,7 +79,15 @@ func (c Connector) CheckBranch(ctx context.Context, databases []config.Database,
 		err := c.WithOutbox(ctx, d, func(o operate.Outbox) error {
 			o.Configure(d.Hub, ConfiguredNames(cfg, d))
 			branches, err := o.Branches(ctx)
-			known, found = append(known, branches...), err == nil && o.CheckBranch(ctx, topic, branch) == nil
+			if err != nil {
+				return err
+			}
+			known = append(known, branches...)
+			err = o.CheckBranch(ctx, topic, branch)
+			if _, unknown := errors.AsType[operate.Refusal](err); unknown {
+				return nil
+			}
+			found = err == nil
 			return err
 		})
 		if found {
