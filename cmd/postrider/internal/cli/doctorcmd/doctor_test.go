@@ -103,6 +103,9 @@ func TestDoctor_AcceptsTheFileOfAHandler(t *testing.T) {
 	clitest.Contains(t, clitest.Must(t, env, "doctor"), `database "default"`, "no broker is configured, so none was checked")
 	clitest.Complains(t, env, clitest.ExitMistake, []string{"--topic needs a broker", "hint: "}, "doctor", "--topic", "orders", "--send")
 	clitest.Complains(t, env, clitest.ExitMistake, []string{"brokers: missing"}, "relay", "--once")
+
+	clitest.WriteFile(t, file, "routes: [{topic: orders, broker: kafka}]\n")
+	clitest.Complains(t, env, clitest.ExitMistake, []string{`no broker is named "kafka"`}, "doctor")
 }
 
 func TestDoctor_ReportsOnlyTheStreamsOfTheOutbox(t *testing.T) {
