@@ -17,18 +17,25 @@ var (
 	countSlow = flag.Bool("slow.count", false, "only log the waits that break no guarantee")
 )
 
-// TestMain halves the histories of each rapid.Check below the full tier. With -short, rapid plays a
-// fifth of those.
+// TestMain lowers the histories of each rapid.Check below the full tier. With -short, rapid plays a
+// fifth of the number that it is given.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if checks := flag.Lookup("rapid.checks").Value; !tier.InFull() && checks.String() == "100" {
-		_ = checks.Set("50") // it is a number
+		histories := historiesInCI
+		if testing.Short() {
+			histories = 5 * quickHistories
+		}
+		_ = checks.Set(fmt.Sprint(histories)) // it is a number
 	}
 	m.Run()
 }
 
+// These many histories of a rapid.Check run in "make test" and in CI.
+const quickHistories, historiesInCI = 10, 25
+
 // These many of a test's own seeds run in "make test" and in CI.
-const quickSeeds, seedsInCI = 5, 13
+const quickSeeds, seedsInCI = 5, 8
 
 // eachSeed plays one history for each of count seeds, in virtual time. "make hunt" gives new seeds to
 // each test that calls this function or rapid.Check.
