@@ -20,6 +20,7 @@ import (
 
 	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/inbox"
 	"github.com/postrider/postrider/wire"
@@ -58,27 +59,35 @@ func releases(t *testing.T) (all []release) {
 	return all
 }
 
+// CI opens each release's SQLite file. On the servers it takes the first release, which passes through
+// every migration, and the last, which has every kind of row.
 func TestReleases_DatabasesOpenWhole(t *testing.T) {
 	t.Parallel()
-	program := testenv.Command(t)
-	for _, r := range releases(t) {
+	program, all := testenv.Command(t), releases(t)
+	for i, r := range all {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
-			opensWhole(t, program, r)
+			opensWhole(t, program, r, i == 0 || i == len(all)-1)
 		})
 	}
 }
 
 // opensWhole checks that every pending, scheduled, held, dead and delivered event in a release's
 // databases is published exactly as that release publishes it.
-func opensWhole(t *testing.T, program string, r release) {
+func opensWhole(t *testing.T, program string, r release, serversInCI bool) {
 	if r.hasMongoDB() {
 		t.Run("mongodb", func(t *testing.T) {
+			if !serversInCI {
+				tier.Full(t)
+			}
 			t.Parallel()
 			opensWholeOnMongoDB(t, program, r)
 		})
 	}
 	each(t, func(t *testing.T, open func() database) {
+		if !serversInCI && filepath.Base(t.Name()) != "sqlite" {
+			tier.Full(t)
+		}
 		d := open()
 		d.restore(t, r.recorded())
 		store, err := d.store(outbox.Names{})
