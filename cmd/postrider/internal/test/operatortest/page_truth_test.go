@@ -39,6 +39,7 @@ routes: [{topic: "orders*", broker: hooks}, {topic: idle, broker: hooks}, {topic
 }
 
 func TestPage_ARelayThatCannotDoItsJobLeavesATrace(t *testing.T) {
+	tier.Full(t)
 	s := newPageStage(t, clitest.NewPG)
 	broker := testenv.StartNATS(t, testenv.NATSConfig{User: "app", Password: "right"})
 	s.configure(s.db.URL, "brokers: [{options: {create_stream: true}}]")
@@ -58,6 +59,7 @@ func TestPage_ARelayThatCannotDoItsJobLeavesATrace(t *testing.T) {
 }
 
 func TestPage_SummariesAndActionsSayWhatIsSo(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	webhook := func(t *testing.T) string { return refusingReceiver(t) + "?allow_private=127.0.0.1" }
 	for name, c := range map[string]struct {
@@ -72,9 +74,6 @@ func TestPage_SummariesAndActionsSayWhatIsSo(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "sqlite" {
-				tier.Full(t)
-			}
 			s := newPoollessStage(t, c.db)
 			s.configure(s.db.URL, fmt.Sprintf("brokers: [{url: %q}]", c.broker(t)))
 			clitest.Must(t, s.env, "pause", "--topic", "orders")
