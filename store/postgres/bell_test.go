@@ -36,7 +36,7 @@ func (s *setup) load(t *testing.T, writers int) *load {
 				select {
 				case <-stop:
 					return
-				default:
+				case <-time.After(50 * time.Millisecond): // without a pace, the writers take every core
 				}
 				if _, err := db.Exec(insert, fmt.Sprint("k", i)); err != nil {
 					t.Errorf("writer: %v", err)
