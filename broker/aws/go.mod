@@ -14,7 +14,7 @@ require (
 	github.com/aws/aws-sdk-go-v2/service/sqs v1.55.2
 	github.com/aws/smithy-go v1.31.2
 	github.com/postrider/postrider v0.0.0-20270109124306-e344bde34b3f
-	github.com/postrider/postrider/outbox v0.0.0-20270108204806-d1fc26a8c450
+	github.com/postrider/postrider/outbox v0.0.0-20270109152925-cf5b6c957283
 )
 
 require (

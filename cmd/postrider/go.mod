@@ -25,7 +25,7 @@ require (
 	github.com/postrider/postrider v0.0.0-20270109124306-e344bde34b3f
 	github.com/postrider/postrider/broker/aws v0.0.0-20270109125251-63fc91d63a06
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270109125251-63fc91d63a06
-	github.com/postrider/postrider/outbox v0.0.0-20270108204806-d1fc26a8c450
+	github.com/postrider/postrider/outbox v0.0.0-20270109152925-cf5b6c957283
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.75.0
 	github.com/prometheus/procfs v0.23.0
