@@ -119,10 +119,11 @@ func Paused(err error) error {
 // other than the current one. A relay does not start if all its databases have such an error.
 func Misconfigured(err error) error { return mark(err, classMisconfigured, 0) }
 
-// Hint attaches to err what an operator should do next.
+// Hint attaches to err what an operator should do next. An empty hint only replaces one that err
+// has: otherwise it would hide the hint of a later error in [errors.Join].
 func Hint(err error, hint string) error {
-	if err == nil {
-		return nil
+	if err == nil || hint == "" && HintOf(err) == "" {
+		return err
 	}
 	return &hinted{err, hint}
 }

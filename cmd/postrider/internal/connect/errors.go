@@ -25,14 +25,6 @@ func Explain(d config.Database, err error) error {
 	// pgx wraps a nil error when a server of another kind answers.
 	text := strings.ReplaceAll(TrimName(d, err), ": %!w(<nil>)", "")
 	err = errclass.Reword(err, fmt.Sprintf("database %q: %s", d.Name, text))
-	return withHint(err, hint)
-}
-
-// withHint attaches no empty hint, which would hide that of a later error in [errors.Join].
-func withHint(err error, hint string) error {
-	if hint == "" {
-		return err
-	}
 	return relay.Hint(err, hint)
 }
 
@@ -55,5 +47,5 @@ func HintFor(d config.Database, err error) string {
 
 // DatabaseError is the error of a database that could not be read. hint may be empty.
 func DatabaseError(name, text, hint string) error {
-	return withHint(fmt.Errorf("database %q: %s", name, text), hint)
+	return relay.Hint(fmt.Errorf("database %q: %s", name, text), hint)
 }

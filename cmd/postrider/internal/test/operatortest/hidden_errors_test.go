@@ -15,6 +15,7 @@ func TestErrors_OneWithoutAHintHidesNoLaterHint(t *testing.T) {
 	err := errors.Join(
 		connect.DatabaseError("a", "has a gap", ""),
 		connect.Explain(config.Database{Name: "b"}, errors.New("has failed")),
+		relay.Hint(errors.New("a schema is not served"), ""),
 		connect.DatabaseError("c", "is down", "start it"))
 	if got := relay.HintOf(err); got != "start it" {
 		t.Errorf("hint %q", got)
