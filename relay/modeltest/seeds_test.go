@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 const quickHistories, historiesInCI = 10, 25
 
 // These many of a test's own seeds run in "make test" and in CI.
-const quickSeeds, seedsInCI = 5, 8
+const quickSeeds, seedsInCI = 5, 13
 
 // eachSeed plays one history for each of count seeds, in virtual time. "make hunt" gives new seeds to
 // each test that calls this function or rapid.Check.
