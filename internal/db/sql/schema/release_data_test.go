@@ -60,14 +60,15 @@ func releases(t *testing.T) (all []release) {
 }
 
 // CI opens each release's SQLite file. On the servers it takes the first release, which passes through
-// every migration, and the last, which has every kind of row.
+// every migration, the last, and those with rows that must be converted: blocked copies in the fifth,
+// and a receiver's request to wait in the ninth.
 func TestReleases_DatabasesOpenWhole(t *testing.T) {
 	t.Parallel()
 	program, all := testenv.Command(t), releases(t)
 	for i, r := range all {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
-			opensWhole(t, program, r, i == 0 || i == len(all)-1)
+			opensWhole(t, program, r, i == 0 || i == len(all)-1 || r.name == "fifth" || r.name == "ninth")
 		})
 	}
 }
