@@ -13,9 +13,9 @@ actionlint=$cache/tools/actionlint/bin/actionlint
 [ -x "$actionlint" ] || { echo 'lint: no actionlint; run "make deps"' >&2; exit 1; }
 
 # unless_passed "PATH..." COMMAND... is the cache of a linter that has none. The paths are all that
-# it reads, including the files that fix its version.
+# it reads, including the files that fix its version. The runtimes count too.
 unless_passed() {
-	inputs=$(git ls-files -zco --exclude-standard -- scripts $1 | xargs -0 cksum -- 2>&1 || true); shift
+	inputs=$(git ls-files -zco --exclude-standard -- scripts $1 | xargs -0 cksum -- 2>&1 || true; java --version; node --version); shift
 	passed=$cache/lint-passed/$(echo "$* $inputs" | git hash-object --stdin)
 	[ ! -f "$passed" ] || { echo "== $*: has passed on the same files"; return; }
 	"$@" && mkdir -p "${passed%/*}" && touch "$passed"
