@@ -7,7 +7,7 @@ go 1.27.0
 require (
 	cloud.google.com/go/iam v1.5.3
 	cloud.google.com/go/pubsub/v2 v2.3.0
-	github.com/postrider/postrider v0.0.0-20270109152932-a5df482ea1a2
+	github.com/postrider/postrider v0.0.0-20270109153210-7ab649751689
 	github.com/postrider/postrider/outbox v0.0.0-20270109152925-cf5b6c957283
 	google.golang.org/api v0.258.0
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20251213004720-97cd9d5aeac2

@@ -22,7 +22,7 @@ require (
 	github.com/magiconair/properties v1.19.0
 	github.com/nats-io/nats-server/v2 v2.15.4
 	github.com/nats-io/nats.go v1.56.0
-	github.com/postrider/postrider v0.0.0-20270109152932-a5df482ea1a2
+	github.com/postrider/postrider v0.0.0-20270109153210-7ab649751689
 	github.com/postrider/postrider/broker/aws v0.0.0-20270109152933-3d4c5e255ac4
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270109152933-3d4c5e255ac4
 	github.com/postrider/postrider/outbox v0.0.0-20270109152925-cf5b6c957283
