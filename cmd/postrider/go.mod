@@ -23,8 +23,8 @@ require (
 	github.com/nats-io/nats-server/v2 v2.15.4
 	github.com/nats-io/nats.go v1.56.0
 	github.com/postrider/postrider v0.0.0-20270109153210-7ab649751689
-	github.com/postrider/postrider/broker/aws v0.0.0-20270109152933-3d4c5e255ac4
-	github.com/postrider/postrider/broker/pubsub v0.0.0-20270109152933-3d4c5e255ac4
+	github.com/postrider/postrider/broker/aws v0.0.0-20270109153219-f1680c133184
+	github.com/postrider/postrider/broker/pubsub v0.0.0-20270109153219-f1680c133184
 	github.com/postrider/postrider/outbox v0.0.0-20270109152925-cf5b6c957283
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.75.0
