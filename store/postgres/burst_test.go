@@ -100,7 +100,7 @@ func (s *setup) rowsRead(t testing.TB, store *Store, batch int) map[string]int64
 	run("promote", settleSettings, statement{sql: store.db.cfg.expand(queryPromote("")), params: []param{limit}})
 	_, err := store.Fetch(t.Context(), storetest.RaiseFloors(t, store, storeapi.FetchQuery{}, storeapi.IntID(1)))
 	must(t, err)
-	run("schedule floor", fetchSettings, store.fetcher.raiseSchedule(store.fetcher.inUse.Load(), nil))
+	run("schedule floor", fetchSettings, store.fetcher.raiseSchedule(store.fetcher.inUse.Load(), new(scheduleFloor)))
 	run("promote with floors", settleSettings, store.fetcher.promotion(int32(batch), ""))
 	return read
 }

@@ -213,7 +213,7 @@ func (s *setup) forbidAll(t testing.TB, store *Store) {
 	}
 	limit := int4Param(batch)
 	forbid(t, "promote", s, store.explain(t, settleSettings, statement{sql: store.db.cfg.expand(queryPromote("")), params: []param{limit}}), batch)
-	forbid(t, "schedule floor", s, store.explain(t, fetchSettings, store.fetcher.raiseSchedule(&horizon.Floors{High: storeapi.IntID(10)}, nil)), batch)
+	forbid(t, "schedule floor", s, store.explain(t, fetchSettings, store.fetcher.raiseSchedule(&horizon.Floors{High: storeapi.IntID(10)}, new(scheduleFloor))), batch)
 	known, high, err := store.Floors(t.Context(), storeapi.FloorQuery{}) // an empty table has none
 	must(t, err)
 	store.fetcher.inUse.Store(&horizon.Floors{Topics: known, High: high})
