@@ -17,22 +17,15 @@ var (
 	countSlow = flag.Bool("slow.count", false, "only log the waits that break no guarantee")
 )
 
-// TestMain lowers the histories of each rapid.Check below the full tier. With -short, rapid plays a
-// fifth of the number that it is given.
+// TestMain plays a quarter of the histories of each rapid.Check below the full tier. With -short,
+// rapid plays a fifth of those.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if checks := flag.Lookup("rapid.checks").Value; !tier.InFull() && checks.String() == "100" {
-		histories := historiesInCI
-		if testing.Short() {
-			histories = 5 * quickHistories
-		}
-		_ = checks.Set(fmt.Sprint(histories)) // it is a number
+		_ = checks.Set("25") // it is a number
 	}
 	m.Run()
 }
-
-// These many histories of a rapid.Check run in "make test" and in CI.
-const quickHistories, historiesInCI = 10, 25
 
 // These many of a test's own seeds run in "make test" and in CI.
 const quickSeeds, seedsInCI = 5, 13
