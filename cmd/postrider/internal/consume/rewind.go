@@ -79,7 +79,9 @@ func Rewind(ctx context.Context, cfg Config, since time.Time, keepTopics []strin
 // ErrQueue says that a source cannot be rewound.
 var ErrQueue = errors.New("a queue keeps no acknowledged messages")
 
-var errNoPosition = relay.Hint(errors.New("the consumer has no position in this source"), "check its name and --from; to start a new consumer at a time, use --start")
+var errNoPosition = relay.Hint(errors.New("the consumer has no position in this source"),
+	`check its name and --from; if a restore has lost the position, start "postrider consume" once while the handler is stopped or paused, `+
+		"and then rewind with --since 1970-01-01; to start a new consumer at a time, use --start")
 
 type rewinder struct {
 	*Config

@@ -272,6 +272,31 @@ func TestConsume_StartsAtATimeUpgradesAndRewinds(t *testing.T) {
 	})
 }
 
+func TestRewind_SaysWhatToDoAfterARestoreWithoutAPosition(t *testing.T) {
+	t.Parallel()
+	eachLog(t, "jetstream", "redis kfake", func(t *testing.T, s logSource) {
+		d := clitest.NewFileDB(t)
+		table := openIntake(t, d)
+		restore := backUp(t, d, "consume_billing", "inbox", "inbox_version")
+		s.fill(0, 3)
+		_, stop := readLog(t, table, s, "")
+		awaitNumbers(t, d, 0, 3)
+		stop()
+		d.Exec(t, restore)
+
+		rewind := []string{"rewind", "--consumer", "billing", "--from", s.url, "--since", "1970-01-01", "--yes"}
+		clitest.Contains(t, clitest.Fails(t, d.Env(), rewind...), "no position", `start "postrider consume" once`, "--since 1970-01-01")
+
+		_, stop = readLog(t, table, s, "")
+		s.fill(3, 4)
+		awaitNumbers(t, d, 3, 4)
+		stop()
+		clitest.Must(t, d.Env(), rewind...)
+		readLog(t, table, s, "")
+		awaitNumbers(t, d, 0, 4)
+	})
+}
+
 func TestConsume_ReportsTheBrokersBacklogAndLosses(t *testing.T) {
 	t.Parallel()
 	eachLog(t, "kfake", "jetstream kafka", func(t *testing.T, s logSource) {
