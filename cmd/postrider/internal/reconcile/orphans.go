@@ -39,6 +39,8 @@ type Orphans struct {
 	Waiting int64 `json:"waiting"`
 	Applied int64 `json:"applied"`
 	Dead    int64 `json:"dead"`
+	// Unknown counts the events that may be orphans, but of which the consumer no longer has a row.
+	Unknown int64 `json:"unknown"`
 	// Events are all orphans, the waiting ones first.
 	Events []operate.Event `json:"events"`
 	Notes  []Note          `json:"notes"`
@@ -80,7 +82,14 @@ func FindOrphans(ctx context.Context, p Producer, consumer Consumer, o Options, 
 			return nil, err
 		}
 	}
-	return s.result(consumer.Name)
+	found, err := s.result(consumer.Name)
+	if err != nil {
+		return nil, err
+	}
+	if found.Unknown, err = records.countUnknown(ctx); err != nil {
+		return nil, err
+	}
+	return found, nil
 }
 
 // everyState lists the states in an order in which no moving event is missed.

@@ -5,8 +5,11 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/postrider/postrider/cmd/postrider/internal/reconcile"
 	"github.com/postrider/postrider/internal/text/escape"
+	"github.com/postrider/postrider/relay"
 )
 
 // listOrphans prints nothing but ids to the standard output, so that xargs can pass them to "cancel".
@@ -20,12 +23,24 @@ func (c *reconcileCommand) listOrphans(ctx context.Context, s sides) error {
 	if err != nil {
 		return err
 	}
+	if err := c.printOrphans(s, found); err != nil {
+		return err
+	}
+	if found.Unknown > 0 {
+		return relay.Hint(
+			fmt.Errorf("the list may be incomplete: the consumer's history lacks %s that arrived since the backup", english.Plural(int(found.Unknown), "event", "")),
+			`the listed events are orphans; to find the others, compare the consumer's own tables with the producer's, and raise the retention of "postrider consume" so that no more expire`)
+	}
+	return nil
+}
+
+func (c *reconcileCommand) printOrphans(s sides, found *reconcile.Orphans) error {
 	if c.runner.AsJSON {
 		s.session.HideKeys(found.Events)
 		return c.Term.PrintJSONIf(true, map[string]any{"database": s.session.Database.Name, "orphans": found})
 	}
-	fmt.Fprintf(c.Term.Stderr, "consumer %q: checked=%d orphans=%d (waiting=%d applied=%d dead=%d)\n",
-		found.Consumer, found.Checked, len(found.Events), found.Waiting, found.Applied, found.Dead)
+	fmt.Fprintf(c.Term.Stderr, "consumer %q: checked=%d orphans=%d (waiting=%d applied=%d dead=%d) unknown=%d\n",
+		found.Consumer, found.Checked, len(found.Events), found.Waiting, found.Applied, found.Dead, found.Unknown)
 	for _, note := range found.Notes {
 		fmt.Fprintln(c.Term.Stderr, "note: "+escape.OneLine(note.Text))
 	}
