@@ -7,6 +7,7 @@ import type { OutboxEvent } from "./event.js";
 import { jobProblem, jobTopic, jobType, queueHeader, type StoredJob } from "./job.js";
 import { endLapsedWindow, keyOf } from "./job-deduplication.js";
 import { inWritersTrace, telemetryOf } from "./job-trace.js";
+import { gatherWrites } from "./job-writes.js";
 import { kindOf } from "./rules.js";
 import { hasMethod } from "./session.js";
 import { typeRules } from "./handlers.js";
@@ -77,6 +78,7 @@ export function forward<Result = true, Event extends ReceivedEvent = ReceivedEve
     const { name, data, opts } = stored;
     opts.jobId ??= event.id;
     opts.timestamp ??= event.created?.getTime(); // BullMQ counts the delay from it.
+    gatherWrites(queue);
     const prepared = endLapsedWindow(queue, stored);
     // The id alone recognizes a duplicate only until the job is removed.
     if (deduplicateFor > 0) opts.deduplication ??= { id: event.id, ttl: deduplicateFor };

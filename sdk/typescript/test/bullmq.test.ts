@@ -60,6 +60,21 @@ test("a worker gets the job's id and options, and a repeat of a removed job does
   expect(await mail.getDelayed()).toMatchObject([{ id: "order-17", delay: 3_600_000, timestamp: written }]);
 });
 
+test("jobs that are added together reach Redis in one write", async () => {
+  const connection = connect();
+  const queue = new Queue("together", { connection });
+  onTestFinished(() => queue.close());
+  await queue.add("first", {}); // The queue's own commands come before it.
+  const writes = [vi.spyOn(connection.stream, "_write"), vi.spyOn(connection.stream, "_writev")];
+  const handler = forward([queue]);
+  await Promise.all(Array.from({ length: 20 }, (_, order) => {
+    const { type, payload } = job(queue, "receipt", { order });
+    return handler({ id: `order-${order}`, type, headers: {}, json: () => payload } as never);
+  }));
+  expect(writes.flatMap((spy) => spy.mock.calls as unknown[])).toHaveLength(1);
+  expect(await queue.getWaitingCount()).toBe(21);
+});
+
 test("after a backlog, a debounce keeps the last job of each prefix", async () => {
   const queues = ["a", "b"].map((prefix) => new Queue("index", { connection: connect(), prefix }));
   onTestFinished(async () => void (await Promise.all(queues.map((queue) => queue.close()))));

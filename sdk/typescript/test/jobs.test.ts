@@ -1,5 +1,6 @@
 // The parts of postrider/bullmq that need no Redis. bullmq.test.ts has real queues and workers.
 import { AsyncLocalStorage } from "node:async_hooks";
+import { Writable } from "node:stream";
 import { NeverRetryError, type OutboxEvent, type ReceivedEvent, RetryLaterError } from "postrider";
 import { Outbox } from "postrider/better-sqlite3";
 import { forward, job } from "postrider/bullmq";
@@ -80,6 +81,55 @@ test("a queue that fails or hangs is an outage, and retries do not pile up in it
   }
   expect(outcomes).toEqual(["RetryLaterError", "RetryLaterError", true]);
   expect(mail.add).toHaveBeenCalledTimes(2);
+});
+
+// Like BullMQ's, this queue awaits its client before it writes a command.
+function queueOnSocket() {
+  const writes: string[][] = [];
+  const stream = new Writable({
+    writev(chunks, done) {
+      writes.push(chunks.map(({ chunk }) => String(chunk)));
+      done();
+    },
+  });
+  const client = Promise.resolve({ stream });
+  const queue = { ...queueOf("mail"), getBackend: () => ({ client }) };
+  queue.add.mockImplementation(async (name) => {
+    const { stream } = await client;
+    if (name === "refused") throw new Error("OOM");
+    return new Promise((resolve) => stream.write(name, resolve));
+  });
+  return { queue, writes };
+}
+
+test("jobs that are added together leave in one write before other work runs, and each has its own outcome", async () => {
+  const { queue, writes } = queueOnSocket();
+  const handler = forward([queue]);
+  for (const round of [1, 2]) {
+    const seenByOtherWork = new Promise((resolve) => setImmediate(() => resolve(writes.length)));
+    const outcomes = await Promise.allSettled(["first", "refused", "last"].map((name) => handler(received(job(queue, name, {})))));
+    expect(outcomes.map(({ status }) => status)).toEqual(["fulfilled", "rejected", "fulfilled"]);
+    expect(await seenByOtherWork).toBe(round);
+  }
+  expect(writes).toEqual([["first", "last"], ["first", "last"]]);
+});
+
+test("fake timers do not leave a queue's socket corked", async () => {
+  const { queue, writes } = queueOnSocket();
+  const nextTick = vi.spyOn(process, "nextTick").mockImplementationOnce(() => {});
+  onTestFinished(() => nextTick.mockRestore());
+  await forward([queue])(received(job(queue, "receipt", {})));
+  expect(writes).toEqual([["receipt"]]);
+});
+
+test.each([
+  ["has no socket", () => ({ client: Promise.resolve({}) })],
+  ["is not Redis", () => ({})],
+  ["has failed", () => ({ client: Promise.reject(new Error("closed")) })],
+])("only add decides the outcome if the queue's client %s", async (_, getBackend) => {
+  const queue = { ...queueOf("mail"), getBackend };
+  expect(await forward([queue])(received(job(queue, "receipt", {})))).toBe(true);
+  expect(queue.add).toHaveBeenCalledOnce();
 });
 
 test("a delay that has passed is none", () => {
