@@ -39,7 +39,7 @@ export interface RelayOptions {
   prefix?: string | undefined;
   /** How many milliseconds a delivery may take, and `stop` waits for it. Default 30,000 for a handler. */
   timeout?: number | undefined;
-  /** How many calls of the handler may run at once. Default 4. If the handler is the result of `forward`, jobs get 32. */
+  /** How many calls of the handler may run at once. Default 4. If the handler is the result of `forward`, jobs get 128. */
   concurrency?: number | undefined;
   /** How often an event may fail, or 0 for no limit. By default, a handler's event is retried for about a day. */
   maxAttempts?: number | undefined;
@@ -72,7 +72,7 @@ export interface Relay {
 
 const defaultTimeout = 30_000;
 const defaultConcurrency = 4; // It leaves the application a connection: most pools have 10, and Sequelize's has 5.
-const forwarderConcurrency = 32;
+const forwarderConcurrency = 128; // Jobs share one connection, and the more of them a write has, the less each costs.
 const exitTime = 2000; // A relay records its last outcomes after it has drained.
 
 const warnOfUnknown = unknownNames("option", [

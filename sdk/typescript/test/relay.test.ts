@@ -291,8 +291,8 @@ test("by default, only a forwarder that nothing wraps makes more calls than a sm
   const forwarder = forward(queues);
   for (const [handler, places] of [
     [(event: ReceivedEvent) => forwarder(event), `4,"ahead"`],
-    [forward(queues, { otherwise() {} }), `4,"job_concurrency":32,`],
-    [forwarder, `32,"ahead"`],
+    [forward(queues, { otherwise() {} }), `4,"job_concurrency":128,`],
+    [forwarder, `128,"ahead"`],
   ] as const) {
     await expect(start({ command, database: "sqlite:shop.db", handler })).rejects.toThrow(`"concurrency":${places}`);
   }
