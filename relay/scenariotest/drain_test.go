@@ -262,3 +262,15 @@ func TestDrain_ReportsTheRowsThatAreLeftOut(t *testing.T) {
 		}
 	}
 }
+
+// Only the last count shows a key that an earlier run has blocked.
+func TestDrain_FailsIfItCannotCountWhatIsLeft(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, memory.ServerConfig{Verdict: func(relay.Event) error { return relay.Permanent(errors.New("too large")) }})
+		w.write("orders", keys(1), 1)
+		w.says(w.drain(time.Minute), "1 held event")
+		in := fault.New(fault.Script{{Method: "Report", Fault: fault.Fault{Err: errors.New("statement timeout")}}}.Plan())
+		w.says(w.drain(time.Minute, func(c *relay.Config) { c.Databases[0].Store = fault.NewStore(w.db.Connect(), in) }), "statement timeout")
+	})
+}
