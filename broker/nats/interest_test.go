@@ -60,6 +60,32 @@ func TestInterest_ATypeWaitsForItsOwnConsumerUnlessItIsListed(t *testing.T) {
 	}
 }
 
+func TestInterest_AListOfFiltersTakesOnlyItsSubjects(t *testing.T) {
+	t.Parallel()
+	url := testenv.NATS(t).URL()
+	js := connect(t, url)
+	if strings.HasPrefix(js.Conn().ConnectedServerVersion(), "2.9.") {
+		t.Skip("the server has no lists of filters")
+	}
+	for _, taken := range [][]string{{"paid"}, {"paid", "placed"}} {
+		name := fmt.Sprint("I", streamNumber.Add(1))
+		makeStream(t, js, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".>"}, Retention: jetstream.InterestPolicy})
+		consumer := jetstream.ConsumerConfig{Durable: "billing"}
+		for _, subject := range taken {
+			consumer.FilterSubjects = append(consumer.FilterSubjects, name+"."+subject)
+		}
+		_, err := js.CreateConsumer(t.Context(), name, consumer)
+		testutil.Must(t, err)
+		b := newBroker(t, nats.Config{URL: url})
+		for _, subject := range taken {
+			testutil.Must(t, adaptertest.PublishOne(t, b, adaptertest.Event(subject, "a", name+"."+subject, nil)))
+		}
+		if err := adaptertest.PublishOne(t, b, adaptertest.Event("viewed", "a", name+".viewed", nil)); !relay.IsUnavailable(err) {
+			t.Errorf("a subject beside %q: %v, want it to wait", taken, err)
+		}
+	}
+}
+
 func TestInterest_AMappedSubjectIsNotChecked(t *testing.T) {
 	t.Parallel()
 	url := testenv.StartNATS(t, testenv.NATSConfig{Extra: `mappings {"orders.paid": "orders.v2.paid"}`}).URL()
