@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -233,6 +234,35 @@ func TestSender_AServiceThatFailsEveryEntryGetsFewRequests(t *testing.T) {
 			if !errors.Is(err, want) {
 				t.Fatalf("event %d: %v, want %v", i, err, want)
 			}
+		}
+	}
+}
+
+// A route can make the destination from the key or a header, so one call has events for many.
+func TestSender_SendsEachEventToItsOwnDestination(t *testing.T) {
+	t.Parallel()
+	var mu sync.Mutex
+	got := map[string][]string{}
+	s := NewSender(Config[string]{
+		Name: "test", MaxBytes: 100, Entries: 10, BatchBytes: 100, Requests: 4,
+		Encode: func(e *relay.Event) (string, int, error) { return e.Identity, 1, nil },
+		Send: func(_ context.Context, destination string, ids []string) ([]error, error) {
+			mu.Lock()
+			defer mu.Unlock()
+			for _, id := range ids {
+				got[id] = append(got[id], destination)
+			}
+			return make([]error, len(ids)), nil
+		},
+	})
+	var events []relay.Event
+	for i := range 100 {
+		events = append(events, relay.Event{Identity: strconv.Itoa(i), Key: fmt.Sprint("key-", i%20), Destination: fmt.Sprint("queue-", i%3)})
+	}
+	for i, err := range s.Publish(t.Context(), events) {
+		e := events[i]
+		if err != nil || !slices.Equal(got[e.Identity], []string{e.Destination}) {
+			t.Fatalf("event %s for %s went to %q: %v", e.Identity, e.Destination, got[e.Identity], err)
 		}
 	}
 }
