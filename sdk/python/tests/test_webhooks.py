@@ -138,6 +138,12 @@ def test_a_view_acknowledges_only_what_it_has_committed(post, postgres):
     assert postgres.column("SELECT n FROM applied, inbox") == [1]
 
 
+def test_a_view_acknowledges_no_task_that_its_handler_does_not_forward(post, postgres):
+    headers = signed(b"{}", content_type="application/vnd.celery.signature+json")
+    assert post(headers, b"{}") == 503
+    assert postgres.sql("SELECT * FROM inbox") == []
+
+
 @cases("endpoints")
 def test_a_view_answers_and_logs_a_failure_itself(post, postgres, caplog, case):
     assert post(signed(b"{}") | {"ce-subject": case["fault"]}, b"{}") == case["status"]
