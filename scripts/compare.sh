@@ -4,12 +4,12 @@
 # or later. The first run installs Debezium's jars into the cache.
 # cmd/postrider/internal/test/compare describes the method. Arguments go to its test:
 #
-#   -rounds 3 -events 200000 -warm 8s -steady 15s -sustain 90s -saturate 6s -highest 1m
-#   -rate N             transactions a second; by default 500, and 200 on MongoDB
+#   -rounds 3 -events 50000 -samples 10000 -warm 3s -highest 10s
+#   -rate N             transactions a second; by default 500, and 300 on MongoDB
 #   -databases postgres,mysql,mongodb
-#   -phases drain,steady,sustained,saturation,highest,life,distance
+#   -phases drain,steady,highest,snapshot,standby,distance
 #   -only NAMES         contestants, such as postrider,debezium; a wrong name lists all
-#   -out FOLDER         an absolute path for the results; by default a new one in bin/compare
+#   -out FOLDER         an absolute path for the results; by default bin/compare. Its runs are not repeated.
 #   -postrider BINARY   an absolute path; by default this checkout is built
 #   -beside BINARIES    absolute paths of further builds, with distinct file names, for paired runs
 #
@@ -38,4 +38,4 @@ fi
 javac -proc:none -cp "$jars/engine/*" -d "$jars/engine" $package/testdata/Engine.java
 
 POSTRIDER_TEST_REQUIRE=all exec go test $package -v -count=1 -timeout 0 -run "^${COMPARE_TEST:-TestCompare}\$" -args \
-	-debezium "$jars" -out "$PWD/bin/compare/$(date -u +%Y%m%d-%H%M%S)" "$@"
+	-debezium "$jars" -out "$PWD/bin/compare" "$@"

@@ -15,8 +15,8 @@ import (
 const (
 	accounts    = 10_000
 	writers     = 16
+	connections = writers + 2 // for Debezium's job, and for an old snapshot
 	payloadSize = 300
-	largeSize   = 8000
 )
 
 // An event is the nth of its account, which is its key.
@@ -36,23 +36,10 @@ func (e event) payload() []byte {
 	return append(b, `"}`...)
 }
 
-// payload returns the event of a business transaction. A large one lists an order's lines, because
-// PostgreSQL compresses it, and random letters would not show what that costs.
-func (c contestant) payload(e event) []byte {
-	if !c.large {
-		return e.payload()
-	}
-	b := fmt.Appendf(make([]byte, 0, largeSize+100), `{"account":%d,"nth":%d,"lines":[`, e.Account, e.Nth)
-	for len(b) < largeSize {
-		b = fmt.Appendf(b, `{"id":"%016x","sku":"%08x","quantity":%d,"cents":%d},`, rand.Uint64(), rand.Uint32(), 1+rand.IntN(9), rand.IntN(100_000))
-	}
-	return append(b[:len(b)-1], "]}"...)
-}
-
 // A database holds the tables of one run, and speaks its server's language.
 type database interface {
-	// placeOrder is the business transaction. It writes 0 or 1 events, and sets e.Nth.
-	placeOrder(e *event, events int64) (committing time.Time, err error)
+	// placeOrder is the business transaction. It writes one event, and sets e.Nth.
+	placeOrder(e *event) (committing time.Time, err error)
 	insertEvents(keys []string, payloads [][]byte)
 	// eventCounts and setEventCounts read and write the number of events of each account.
 	eventCounts() []int
@@ -61,6 +48,8 @@ type database interface {
 	// the rows of each statement to deleted.
 	deleteEvents(deleted *atomic.Int64)
 	isEmpty() bool
+	// hasHistory reports whether Postrider's history has an event.
+	hasHistory() bool
 	analyze()
 	// releaseLog frees what a stopped relay has reserved on the server.
 	releaseLog()
@@ -68,15 +57,11 @@ type database interface {
 
 // transact is the business transaction. It returns its event and the time at which it sent
 // COMMIT. The lock on the account puts the account's events in order.
-func (r *run) transact(withEvent bool) (e event, committing time.Time, err error) {
+func (r *run) transact() (e event, committing time.Time, err error) {
 	e.Account = rand.IntN(accounts)
-	var events int64
-	if withEvent {
-		events = 1
-	}
-	committing, err = r.database.placeOrder(&e, events)
+	committing, err = r.database.placeOrder(&e)
 	if err == nil {
-		r.written.Add(events)
+		r.written.Add(1)
 	}
 	return e, committing, err
 }

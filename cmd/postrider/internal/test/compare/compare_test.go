@@ -4,14 +4,15 @@ package compare
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"flag"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,28 +29,26 @@ var (
 	besideFlag    = flag.String("beside", "", "comma-separated further `binaries`, each of which also plays the contestants of Postrider")
 	onlyFlag      = flag.String("only", "", "comma-separated `names` of contestants (default: all)")
 	databasesFlag = flag.String("databases", "", "comma-separated `names` out of postgres, mysql and mongodb (default: all)")
-	phasesFlag    = flag.String("phases", "", "comma-separated `names` out of drain, steady, sustained, saturation, highest, life and distance (default: all)")
-	outFlag       = flag.String("out", "", "`folder` for results.json, tables.md and chart.svg (default: none)")
-	roundsFlag    = flag.Int("rounds", 3, "number of rounds")
-	eventsFlag    = flag.Int("events", 200_000, "number of events in a backlog")
-	rateFlag      = flag.Int("rate", 0, "mean number of transactions a second in the steady and the sustained load (default: 500, and 200 on MongoDB)")
-	warmFlag      = flag.Duration("warm", 8*time.Second, "how long a load runs before it is measured")
-	steadyFlag    = flag.Duration("steady", 15*time.Second, "how long the steady load is measured")
-	sustainFlag   = flag.Duration("sustain", 90*time.Second, "how long each part of the sustained load lasts; 0s leaves it out")
-	highestFlag   = flag.Duration("highest", time.Minute, "how long each highest rate is sustained")
-	saturateFlag  = flag.Duration("saturate", 6*time.Second, "how long the writers are measured, with and without events")
+	phasesFlag    = flag.String("phases", "", "comma-separated `names` out of drain, steady, highest, snapshot, standby and distance (default: all)")
+	outFlag       = flag.String("out", "", "`folder` for results.json, tables.md and chart.svg; the runs that it has are not repeated")
+	roundsFlag    = flag.Int("rounds", report.LeastRounds, "number of rounds")
+	eventsFlag    = flag.Int("events", 50_000, "number of events in a backlog")
+	samplesFlag   = flag.Int("samples", report.LeastSamples, "number of events whose latency is measured in a steady load")
+	rateFlag      = flag.Int("rate", 0, "mean number of transactions a second in a steady load (default: 500, and 300 on MongoDB)")
+	warmFlag      = flag.Duration("warm", 3*time.Second, "how long a steady load runs before its latency is measured")
+	highestFlag   = flag.Duration("highest", 10*time.Second, "how long each highest rate is sustained")
 )
 
 // sizes are the amounts of work in a run.
 type sizes struct {
-	events, rate                             int
-	warm, steady, sustain, saturate, highest time.Duration
+	events, samples, rate int
+	warm, highest         time.Duration
 }
 
 // rateOn has a lower default for MongoDB, whose writers alone fill two cores at 500 transactions a second.
 func (s sizes) rateOn(d report.Database) int {
 	if d == report.MongoDB {
-		return cmp.Or(s.rate, 200)
+		return cmp.Or(s.rate, 300)
 	}
 	return cmp.Or(s.rate, 500)
 }
@@ -67,66 +66,78 @@ type stage struct {
 }
 
 func TestCompare(t *testing.T) {
-	if *debeziumFlag == "" {
+	if *debeziumFlag == "" || *outFlag == "" {
 		t.Skip(`"make compare" runs the comparison`)
 	}
-	if *roundsFlag < 1 || *eventsFlag < 2 || *rateFlag < 0 || *warmFlag < 0 || min(*steadyFlag, *saturateFlag, *highestFlag) <= 0 {
-		t.Fatal("-rounds must be at least 1, -events at least 2, -rate and -warm not negative, -steady, -saturate and -highest above 0s")
+	size := sizes{events: *eventsFlag, samples: *samplesFlag, rate: *rateFlag, warm: *warmFlag, highest: *highestFlag}
+	if min(*roundsFlag, size.events, size.samples) < 1 || size.highest <= 0 {
+		t.Fatal("-rounds, -events, -samples and -highest must be above zero")
+	}
+	if size.rate < 0 || size.warm < 0 {
+		t.Fatal("-rate and -warm must not be negative")
 	}
 	chosen, err := choose(*onlyFlag, *databasesFlag, *phasesFlag)
 	testutil.Must(t, err)
 	chosen = withBinaries(chosen, *besideFlag)
-	turns := schedule(chosen, *roundsFlag, *sustainFlag > 0)
-	if len(turns) == 0 {
-		t.Fatal("-sustain 0s leaves out the only chosen phase")
+	binary := *postriderFlag
+	if binary == "" {
+		binary = buildRelease(t)
 	}
-	s := newStage(t, sizes{events: *eventsFlag, rate: *rateFlag, warm: *warmFlag, steady: *steadyFlag, sustain: *sustainFlag, saturate: *saturateFlag, highest: *highestFlag}, chosen...)
-	if s.debezium, s.postrider = *debeziumFlag, *postriderFlag; s.postrider == "" {
-		s.postrider = buildRelease(t)
-	}
-	all := report.Results{}
-	for _, turn := range turns {
-		if all[turn.database] == nil {
-			all[turn.database] = s.newMeasurement(t, turn.database)
+	all, err := report.Resume(*outFlag)
+	testutil.Must(t, err)
+	for _, d := range report.Databases() {
+		players := slices.DeleteFunc(slices.Clone(chosen), func(c contestant) bool { return c.database != d })
+		if len(players) == 0 {
+			continue
 		}
-		all[turn.database].Unfinished = append(all[turn.database].Unfinished, turn.String())
-	}
-	for _, turn := range turns {
-		var got report.Figures
-		if passed := t.Run(turn.String(), func(t *testing.T) { got = s.measure(t, turn.contestant) }); passed && got != nil {
-			m := all[turn.database]
-			m.Contestants[turn.name] = append(m.Contestants[turn.name], got)
-			m.Unfinished = slices.DeleteFunc(m.Unfinished, func(name string) bool { return name == turn.String() })
-			t.Log(got)
-		}
-		if *outFlag != "" { // after each run, so that an interruption loses only one
-			testutil.Must(t, all.Save(*outFlag))
-		}
+		t.Run(string(d), func(t *testing.T) { // the servers of one database end before those of the next start
+			s := newStage(t, size, players...)
+			s.debezium, s.postrider = *debeziumFlag, binary
+			m, err := all.Continue(d, s.conditions(t, d))
+			testutil.Must(t, err)
+			for _, turn := range schedule(players, d, *roundsFlag) {
+				s.play(t, turn, m)
+				testutil.Must(t, all.Save(*outFlag)) // so that an interruption loses only one run
+			}
+		})
 	}
 	if *besideFlag != "" {
 		fmt.Printf("\n%s", all.ByContestant())
 	}
-	if fmt.Printf("\n%s\n", all.Markdown()); *outFlag != "" {
-		fmt.Printf("To put these figures into the manual:\n\n\tmake compare-publish RESULTS=%s\n\n", filepath.Join(*outFlag, "results.json"))
+	fmt.Printf("\n%s\nTo put these figures into the manual:\n\n\tmake compare-publish RESULTS=%s\n\n", all.Markdown(), filepath.Join(*outFlag, report.SavedResults))
+}
+
+// play adds the run of a turn to m, unless m has it.
+func (s *stage) play(t *testing.T, turn turn, m *report.Measurement) {
+	result := report.Run{Contestant: turn.name, Phase: string(turn.phase), Round: turn.round}
+	if m.Has(result) {
+		return
+	}
+	passed := t.Run(turn.String(), func(t *testing.T) {
+		result.Figures = s.measure(t, turn.contestant, turn.phase)
+		t.Log(result.Figures)
+	})
+	if passed && result.Figures != nil {
+		m.Runs = append(m.Runs, result)
 	}
 }
 
-func (s *stage) newMeasurement(t *testing.T, d report.Database) *report.Measurement {
-	m := &report.Measurement{Cores: runtime.NumCPU(), Rounds: *roundsFlag, Events: s.events, Rate: s.rateOn(d), Contestants: map[string][]report.Figures{}}
+func (s *stage) conditions(t *testing.T, d report.Database) report.Conditions {
+	binary, err := os.ReadFile(s.postrider)
+	testutil.Must(t, err)
+	c := report.Conditions{
+		Build: fmt.Sprintf("%.8x", sha256.Sum256(binary)), Cores: runtime.NumCPU(),
+		Events: s.events, Samples: s.samples, Rate: s.rateOn(d), WarmSeconds: s.warm.Seconds(), HighestSeconds: s.highest.Seconds(),
+	}
 	switch d {
 	case report.Postgres:
-		m.Version = strconv.Itoa(s.pg.Version)
+		c.Version = strconv.Itoa(s.pg.Version)
 	case report.MySQL:
-		m.Version = mysqlVersion(t, s.mysql)
+		c.Version = mysqlVersion(t, s.mysql)
 	case report.MongoDB:
-		m.Version = testenv.MongoDBVersion()
+		c.Version = testenv.MongoDBVersion()
 	}
-	flag.Visit(func(f *flag.Flag) { // paths mean nothing on another machine
-		if !strings.HasPrefix(f.Name, "test.") && !slices.Contains([]string{"debezium", "postrider", "beside", "out"}, f.Name) {
-			m.Flags = append(m.Flags, "-"+f.Name, f.Value.String())
-		}
-	})
-	return m
+	return c
 }
 
 // newStage starts the servers that some contestants need.
@@ -135,9 +146,9 @@ func newStage(t *testing.T, size sizes, chosen ...contestant) *stage {
 	for _, c := range chosen {
 		switch {
 		case c.database == report.Postgres && s.pg == nil:
-			// No autovacuum or checkpoint may fall into one contestant's phase.
+			// No checkpoint may fall into one contestant's phase.
 			s.pg = testenv.StartPostgres(t, testenv.PGConfig{Settings: map[string]string{
-				"fsync": "on", "shared_buffers": "1GB", "max_wal_size": "4GB", "checkpoint_timeout": "30min", "autovacuum": "off",
+				"fsync": "on", "shared_buffers": "1GB", "max_wal_size": "4GB", "checkpoint_timeout": "30min",
 			}})
 		case c.database == report.MySQL && s.mysql == nil:
 			s.mysql = startMySQL(t)
@@ -155,10 +166,11 @@ func newStage(t *testing.T, size sizes, chosen ...contestant) *stage {
 }
 
 // buildRelease builds Postrider as a release does, because the program's file is half of its memory.
+// Without the commit in it, the same code gives the same file, and so a comparison can resume.
 func buildRelease(t *testing.T) string {
 	t.Helper()
 	t.Setenv("CGO_ENABLED", "0")
-	return build(t, "github.com/postrider/postrider/cmd/postrider", "-trimpath", "-tags=grpcnotrace")
+	return build(t, "github.com/postrider/postrider/cmd/postrider", "-trimpath", "-buildvcs=false", "-tags=grpcnotrace")
 }
 
 func build(t *testing.T, pkg string, flags ...string) string {
@@ -175,19 +187,16 @@ func build(t *testing.T, pkg string, flags ...string) string {
 func TestMeasure_GivesEveryFigure(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	chosen, err := choose("loop,postrider,postrider-0s,postrider-8k,postrider-standby,postrider-far-10", "", "")
+	chosen, err := choose("loop,postrider,postrider-0s,postrider-far-10", "", "")
 	testutil.Must(t, err)
-	s := newStage(t, sizes{events: 300, steady: 200 * time.Millisecond, sustain: 300 * time.Millisecond, saturate: 100 * time.Millisecond, highest: 300 * time.Millisecond}, chosen...)
+	s := newStage(t, sizes{events: 300, samples: 100, highest: 300 * time.Millisecond}, chosen...)
 	s.postrider = testenv.Command(t)
-	for _, c := range chosen {
-		t.Run(c.name, func(t *testing.T) {
-			got := s.measure(t, c)
-			for _, f := range report.Shown(c.name) {
-				// So short a load may have no fetch, and a share of the CPU or of the log may be zero.
-				value, ok := got[f]
-				optional := strings.HasSuffix(string(f), string(report.FetchTime)) || strings.HasSuffix(string(f), string(report.Estimate))
-				positive := slices.Contains([]report.Figure{report.P50, report.P99, report.DrainRate, report.CleanRate, report.DistantRate, report.PeakMemory, report.BusinessRatio, report.WALOverLife, report.HighestOfOne, report.HighestOfHundred}, f)
-				if !ok && !optional || positive && value <= 0 {
+	for _, turn := range schedule(chosen, report.Postgres, 1) {
+		t.Run(turn.String(), func(t *testing.T) {
+			got := s.measure(t, turn.contestant, turn.phase)
+			for _, f := range turn.phase.figures(report.Postgres) {
+				mayBeZero := f == report.RelayCPU // so short a load can take less than one tick of the clock
+				if value, ok := got[f]; !ok || value <= 0 && !mayBeZero {
 					t.Errorf("%s is missing or zero in %v", f, got)
 				}
 			}
@@ -204,7 +213,7 @@ func TestCleanup_EmptiesTheOutboxOfEachDatabase(t *testing.T) {
 			testutil.Must(t, err)
 			s := newStage(t, sizes{events: 10*cleanupRows + 1}, chosen...)
 			s.postrider = testenv.Command(t)
-			r := s.newRun(t, chosen[0])
+			r := s.newRun(t, chosen[0], drain)
 			r.writeBacklog(1)
 			var deleted atomic.Int64
 			wasEmpty := r.database.isEmpty()

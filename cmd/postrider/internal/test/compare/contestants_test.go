@@ -27,15 +27,17 @@ type contestant struct {
 	document func(topic, key string, payload []byte) bson.D
 	// keys is how many accounts have events in a backlog, or 0 for all.
 	keys int
-	// jvm makes the second of two backlogs count.
+	// jvm gives a run a first backlog that does not count.
 	jvm bool
-	// ours is set for Postrider, which runs several relays and has metrics.
+	// needsJob is set if the relay deletes no rows.
+	needsJob bool
+	// ours is set for Postrider, which runs several relays and has metrics. The next three are only for it.
 	ours bool
-	// binary replaces the stage's build of Postrider.
-	binary  string
-	deleter deleter
-	// large gives the business transactions events of largeSize, and tails is set with read: tail.
-	large, tails bool
+	// binary replaces the stage's build.
+	binary    string
+	retention string
+	// tails selects read: tail.
+	tails bool
 	// columns are those for topic, key, type and payload. payloadType is the SQL type of the last.
 	columns, payloadType string
 	create               func(*run)
@@ -43,57 +45,59 @@ type contestant struct {
 }
 
 func contestants() []contestant {
-	standard, noTriggers, toKafka := postrider("postrider", ""), postrider("postrider-no-triggers", "", "--no-triggers"), postrider("postrider-kafka", "")
-	engine, connect := debezium("debezium", debeziumEngine), debezium("debezium-kafka", debeziumConnect)
-	standard.phases, engine.phases, noTriggers.phases = timedPhases(), []phase{drain, steady, sustained, saturation}, []phase{drain, steady, saturation}
-	toKafka.kafka, connect.kafka = true, true
-	return slices.Concat([]contestant{
-		standard, loop(), engine, noTriggers, withoutHistory("postrider-0s", ""), withCleanup(engine),
-		withLargeEvents(standard), withLargeEvents(engine), besideStandby(standard), besideStandby(engine),
-		toKafka, connect, postriderExpanded(), debeziumExpanded(),
-	}, atADistance(standard, engine, toKafka, connect), onMySQL(), onMongoDB())
-}
-
-// withoutHistory deletes what it has delivered. Each further setting ends with a comma.
-func withoutHistory(name, settings string) contestant {
-	c := postrider(name, settings+"retention: 0s")
-	c.phases, c.deleter = []phase{drain, highest}, byRelay
-	return c
-}
-
-func withLargeEvents(c contestant) contestant {
-	c.name, c.phases, c.large = c.name+"-8k", []phase{steady}, true
-	return c
-}
-
-func withCleanup(c contestant) contestant {
-	c.name, c.phases, c.deleter = c.name+"-cleanup", []phase{drain, highest}, byJob
-	return c
-}
-
-// postrider has its defaults, except for one optional setting of the database and the flags of its migration.
-func postrider(name, setting string, migrate ...string) contestant {
-	command := func(r *run, args ...string) *exec.Cmd {
-		config := fmt.Sprintf("databases: [{url: %q, %s}]\nbrokers: [{url: %q}]\n", r.relayDatabase, setting, r.relayBroker)
-		return exec.Command(r.postrider, append(args, "--config", r.file("postrider.yaml", config))...)
+	standard, engine := postrider("postrider"), debezium("debezium", debeziumEngine)
+	standard.phases = append(standard.phases, snapshot, standby)
+	engine.phases = standard.phases
+	toKafka, connect := postrider("postrider-kafka"), debezium("debezium-kafka", debeziumConnect)
+	for _, c := range []*contestant{&toKafka, &connect} {
+		c.kafka, c.phases = true, []phase{drain, steady}
 	}
+	return slices.Concat(
+		[]contestant{standard, engine, withoutHistory("postrider-0s"), loop(), toKafka, connect},
+		atADistance(10, standard, engine, toKafka, connect), atADistance(accounts, standard, engine),
+		onMySQL(), onMongoDB(),
+	)
+}
+
+func usualPhases() []phase { return []phase{drain, steady, highest} }
+
+// postrider has its defaults, except that its history expires within the run.
+func postrider(name string) contestant {
 	return contestant{
-		name: name, database: report.Postgres, phases: []phase{drain, steady}, ours: true,
+		name: name, database: report.Postgres, phases: usualPhases(), ours: true, retention: "1s",
 		columns: "topic, key, type, payload", payloadType: "bytea",
 		create: func(r *run) {
-			cmd := command(r, append([]string{"migrate", "up"}, migrate...)...)
+			cmd := postriderCommand(r, "migrate", "up")
 			cmd.Env = r.environment()
 			if out, err := cmd.CombinedOutput(); err != nil {
 				r.t.Fatalf("migrate up: %v\n%s", err, out)
 			}
 		},
-		relay: func(r *run) *exec.Cmd { return command(r, "relay") },
+		relay: func(r *run) *exec.Cmd { return postriderCommand(r, "relay") },
 	}
+}
+
+func withoutHistory(name string) contestant {
+	c := postrider(name)
+	c.retention = "0s"
+	return c
+}
+
+func postriderCommand(r *run, args ...string) *exec.Cmd {
+	database := fmt.Sprintf("url: %q", r.relayDatabase)
+	if !r.keepsHistory {
+		database += ", retention: " + r.c.retention
+	}
+	if r.c.tails {
+		database += ", read: tail"
+	}
+	config := fmt.Sprintf("databases: [{%s}]\nbrokers: [{url: %q}]\n", database, r.relayBroker)
+	return exec.Command(r.postrider, append(args, "--config", r.file("postrider.yaml", config))...)
 }
 
 func loop() contestant {
 	return contestant{
-		name: "loop", database: report.Postgres, phases: timedPhases(), deleter: byRelay,
+		name: "loop", database: report.Postgres, phases: usualPhases(),
 		columns: "topic, key, type, payload", payloadType: "bytea",
 		create: func(r *run) {
 			r.exec(`CREATE TABLE outbox (id bigserial PRIMARY KEY, topic text NOT NULL, key text NOT NULL, type text NOT NULL,
@@ -103,17 +107,20 @@ func loop() contestant {
 	}
 }
 
-const debeziumTable = `CREATE TABLE outbox (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), aggregatetype varchar(255) NOT NULL,
-	aggregateid varchar(255) NOT NULL, type varchar(255) NOT NULL, payload jsonb)`
+// debeziumTable returns the table that the event router expects by default.
+func debeziumTable(payloadType string) string {
+	return `CREATE TABLE outbox (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), aggregatetype varchar(255) NOT NULL,
+		aggregateid varchar(255) NOT NULL, type varchar(255) NOT NULL, payload ` + payloadType + ")"
+}
 
-// debezium has the table that its event router expects by default. The slot exists before the
-// backlog, so Debezium reads the backlog from the log and takes no snapshot.
+// debezium stores its payloads as text, because the other tables do not parse JSON either. The slot exists
+// before the backlog, so Debezium reads the backlog from the log and takes no snapshot.
 func debezium(name string, relay func(*run) *exec.Cmd) contestant {
 	return contestant{
-		name: name, database: report.Postgres, phases: []phase{drain, steady}, jvm: true,
-		columns: "aggregatetype, aggregateid, type, payload", payloadType: "jsonb", relay: relay,
+		name: name, database: report.Postgres, phases: usualPhases(), jvm: true, needsJob: true,
+		columns: "aggregatetype, aggregateid, type, payload", payloadType: "text", relay: relay,
 		create: func(r *run) {
-			r.exec(debeziumTable)
+			r.exec(debeziumTable(r.c.payloadType))
 			r.exec(`CREATE PUBLICATION dbz_publication FOR TABLE outbox WITH (publish = 'insert')`)
 			r.exec(`SELECT pg_create_logical_replication_slot(current_database(), 'pgoutput')`)
 		},
@@ -138,10 +145,11 @@ table.include.list=public.outbox
 }
 
 // commonSettings are tuned in Debezium's favor: its batches are larger and it polls its queue more
-// often than by default, and it adds no extra headers.
+// often than by default, it adds no extra headers, and it skips deletions before the router would.
 const commonSettings = `name=outbox
 topic.prefix=shop
 snapshot.mode=no_data
+skipped.operations=t,d
 extended.headers.enabled=false
 statistics.metrics.enabled=false
 max.batch.size=4096
@@ -156,9 +164,6 @@ func debeziumEngine(r *run) *exec.Cmd { return embeddedEngine(r, connector(r)) }
 
 func embeddedEngine(r *run, settings string) *exec.Cmd {
 	settings += "record.processing.threads=1\noffset.storage.file.filename=" + filepath.Join(r.dir, "offsets")
-	if r.c.deleter == byJob {
-		settings += "\nskipped.operations=t,d" // the router would drop the deletions later
-	}
 	return java(r, "engine", "Engine", r.file("engine.properties", settings), r.relayBroker)
 }
 

@@ -25,13 +25,12 @@ const (
 	toBroker   = 20 * time.Millisecond
 )
 
-// atADistance returns a contestant with few keys and one with many for each of the given ones.
-func atADistance(local ...contestant) (all []contestant) {
-	for _, keys := range []int{10, accounts} {
-		for _, c := range local {
-			c.name, c.phases, c.keys = fmt.Sprintf("%s-far-%d", c.name, keys), []phase{distance}, keys
-			all = append(all, c)
-		}
+// atADistance returns a copy of each contestant that has only the phase at a distance.
+func atADistance(keys int, local ...contestant) (all []contestant) {
+	for _, c := range local {
+		c.name = fmt.Sprintf("%s-far-%d", c.name, keys)
+		c.phases, c.keys = []phase{distance}, keys
+		all = append(all, c)
 	}
 	return all
 }
@@ -42,14 +41,11 @@ func (r *run) moveAway() {
 	r.relayDatabase, r.relayBroker, r.brokerLink = database.url, broker.url, broker
 }
 
-// drainAtADistance returns the number of the backlog that counts.
-func (r *run) drainAtADistance() (backlog int) {
-	backlog, _ = r.drain()
+func (r *run) checkLink() {
 	const leastBytes = payloadSize / 3 // of an event, however it is compressed
 	if sent := r.brokerLink.sent.Load(); sent < leastBytes*r.written.Load() {
 		r.t.Fatalf("only %d bytes have passed the link, so the relay has reached the broker directly", sent)
 	}
-	return backlog
 }
 
 // A link adds a round trip to the connections to a server. Unlike testenv's proxy, it keeps

@@ -21,7 +21,7 @@ const (
 	lookback      = longestLag / 2
 	fewestWaiting = 300
 	paceInterval  = 10 * time.Millisecond
-	// Debezium's job runs every lookback, and may be jobSlack times as far behind as its relay.
+	// Debezium's job may be jobSlack times as far behind as its relay.
 	jobSlack = 6
 
 	// bulkWriters commit bulkEvents events at a time.
@@ -30,18 +30,21 @@ const (
 
 // highestRate measures how many events a second the writers, the relay and the clean-up sustain together.
 func (r *run) highestRate() {
-	if r.db != nil {
-		r.setAutovacuum("on")
-		defer r.setAutovacuum("off")
-	}
-	r.calmRelays()
-	r.figures[report.HighestOfOne] = r.sustainHighest(writers, func(int) {
-		_, _, err := r.transact(true)
+	r.readyRelays()
+	rate, c := r.sustainHighest(writers, func(int) {
+		_, _, err := r.transact()
 		r.check(err)
 	})
+	r.figures[report.HighestOfOne] = rate
+	r.figures[report.CPUOfOne] = c.serverMicroseconds
+
 	counts := r.database.eventCounts()
-	r.figures[report.HighestOfHundred] = r.sustainHighest(bulkWriters, func(writer int) { r.writeBulk(writer, counts) })
-	r.database.setEventCounts(counts)
+	rate, c = r.sustainHighest(bulkWriters, func(writer int) { r.writeBulk(writer, counts) })
+	r.figures[report.HighestOfHundred] = rate
+	r.figures[report.CPUOfHundred] = c.serverMicroseconds
+	if r.db != nil {
+		r.figures[report.WALPerEvent] = c.walBytes
+	}
 }
 
 // writeBulk commits events for accounts that belong to one writer, so that they need no lock.
@@ -56,45 +59,43 @@ func (r *run) writeBulk(writer int, counts []int) {
 	r.written.Add(bulkEvents)
 }
 
-// sustainHighest lets the writers commit as fast as the relay follows. If a stall falls on the end, so
-// that the lag is too long, they go on. The time counts until the broker has the last event.
-func (r *run) sustainHighest(count int, commit func(writer int)) (perSecond float64) {
-	p := &pacer{run: r}
-	if r.c.deleter == byJob {
-		r.database.deleteEvents(&p.deleted)
-		p.deleted.Store(r.written.Load())
-	}
-	ctx, stop := context.WithCancel(r.t.Context())
-	var background sync.WaitGroup
-	defer background.Wait()
-	defer stop()
-	background.Go(func() { p.keepPace(ctx) })
-	if r.c.deleter == byJob {
-		background.Go(func() { p.keepDeleting(ctx) })
-	}
-	p.write(r.warm, count, commit)
-	r.awaitDelivery()
+// sustainHighest lets the writers commit as fast as the relay follows. The time counts until the broker
+// has the last event, and includes the charge for what is left to clean up.
+func (r *run) sustainHighest(count int, commit func(writer int)) (perSecond float64, _ cost) {
+	m := r.startMeter()
+	took := r.writePaced(count, commit)
+	c := m.stop()
+	return float64(r.written.Load()-m.events) / (took + c.charge).Seconds(), c
+}
 
-	before, began, server, relays := r.written.Load(), time.Now(), r.cpu(r.serverPID), r.relaysCPU()
-	for d, lag := r.highest, longestLag; lag >= longestLag; d = r.highest / 10 {
+// writePaced goes on if a stall falls on the end, so that the lag is too long.
+func (r *run) writePaced(count int, commit func(writer int)) (took time.Duration) {
+	p := &pacer{run: r}
+	ctx, stop := context.WithCancel(r.t.Context())
+	var pacing sync.WaitGroup
+	defer pacing.Wait()
+	defer stop()
+	pacing.Go(func() { p.keepPace(ctx) })
+	defer r.startJob()()
+
+	began := time.Now()
+	for d := r.highest; time.Since(began) < r.highest+patience; d = r.highest / 10 {
 		p.write(d, count, commit)
 		stopped := time.Now()
 		r.awaitDelivery()
-		if lag = time.Since(stopped); time.Since(began) > r.highest+patience {
-			r.t.Fatalf("the lag does not fall below %v", longestLag)
+		if time.Since(stopped) < longestLag {
+			return time.Since(began)
 		}
 	}
-	events := r.written.Load() - before
-	r.t.Logf("%d writers: the server used %v for each event, and the relays %v",
-		count, (r.cpu(r.serverPID)-server)/time.Duration(events), (r.relaysCPU()-relays)/time.Duration(events))
-	return float64(events) / time.Since(began).Seconds()
+	r.t.Fatalf("the lag does not fall below %v", longestLag)
+	return 0
 }
 
 // A pacer holds the writers back while the relay or the clean-up is behind.
 type pacer struct {
 	*run
 	// limit is the number of written events at which the writers pause.
-	limit, deleted atomic.Int64
+	limit atomic.Int64
 }
 
 // write returns after d, and when each writer has committed at least once.
@@ -128,15 +129,9 @@ func (p *pacer) keepPace(ctx context.Context) {
 		}
 		mayWait := max(now.delivered-looks[0].delivered, fewestWaiting)
 		limit := now.delivered + mayWait
-		if p.c.deleter == byJob {
+		if p.c.needsJob {
 			limit = min(limit, p.deleted.Load()+jobSlack*max(mayWait, cleanupRows))
 		}
 		p.limit.Store(limit)
-	}
-}
-
-func (p *pacer) keepDeleting(ctx context.Context) {
-	for xtime.Sleep(ctx, lookback) {
-		p.database.deleteEvents(&p.deleted)
 	}
 }

@@ -33,22 +33,12 @@ value.converter.schemas.enable=false
 
 func debeziumExpanded() contestant {
 	c := debezium("debezium-expanded", func(r *run) *exec.Cmd { return kafkaConnect(r, expandedConnector(r)) })
-	c.kafka, c.phases = true, []phase{drain}
+	c.kafka, c.payloadType = true, "jsonb"
 	return c
 }
 
-func postriderExpanded() contestant {
-	c := debeziumExpanded()
-	c.name, c.jvm, c.ours = "postrider-expanded", false, true
-	c.create = func(r *run) {
-		r.exec(debeziumTable)
-		importConnector(r)
-	}
-	c.relay = func(r *run) *exec.Cmd {
-		return exec.Command(r.postrider, "relay", "--database", r.url)
-	}
-	return c
-}
+// importedRelay runs the configuration that [importConnector] has written.
+func importedRelay(r *run) *exec.Cmd { return exec.Command(r.postrider, "relay", "--database", r.url) }
 
 func importConnector(r *run) {
 	command(r, "import", "debezium", r.file("imported.properties", expandedConnector(r)), "--broker", r.sink.url(), "--write", "postrider.yaml", "--apply")
@@ -78,16 +68,16 @@ func TestSwitch(t *testing.T) {
 	t.Run("postgres", func(t *testing.T) {
 		s.pg = testenv.StartPostgres(t, testenv.PGConfig{})
 		r := s.newRun(t, switching(report.Postgres, func(r *run) {
-			r.exec(debeziumTable)
+			r.exec(debeziumTable(r.c.payloadType))
 			r.exec(`CREATE PUBLICATION dbz_publication FOR ALL TABLES`) // as by default
 			r.exec(`SELECT pg_create_logical_replication_slot(current_database(), 'pgoutput')`)
 			r.startRelays()
-		}))
+		}), steady)
 		thereAndBack(r, func(sql string) { r.exec(sql) })
 	})
 	t.Run("mysql", func(t *testing.T) {
 		s.mysql = testenv.StartMySQL(t, testenv.MySQLConfig{})
-		r := s.newRun(t, switching(report.MySQL, debeziumOnMySQL().create))
+		r := s.newRun(t, switching(report.MySQL, debeziumOnMySQL("json").create), steady)
 		thereAndBack(r, func(sql string) { r.database.(mysqlDatabase).exec(sql) })
 	})
 }
@@ -109,8 +99,8 @@ func thereAndBack(r *run, execute func(sql string)) {
 			r.t.Fatalf("capture compare does not say %q:\n%s", want, out)
 		}
 	}
-	replaceRelay := func(next contestant) {
-		r.c.relay = next.relay
+	replaceRelay := func(next func(*run) *exec.Cmd) {
+		r.c.relay = next
 		r.replaceRelays()
 	}
 
@@ -125,10 +115,10 @@ func thereAndBack(r *run, execute func(sql string)) {
 	importConnector(r)
 	progress()
 	compare("has passed the start")
-	replaceRelay(postriderExpanded())
+	replaceRelay(importedRelay)
 	progress()
 
-	replaceRelay(debeziumExpanded())
+	replaceRelay(debeziumExpanded().relay)
 	progress()
 	compare("has passed the start")
 	command(r, "capture", "remove")
@@ -150,7 +140,7 @@ func keepWriting(r *run) (stop func()) {
 	for range 3 {
 		all.Go(func() {
 			for n := 0; !stopped.Load(); n++ {
-				if _, err := r.database.placeOrder(&event{Account: n % 7}, 1); err != nil {
+				if _, err := r.database.placeOrder(&event{Account: n % 7}); err != nil {
 					r.t.Errorf("the application's transaction: %v", err)
 					return
 				}

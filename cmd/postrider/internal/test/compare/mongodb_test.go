@@ -23,13 +23,11 @@ import (
 )
 
 func onMongoDB() []contestant {
-	standard, noHistory := postrider("postrider-mongodb", ""), withoutHistory("postrider-mongodb-0s", "")
+	standard, noHistory := postrider("postrider-mongodb"), withoutHistory("postrider-mongodb-0s")
 	standard.document, noHistory.document = postriderDocument, postriderDocument
-	poller, engine := loopOnMongoDB(), debeziumOnMongoDB()
-	engine.phases = []phase{drain, steady, sustained}
-	standard.phases = []phase{drain, steady, sustained, highest}
-	poller.phases = standard.phases
-	all := []contestant{standard, poller, engine, noHistory, withCleanup(engine)}
+	poller := loopOnMongoDB()
+	noHistory.phases, poller.phases = []phase{drain, highest}, []phase{drain, highest}
+	all := []contestant{standard, debeziumOnMongoDB(), noHistory, poller}
 	for i := range all {
 		all[i].database = report.MongoDB
 	}
@@ -112,7 +110,7 @@ func openMongoDB(r *run) database {
 	r.url = r.stage.mongo.Database(r.t)
 	name, err := mongobase.ParseURL(r.url)
 	r.check(err)
-	client, err := mongo.Connect(options.Client().ApplyURI(r.url).SetMaxPoolSize(writers))
+	client, err := mongo.Connect(options.Client().ApplyURI(r.url).SetMaxPoolSize(connections))
 	r.check(err)
 	d := mongoDatabase{client.Database(name), r}
 	r.t.Cleanup(func() {
@@ -125,7 +123,7 @@ func openMongoDB(r *run) database {
 	return d
 }
 
-func (d mongoDatabase) placeOrder(e *event, events int64) (committing time.Time, err error) {
+func (d mongoDatabase) placeOrder(e *event) (committing time.Time, err error) {
 	session, err := d.Client().StartSession()
 	if err != nil {
 		return committing, err
@@ -133,11 +131,11 @@ func (d mongoDatabase) placeOrder(e *event, events int64) (committing time.Time,
 	defer session.EndSession(d.r.t.Context())
 	_, err = session.WithTransaction(d.r.t.Context(), func(ctx context.Context) (any, error) {
 		var before struct{ Events int }
-		err := d.Collection("account").FindOneAndUpdate(ctx, bson.M{"_id": e.Account}, bson.M{"$inc": bson.M{"balance": 10, "events": events}}).Decode(&before)
-		if e.Nth = before.Events + int(events); err == nil {
+		err := d.Collection("account").FindOneAndUpdate(ctx, bson.M{"_id": e.Account}, bson.M{"$inc": bson.M{"balance": 10, "events": 1}}).Decode(&before)
+		if e.Nth = before.Events + 1; err == nil {
 			_, err = d.Collection("orders").InsertOne(ctx, bson.M{"account": e.Account, "amount": 10, "status": "placed", "created_at": time.Now()})
 		}
-		if err == nil && events > 0 {
+		if err == nil {
 			_, err = d.Collection("outbox").InsertOne(ctx, d.r.c.document(d.r.topic, strconv.Itoa(e.Account), e.payload()))
 		}
 		committing = time.Now()
@@ -194,10 +192,13 @@ func (d mongoDatabase) deleteEvents(deleted *atomic.Int64) {
 	}
 }
 
-func (d mongoDatabase) isEmpty() bool {
-	n, err := d.Collection("outbox").CountDocuments(d.r.t.Context(), bson.M{}, options.Count().SetLimit(1))
+func (d mongoDatabase) isEmpty() bool    { return !d.hasDocuments("outbox") }
+func (d mongoDatabase) hasHistory() bool { return d.hasDocuments("outbox_delivered") }
+
+func (d mongoDatabase) hasDocuments(collection string) bool {
+	n, err := d.Collection(collection).CountDocuments(d.r.t.Context(), bson.M{}, options.Count().SetLimit(1))
 	d.r.check(err)
-	return n == 0
+	return n > 0
 }
 
 // analyze forces a checkpoint, so that no phase inherits the dirty pages of the one before it.

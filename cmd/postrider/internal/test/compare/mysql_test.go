@@ -25,8 +25,8 @@ import (
 
 func startMySQL(t *testing.T) *testenv.MySQLServer {
 	return testenv.StartMySQL(t, testenv.MySQLConfig{Options: []string{
-		"--sync-binlog=1", "--innodb-flush-log-at-trx-commit=1", "--innodb-flush-method=fsync", "--innodb-doublewrite=ON",
-		"--innodb-buffer-pool-size=1G", "--loose-innodb-redo-log-capacity=1G",
+		"--sync-binlog=1", "--innodb-flush-log-at-trx-commit=1", "--innodb-flush-method=O_DIRECT", "--innodb-doublewrite=ON",
+		"--innodb-use-native-aio=1", "--innodb-buffer-pool-size=1G", "--loose-innodb-redo-log-capacity=1G",
 		"--net-write-timeout=3600", // Debezium is suspended while a backlog is written
 	}})
 }
@@ -44,20 +44,19 @@ func mysqlVersion(t *testing.T, server *testenv.MySQLServer) (version string) {
 }
 
 func onMySQL() []contestant {
-	standard, noHistory := postrider("postrider-mysql", "read: tail"), withoutHistory("postrider-mysql-0s", "read: tail, ")
-	standard.phases = []phase{drain, steady, sustained, highest}
-	standard.tails, noHistory.tails = true, true
-	polling := postrider("postrider-mysql-poll", "")
-	for _, c := range []*contestant{&standard, &noHistory, &polling} {
+	standard, noHistory, tailing := postrider("postrider-mysql"), withoutHistory("postrider-mysql-0s"), postrider("postrider-mysql-tail")
+	noHistory.phases = []phase{drain, highest}
+	tailing.phases, tailing.tails = []phase{steady}, true
+	for _, c := range []*contestant{&standard, &noHistory, &tailing} {
 		c.database, c.columns = report.MySQL, "topic, `key`, type, payload"
 	}
-	return []contestant{standard, debeziumOnMySQL(), polling, loopOnMySQL(), noHistory, withCleanup(debeziumOnMySQL())}
+	return []contestant{standard, debeziumOnMySQL("longtext"), noHistory, loopOnMySQL(), tailing}
 }
 
 func loopOnMySQL() contestant {
 	c := loop()
 	c.name, c.database, c.columns = "loop-mysql", report.MySQL, "topic, `key`, type, payload"
-	c.phases = []phase{drain, steady, sustained, highest}
+	c.phases = []phase{drain, highest}
 	c.create = func(r *run) {
 		r.database.(mysqlDatabase).exec("CREATE TABLE outbox (id bigint AUTO_INCREMENT PRIMARY KEY, topic text NOT NULL, `key` text NOT NULL, " +
 			"type text NOT NULL, payload longblob NOT NULL, created_at datetime(6) NOT NULL DEFAULT NOW(6))")
@@ -66,13 +65,13 @@ func loopOnMySQL() contestant {
 }
 
 // debeziumOnMySQL starts before the first backlog, because MySQL has no slot to keep its position.
-func debeziumOnMySQL() contestant {
+func debeziumOnMySQL(payloadType string) contestant {
 	c := debezium("debezium-mysql", func(r *run) *exec.Cmd { return embeddedEngine(r, mysqlConnector(r)) })
-	c.database, c.phases = report.MySQL, []phase{drain, steady, sustained}
+	c.database = report.MySQL
 	c.create = func(r *run) {
 		d := r.database.(mysqlDatabase)
 		d.exec(`CREATE TABLE outbox (id char(36) CHARACTER SET ascii PRIMARY KEY DEFAULT (UUID()), aggregatetype varchar(255) NOT NULL,
-			aggregateid varchar(255) NOT NULL, type varchar(255) NOT NULL, payload json)`)
+			aggregateid varchar(255) NOT NULL, type varchar(255) NOT NULL, payload ` + payloadType + ")")
 		r.startRelays()
 		r.await("Debezium to read the binary log", func() bool { return len(d.logReaders()) > 0 })
 	}
@@ -120,8 +119,8 @@ func openMySQL(r *run) database {
 	r.check(err)
 	d := mysqlDatabase{r: r, db: sql.OpenDB(dialer)}
 	r.t.Cleanup(func() { r.check(d.db.Close()) })
-	d.db.SetMaxOpenConns(writers)
-	d.db.SetMaxIdleConns(writers)
+	d.db.SetMaxOpenConns(connections)
+	d.db.SetMaxIdleConns(connections)
 
 	var pidFile string
 	r.check(d.db.QueryRowContext(r.t.Context(), "SELECT @@pid_file, DATABASE()").Scan(&pidFile, &r.topic))
@@ -137,7 +136,7 @@ func openMySQL(r *run) database {
 	return d
 }
 
-func (d mysqlDatabase) placeOrder(e *event, events int64) (committing time.Time, err error) {
+func (d mysqlDatabase) placeOrder(e *event) (committing time.Time, err error) {
 	ctx := d.r.t.Context()
 	tx, err := d.db.BeginTx(ctx, nil)
 	if err != nil {
@@ -145,7 +144,7 @@ func (d mysqlDatabase) placeOrder(e *event, events int64) (committing time.Time,
 	}
 	defer tx.Rollback()
 	// LAST_INSERT_ID stands in for RETURNING.
-	updated, err := tx.ExecContext(ctx, "UPDATE account SET balance = balance + 10, events = LAST_INSERT_ID(events + ?) WHERE id = ?", events, e.Account)
+	updated, err := tx.ExecContext(ctx, "UPDATE account SET balance = balance + 10, events = LAST_INSERT_ID(events + 1) WHERE id = ?", e.Account)
 	if err != nil {
 		return committing, err
 	}
@@ -153,7 +152,7 @@ func (d mysqlDatabase) placeOrder(e *event, events int64) (committing time.Time,
 	if e.Nth = int(nth); err == nil {
 		_, err = tx.ExecContext(ctx, "INSERT INTO orders (account, amount, status) VALUES (?, 10, 'placed')", e.Account)
 	}
-	if err == nil && events > 0 {
+	if err == nil {
 		_, err = tx.ExecContext(ctx, d.insert(1), d.r.topic, strconv.Itoa(e.Account), string(e.payload()))
 	}
 	if err != nil {
@@ -187,12 +186,16 @@ func (d mysqlDatabase) setEventCounts(counts []int) {
 	d.exec("INSERT INTO account (id, events) SELECT c.place - 1, c.n FROM "+countsTable+" ON DUPLICATE KEY UPDATE events = c.n", string(list))
 }
 
+// deleteEvents avoids the default isolation level, whose locks on gaps would hold up the writers.
 func (d mysqlDatabase) deleteEvents(deleted *atomic.Int64) {
 	for {
-		result, err := d.db.ExecContext(d.r.t.Context(), "DELETE FROM outbox ORDER BY id LIMIT ?", cleanupRows)
+		tx, err := d.db.BeginTx(d.r.t.Context(), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+		d.r.check(err)
+		result, err := tx.ExecContext(d.r.t.Context(), "DELETE FROM outbox ORDER BY id LIMIT ?", cleanupRows)
 		d.r.check(err)
 		rows, err := result.RowsAffected()
 		d.r.check(err)
+		d.r.check(tx.Commit())
 		if deleted.Add(rows); rows < cleanupRows {
 			return
 		}
@@ -200,6 +203,10 @@ func (d mysqlDatabase) deleteEvents(deleted *atomic.Int64) {
 }
 
 func (d mysqlDatabase) isEmpty() bool { return len(d.integers("SELECT 1 FROM outbox LIMIT 1")) == 0 }
+
+func (d mysqlDatabase) hasHistory() bool {
+	return len(d.integers("SELECT 1 FROM outbox_delivered LIMIT 1")) > 0
+}
 
 func (d mysqlDatabase) analyze() { d.exec("ANALYZE LOCAL TABLE account, orders, outbox") }
 

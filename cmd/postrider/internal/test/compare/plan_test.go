@@ -13,27 +13,38 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/test/compare/report"
 )
 
-// A phase is one kind of work in a run.
+// A phase is one kind of work. A run has one.
 type phase string
 
 const (
-	drain      phase = "drain"
-	steady     phase = "steady"
-	sustained  phase = "sustained"
-	saturation phase = "saturation"
-	highest    phase = "highest"
-	life       phase = "life"
-	distance   phase = "distance"
+	drain    phase = "drain"
+	steady   phase = "steady"
+	highest  phase = "highest"
+	snapshot phase = "snapshot"
+	standby  phase = "standby"
+	distance phase = "distance"
 )
 
-func allPhases() []phase {
-	return []phase{drain, steady, sustained, saturation, highest, life, distance}
+func allPhases() []phase { return []phase{drain, steady, highest, snapshot, standby, distance} }
+
+// figures returns what a run of the phase measures on a database.
+func (p phase) figures(d report.Database) []report.Figure {
+	switch p {
+	case drain, distance:
+		return []report.Figure{report.DrainRate, report.PeakMemory}
+	case steady:
+		return []report.Figure{report.P50, report.P99, report.CommitP99, report.SteadyCPU, report.RelayCPU}
+	case snapshot:
+		return []report.Figure{report.SnapshotP50, report.SnapshotP99, report.SnapshotCPU}
+	case standby:
+		return []report.Figure{report.WALBesideStandby}
+	}
+	all := []report.Figure{report.HighestOfOne, report.CPUOfOne, report.HighestOfHundred, report.CPUOfHundred}
+	if d == report.Postgres {
+		all = append(all, report.WALPerEvent)
+	}
+	return all
 }
-
-// timedPhases leave out those that need a standby or a slow network.
-func timedPhases() []phase { return []phase{drain, steady, sustained, saturation, highest} }
-
-func (c contestant) plays(p phase) bool { return slices.Contains(c.phases, p) }
 
 // choose returns the contestants that the three comma-separated lists select, each with only the
 // selected phases. An empty list selects all.
@@ -51,7 +62,8 @@ func choose(names, databases, phases string) ([]contestant, error) {
 	}
 	var chosen []contestant
 	for _, name := range chosenNames {
-		c := all[slices.Index(known, name)].without(func(p phase) bool { return !slices.Contains(chosenPhases, p) })
+		c := all[slices.Index(known, name)]
+		c.phases = slices.DeleteFunc(slices.Clone(c.phases), func(p phase) bool { return !slices.Contains(chosenPhases, p) })
 		if len(c.phases) > 0 && slices.Contains(chosenDatabases, c.database) {
 			chosen = append(chosen, c)
 		}
@@ -92,34 +104,25 @@ func pick[T ~string](flag, list string, known []T) (picked []T, _ error) {
 	return picked, nil
 }
 
-func (c contestant) without(omitted func(phase) bool) contestant {
-	c.phases = slices.DeleteFunc(slices.Clone(c.phases), omitted)
-	return c
-}
-
-// A turn is a contestant with its phases in one round.
+// A turn is a contestant in one phase and one round.
 type turn struct {
 	contestant
+	phase phase
 	round int
 }
 
-func (t turn) String() string { return fmt.Sprintf("%s/%d", t.name, t.round) }
+func (t turn) String() string { return fmt.Sprintf("%s/%s/%d", t.phase, t.name, t.round) }
 
-// schedule reverses the order from round to round. The sustained load and the highest rates take
-// minutes, so only the first round has them, and the former only if sustain is set.
-func schedule(order []contestant, rounds int, sustain bool) (turns []turn) {
-	order = slices.Clone(order)
-	for round := 1; round <= rounds; round++ {
-		for _, c := range order {
-			c = c.without(func(p phase) bool { return p == sustained && !sustain })
-			if round > 1 {
-				c = c.without(func(p phase) bool { return p == sustained || p == highest })
-			}
-			if len(c.phases) > 0 {
-				turns = append(turns, turn{c, round})
+// schedule lets the contestants of a database take turns in each phase. Whoever went first in one round
+// goes last in the next.
+func schedule(chosen []contestant, d report.Database, rounds int) (turns []turn) {
+	for _, p := range allPhases() {
+		players := slices.DeleteFunc(slices.Clone(chosen), func(c contestant) bool { return c.database != d || !slices.Contains(c.phases, p) })
+		for round := range rounds {
+			for i := range players {
+				turns = append(turns, turn{players[(round+i)%len(players)], p, round + 1})
 			}
 		}
-		slices.Reverse(order)
 	}
 	return turns
 }
@@ -127,9 +130,9 @@ func schedule(order []contestant, rounds int, sustain bool) (turns []turn) {
 func TestPlan_HasTheChosenContestantsAndPhases(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ names, databases, phases, want string }{
-		{"loop,postrider-0s,loop", "", "", "loop/1[drain steady sustained saturation highest] postrider-0s/1[drain highest] postrider-0s/2[drain] loop/2[drain steady saturation]"},
-		{"", "mysql", "steady", "postrider-mysql/1[steady] debezium-mysql/1[steady] postrider-mysql-poll/1[steady] loop-mysql/1[steady] loop-mysql/2[steady] postrider-mysql-poll/2[steady] debezium-mysql/2[steady] postrider-mysql/2[steady]"},
-		{"", "mongodb", "sustained,saturation", "postrider-mongodb/1[sustained] loop-mongodb/1[sustained] debezium-mongodb/1[sustained]"},
+		{"loop,postrider-0s,loop", "", "drain,highest", "drain/loop/1 drain/postrider-0s/1 drain/postrider-0s/2 drain/loop/2 highest/loop/1 highest/postrider-0s/1 highest/postrider-0s/2 highest/loop/2"},
+		{"", "mysql", "steady", "steady/postrider-mysql/1 steady/debezium-mysql/1 steady/postrider-mysql-tail/1 steady/debezium-mysql/2 steady/postrider-mysql-tail/2 steady/postrider-mysql/2"},
+		{"", "", "standby", "standby/postrider/1 standby/debezium/1 standby/debezium/2 standby/postrider/2"},
 		{"loop,lop", "", "", `-only: "lop" is not one of`},
 		{"", "mongo", "", `-databases: "mongo" is not one of`},
 		{"", "", "steady,", `-phases: "" is not one of`},
@@ -137,8 +140,10 @@ func TestPlan_HasTheChosenContestantsAndPhases(t *testing.T) {
 	} {
 		chosen, err := choose(c.names, c.databases, c.phases)
 		var turns []string
-		for _, turn := range schedule(chosen, 2, true) {
-			turns = append(turns, fmt.Sprintf("%s%v", turn, turn.phases))
+		for _, d := range report.Databases() {
+			for _, turn := range schedule(chosen, d, 2) {
+				turns = append(turns, turn.String())
+			}
 		}
 		if got := strings.Join(turns, " "); got != c.want && (err == nil || !strings.HasPrefix(err.Error(), c.want)) {
 			t.Errorf("%+v: %s, %v", c, got, err)
@@ -146,25 +151,21 @@ func TestPlan_HasTheChosenContestantsAndPhases(t *testing.T) {
 	}
 }
 
-func TestContestants_AreAllShown(t *testing.T) {
+func TestContestants_PlayWhatTheTablesShow(t *testing.T) {
 	t.Parallel()
-	cleaning := map[report.Database][]deleter{}
 	for _, c := range contestants() {
 		shown := report.Shown(c.name)
-		if len(shown) == 0 || slices.Contains(shown, report.CleanRate) != (c.deleter != unmeasured) ||
-			slices.Contains(shown, report.DrainRate) && !c.plays(drain) ||
-			slices.Contains(shown, report.HighestOfOne) != c.plays(highest) ||
-			slices.Contains(shown, report.DistantRate) != c.plays(distance) ||
-			slices.Contains(shown, report.P99.In(report.Sustained)) != c.plays(sustained) {
-			t.Errorf("%s has the phases %v, and the tables show %v", c.name, c.phases, shown)
+		var measured []report.Figure
+		for _, p := range c.phases {
+			measured = append(measured, p.figures(c.database)...)
+			if !slices.Contains(shown, p.figures(c.database)[0]) {
+				t.Errorf("no table shows %s in the phase %s", c.name, p)
+			}
 		}
-		if c.deleter == byJob || c.deleter == byRelay && c.ours {
-			cleaning[c.database] = append(cleaning[c.database], c.deleter)
-		}
-	}
-	for _, d := range report.Databases() {
-		if !slices.Equal(cleaning[d], []deleter{byRelay, byJob}) {
-			t.Errorf("%s lacks Postrider without a history, or Debezium with its clean-up", d)
+		for _, f := range shown {
+			if !slices.Contains(measured, f) {
+				t.Errorf("a table shows %s of %s, which no phase measures", f, c.name)
+			}
 		}
 	}
 }

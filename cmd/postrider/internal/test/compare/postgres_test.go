@@ -20,7 +20,7 @@ type postgresDatabase struct{ *run }
 func openPostgres(r *run) database {
 	r.url = r.pg.Database(r.t)
 	var err error
-	r.db, err = pgxpool.New(r.t.Context(), fmt.Sprintf("%s&pool_max_conns=%d", r.url, writers))
+	r.db, err = pgxpool.New(r.t.Context(), fmt.Sprintf("%s&pool_max_conns=%d", r.url, connections))
 	r.check(err)
 	r.t.Cleanup(r.db.Close)
 
@@ -37,17 +37,16 @@ func openPostgres(r *run) database {
 	return postgresDatabase{r}
 }
 
-func (d postgresDatabase) placeOrder(e *event, events int64) (committing time.Time, err error) {
+func (d postgresDatabase) placeOrder(e *event) (committing time.Time, err error) {
 	ctx := d.t.Context()
 	err = pgx.BeginFunc(ctx, d.db, func(tx pgx.Tx) error {
-		err := tx.QueryRow(ctx, "UPDATE account SET balance = balance + 10, events = events + $2 WHERE id = $1 RETURNING events",
-			e.Account, events).Scan(&e.Nth)
+		err := tx.QueryRow(ctx, "UPDATE account SET balance = balance + 10, events = events + 1 WHERE id = $1 RETURNING events", e.Account).Scan(&e.Nth)
 		if err == nil {
 			_, err = tx.Exec(ctx, "INSERT INTO orders (account, amount, status) VALUES ($1, 10, 'placed')", e.Account)
 		}
-		if err == nil && events > 0 {
+		if err == nil {
 			_, err = tx.Exec(ctx, "INSERT INTO outbox ("+d.c.columns+") VALUES ($1, $2, 'OrderPlaced', $3)",
-				d.topic, strconv.Itoa(e.Account), d.c.payload(*e))
+				d.topic, strconv.Itoa(e.Account), e.payload())
 		}
 		committing = time.Now()
 		return err
@@ -81,6 +80,10 @@ func (d postgresDatabase) deleteEvents(deleted *atomic.Int64) {
 
 func (d postgresDatabase) isEmpty() bool {
 	return ask[bool](d.run, "SELECT NOT EXISTS (SELECT FROM outbox)")
+}
+
+func (d postgresDatabase) hasHistory() bool {
+	return ask[bool](d.run, "SELECT EXISTS (SELECT FROM outbox_delivered)")
 }
 
 func (d postgresDatabase) analyze() { d.exec("VACUUM ANALYZE") }

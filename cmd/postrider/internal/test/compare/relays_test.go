@@ -36,8 +36,8 @@ type process struct {
 	ended chan struct{} // closed when it has exited
 }
 
-// startRelays starts all relays of the contestant, with further variables in their environment.
-func (r *run) startRelays(variables ...string) {
+// startRelays starts all relays of the contestant.
+func (r *run) startRelays() {
 	count := 1
 	if r.c.ours {
 		count = shippedRelays
@@ -46,7 +46,7 @@ func (r *run) startRelays(variables ...string) {
 		p := &process{Cmd: r.c.relay(r), log: filepath.Join(r.dir, fmt.Sprintf("relay-%d.log", i)), admin: testenv.UnusedAddr(r.t), ended: make(chan struct{})}
 		output, err := os.Create(p.log)
 		r.check(err)
-		p.Env = slices.Concat(r.environment(), variables, []string{"POSTRIDER_ADMIN__LISTEN=" + p.admin})
+		p.Env = append(r.environment(), "POSTRIDER_ADMIN__LISTEN="+p.admin)
 		p.Dir, p.Stdout, p.Stderr, p.SysProcAttr = r.dir, output, output, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		r.check(p.Start())
 		r.relays = append(r.relays, p)
@@ -70,20 +70,19 @@ func (r *run) signalRelays(s syscall.Signal) {
 }
 
 // replaceRelays lets the relays finish their work, and starts new ones.
-func (r *run) replaceRelays(variables ...string) {
+func (r *run) replaceRelays() {
 	r.signalRelays(syscall.SIGTERM)
 	for _, p := range r.relays {
 		<-p.ended
 	}
 	r.relays = nil
-	r.startRelays(variables...)
+	r.startRelays()
 }
 
-// calmRelays prepares a load that follows no backlog. Postrider's relays share the lanes for a minute
-// or more after a backlog, so they are replaced.
-func (r *run) calmRelays(variables ...string) {
-	if r.c.ours || r.relays == nil {
-		r.replaceRelays(variables...)
+// readyRelays starts the relays, unless they run.
+func (r *run) readyRelays() {
+	if r.relays == nil {
+		r.startRelays()
 	}
 	r.await("the relays to answer and own all lanes", func() bool {
 		m, err := r.metrics()
@@ -126,10 +125,9 @@ func (r *run) peakMiB() (sum float64) {
 
 // metrics are sums over the relays of Postrider.
 type metrics struct {
-	fetchSeconds, fetches float64
-	lanes                 float64
-	owners                int // the relays that have a lane
-	tried                 int // those that have delivered an event
+	lanes  float64
+	owners int // the relays that have a lane
+	tried  int // those that have delivered an event
 }
 
 // metrics returns zero for the other contestants.
@@ -153,10 +151,6 @@ func (all *metrics) add(address string) error {
 	defer response.Body.Close()
 	parser := expfmt.NewTextParser(model.UTF8Validation)
 	families, err := parser.TextToMetricFamilies(response.Body)
-	for _, m := range families["outbox_fetch_seconds"].GetMetric() {
-		all.fetchSeconds += m.GetHistogram().GetSampleSum()
-		all.fetches += float64(m.GetHistogram().GetSampleCount())
-	}
 	for _, m := range families["outbox_delivered_total"].GetMetric() {
 		if m.GetCounter().GetValue() > 0 {
 			all.tried++

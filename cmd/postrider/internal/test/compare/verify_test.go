@@ -61,13 +61,13 @@ func (l *ledger) state() (distinct int64, err error) {
 	return l.distinct, l.err
 }
 
-// rate is the events a second of one backlog, up to its last message or until, whichever is later.
+// duration lasts from the first message of a backlog to its last message or until, whichever is later.
 // Kafka's times are whole milliseconds.
-func (l *ledger) rate(backlog, events int, until time.Time) float64 {
+func (l *ledger) duration(backlog int, until time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	first := l.first[backlog]
-	return float64(events) / max(l.last[backlog].Sub(first), until.Sub(first), time.Millisecond).Seconds()
+	return max(l.last[backlog].Sub(first), until.Sub(first), time.Millisecond)
 }
 
 // verify reads everything that the relay has delivered, and fails unless it is complete and in order.
@@ -91,9 +91,9 @@ func TestLedger_FindsGapsAndAcceptsDuplicates(t *testing.T) {
 	if distinct, err := l.state(); distinct != 4 || err != nil {
 		t.Errorf("%d events, %v", distinct, err)
 	}
-	for emptied, want := range map[time.Time]float64{{}: 1.5, start.Add(time.Second): 1.5, start.Add(6 * time.Second): 0.5} {
-		if got := l.rate(1, 3, emptied); got != want {
-			t.Errorf("%v events a second until %v, want %v", got, emptied, want)
+	for emptied, want := range map[time.Time]float64{{}: 2, start.Add(time.Second): 2, start.Add(6 * time.Second): 6} {
+		if got := l.duration(1, emptied).Seconds(); got != want {
+			t.Errorf("%v seconds until %v, want %v", got, emptied, want)
 		}
 	}
 	for _, body := range [][]byte{event{Account: 1, Nth: 2}.payload(), []byte("{}"), nil} {

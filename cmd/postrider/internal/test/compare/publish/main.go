@@ -11,7 +11,7 @@ import (
 
 func main() {
 	if len(os.Args) != 2 {
-		fmt.Fprintln(os.Stderr, "usage: make compare-publish RESULTS=bin/compare/TIME/results.json")
+		fmt.Fprintln(os.Stderr, "usage: make compare-publish RESULTS=bin/compare/results.json")
 		os.Exit(2)
 	}
 	results, err := report.Read(os.Args[1])

@@ -14,7 +14,7 @@ import (
 const (
 	chartWidth = 400
 	margin     = 12
-	namesWidth = 60
+	namesWidth = 64
 	valueWidth = 48 // the room for a number after the longest bar
 	lineHeight = 16
 )
@@ -27,6 +27,7 @@ const chartHead = `<svg xmlns="http://www.w3.org/2000/svg" width="400" height="%
     .note { fill: #454c5c }
     .rule { stroke: #d1d5db }
     .Postrider { fill: #3f51b5 }
+    .NoHistory { fill: #8e99d6 }
     .Debezium { fill: #c26a00 }
     .Loop { fill: #6b7280 }
     @media (prefers-color-scheme: dark) {
@@ -35,6 +36,7 @@ const chartHead = `<svg xmlns="http://www.w3.org/2000/svg" width="400" height="%
       .note { fill: #b4bac7 }
       .rule { stroke: #454c5c }
       .Postrider { fill: #8c9eff }
+      .NoHistory { fill: #5c6bc0 }
       .Debezium { fill: #f0a040 }
       .Loop { fill: #9ca3af }
     }
@@ -55,9 +57,7 @@ func (all Results) Chart() string {
 	c := &chart{all: all, y: margin + 12, databases: slices.DeleteFunc(Databases(), func(d Database) bool { return all[d] == nil })}
 	for column, d := range c.databases {
 		c.text("head", c.left(column), c.y, d.title())
-		c.text("note", c.left(column), c.y+14, fmt.Sprintf("%d events/s", all[d].Rate))
 	}
-	c.y += 14
 	for i := range headlines(Postgres) {
 		c.group(i)
 	}
@@ -80,7 +80,7 @@ func (c *chart) text(class string, x float64, y int, text string) {
 
 // group draws one headline for all databases, unless it was measured on none.
 func (c *chart) group(headline int) {
-	samples, longest := make([][3]sample, len(c.databases)), make([]float64, len(c.databases))
+	samples, longest := make([][len(peers{})]sample, len(c.databases)), make([]float64, len(c.databases))
 	for column, d := range c.databases {
 		r := headlines(d)[headline]
 		for peer, name := range r.peers {
@@ -93,14 +93,15 @@ func (c *chart) group(headline int) {
 		return
 	}
 	c.heading(headlines(Postgres)[headline])
-	for peer, name := range []string{"Postrider", "Debezium", "Loop"} {
+	classes := peers{ours: "Postrider", withoutHistory: "NoHistory", debezium: "Debezium", loop: "Loop"}
+	for peer, name := range (peers{ours: "Postrider", withoutHistory: "No history", debezium: "Debezium", loop: "Loop"}) {
 		c.y += lineHeight
 		c.text("note", margin, c.y, name)
 		for column := range c.databases {
 			if s := samples[column][peer]; len(s) > 0 && longest[column] > 0 {
 				width := (c.columnWidth() - valueWidth) * s.median() / longest[column]
-				fmt.Fprintf(c, "  <rect class=%q x=\"%.0f\" y=\"%d\" width=\"%.1f\" height=\"11\"/>\n", name, c.left(column), c.y-10, width)
-				c.text("value", c.left(column)+width+4, c.y, s.text(false))
+				fmt.Fprintf(c, "  <rect class=%q x=\"%.0f\" y=\"%d\" width=\"%.1f\" height=\"11\"/>\n", classes[peer], c.left(column), c.y-10, width)
+				c.text("value", c.left(column)+width+4, c.y, number(s.median()))
 			}
 		}
 	}
@@ -111,7 +112,7 @@ func (c *chart) heading(r row) {
 	c.y += lineHeight + 10
 	c.text("head", margin, c.y, r.label)
 	c.y += 14
-	if r.figure == DrainRate || r.figure == CleanRate {
+	if r.figure == DrainRate || r.figure == HighestOfOne {
 		c.text("note", margin, c.y, "Longer is better.")
 	} else {
 		c.text("note", margin, c.y, "Shorter is better.")

@@ -20,11 +20,13 @@ const (
 	readme      = "README.md"
 )
 
-const figuresText = `![Bars for the latency, the server's CPU and the drain of Postrider, Debezium and the loop on each database. The tables below have the same figures.](diagrams/comparison.svg)
+// SavedResults is the file in which [Results.Save] keeps every run.
+const SavedResults = "results.json"
+
+const figuresText = `![Bars for the latency, the drain, the highest rate and the server's CPU of Postrider, Debezium and the loop on each database. The tables below have the same figures.](diagrams/comparison.svg)
 
 %s
-%s
-[The results](comparison.json) have every round, the flags of each run, and further figures of Postrider alone.
+[The results](comparison.json) have every round.
 `
 
 // Save writes results.json, tables.md and chart.svg into a folder.
@@ -33,16 +35,45 @@ func (all Results) Save(folder string) error {
 	if err != nil {
 		return err
 	}
-	return write(folder, map[string]string{"results.json": text, "tables.md": all.Markdown(), "chart.svg": all.Chart()})
+	return write(folder, map[string]string{SavedResults: text, "tables.md": all.Markdown(), "chart.svg": all.Chart()})
+}
+
+// Resume returns what [Results.Save] has written into a folder, or empty results if it has not.
+func Resume(folder string) (Results, error) {
+	all, err := Read(filepath.Join(folder, SavedResults))
+	if errors.Is(err, fs.ErrNotExist) {
+		return Results{}, nil
+	}
+	return all, err
+}
+
+// publishable fails unless each figure of a database's tables rests on enough rounds and events.
+func (m *Measurement) publishable(d Database) error {
+	if m.Samples < LeastSamples {
+		return fmt.Errorf("the latencies on %s are of %d events, and need %d", d.title(), m.Samples, LeastSamples)
+	}
+	for _, t := range comparisonTables() {
+		if t.database != d {
+			continue
+		}
+		for _, r := range t.rows {
+			for _, name := range r.peers {
+				if rounds := len(m.sample(name, r.figure)); name != "" && rounds < LeastRounds {
+					return fmt.Errorf(`%s of %s has %d of %d rounds (hint: "make compare" adds the missing runs)`, r.figure, name, rounds, LeastRounds)
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // Publish puts results into the manual of a repository. They replace the published results of their
-// databases as a whole, so that the figures of a database are always from one run. It fills the
-// marked blocks "comparison" and "sustained" of the manual's page, and "summary" if the README has it.
+// databases as a whole, so that the figures of a database are always from one machine and one build.
+// It fills the marked block "comparison" of the manual's page, and "summary" if the README has it.
 func Publish(repository string, fresh Results) error {
 	for d, m := range fresh {
-		if len(m.Unfinished) > 0 {
-			return fmt.Errorf("the runs %s did not finish (hint: measure again with -databases %s)", strings.Join(m.Unfinished, ", "), d)
+		if err := m.publishable(d); err != nil {
+			return err
 		}
 	}
 	if len(fresh) == 0 {
@@ -67,17 +98,12 @@ func Publish(repository string, fresh Results) error {
 		}
 		files[name] = string(text)
 	}
-	for block, text := range map[string]string{
-		"comparison": fmt.Sprintf(figuresText, all.conditions(false), all.tables(comparisonTables(), false)),
-		"sustained":  all.tables(sustainedTables(), false),
-	} {
-		var found bool
-		if files[manualPage], found = fill(files[manualPage], block, text); !found {
-			return fmt.Errorf("%s lacks the markers of the block %q", manualPage, block)
-		}
+	var found bool
+	if files[manualPage], found = fill(files[manualPage], "comparison", fmt.Sprintf(figuresText, all.Markdown())); !found {
+		return fmt.Errorf(`%s lacks the markers of the block "comparison"`, manualPage)
 	}
 	if all[Postgres] != nil {
-		files[readme], _ = fill(files[readme], "summary", all.tables(summaryTables(), false))
+		files[readme], _ = fill(files[readme], "summary", all.tables(summaryTables()))
 	}
 	return write(repository, files)
 }
@@ -99,7 +125,11 @@ func write(folder string, files map[string]string) error {
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 			return err
 		}
-		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+		// An interruption must not leave half of the results.
+		if err := os.WriteFile(name+".new", []byte(text), 0o644); err != nil {
+			return err
+		}
+		if err := os.Rename(name+".new", name); err != nil {
 			return err
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"encoding/xml"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -12,26 +11,31 @@ import (
 )
 
 func measured(contestants map[string][]Figures) *Measurement {
-	return &Measurement{Version: "1", Cores: 2, Rounds: 3, Events: 200_000, Rate: 500, Contestants: contestants}
+	m := &Measurement{Version: "1", Cores: 2, Events: 200_000, Rate: 500, Samples: LeastSamples, HighestSeconds: 10}
+	for name, rounds := range contestants {
+		for i, figures := range rounds {
+			m.Runs = append(m.Runs, Run{Contestant: name, Round: i + 1, Figures: figures})
+		}
+	}
+	return m
 }
 
 // complete has every figure that a table can show, with a value of the greatest usual length.
 func complete() Results {
 	all := Results{}
-	for _, t := range slices.Concat(comparisonTables(), sustainedTables()) {
-		if all[t.database] == nil {
-			all[t.database] = measured(map[string][]Figures{})
-		}
+	for _, d := range Databases() {
+		all[d] = measured(nil)
+	}
+	for _, t := range comparisonTables() {
+		m := all[t.database]
 		for _, r := range t.rows {
 			for i, name := range r.peers {
-				rounds := all[t.database].Contestants
-				if name == "" {
-					continue
-				} else if rounds[name] == nil {
-					rounds[name] = []Figures{{}}
+				value := float64(100 * (i + 1))
+				if r.figure == DrainRate {
+					value *= 1000
 				}
-				if rounds[name][0][r.figure] = float64(100 * (i + 1)); r.figure == DrainRate || r.figure == CleanRate {
-					rounds[name][0][r.figure] *= 1000
+				for name != "" && len(m.sample(name, r.figure)) < LeastRounds {
+					m.Runs = append(m.Runs, Run{Contestant: name, Figures: Figures{r.figure: value}})
 				}
 			}
 		}
@@ -39,20 +43,18 @@ func complete() Results {
 	return all
 }
 
-func TestMarkdown_ShowsMediansRangesAndRatiosOfWhatWasMeasured(t *testing.T) {
+func TestMarkdown_ShowsMediansAndRangesOfWhatWasMeasured(t *testing.T) {
 	got := Results{Postgres: measured(map[string][]Figures{
-		"postrider":        {{DrainRate: 30_012}, {DrainRate: 90_000}, {DrainRate: 20_000}},
-		"postrider-0s":     {{DrainRate: 1, CleanRate: 45_000}},
-		"debezium":         {{DrainRate: 50_000}, {DrainRate: 30_000}},
-		"debezium-cleanup": {{DrainRate: 2, CleanRate: 22_500}},
-		"debezium-kafka":   {{P99: 14.2}},
+		"postrider":      {{DrainRate: 30_012}, {DrainRate: 90_000}, {DrainRate: 20_000}},
+		"postrider-0s":   {{DrainRate: 45_000}},
+		"debezium":       {{DrainRate: 50_000}, {DrainRate: 30_000}},
+		"debezium-kafka": {{P99: 14.2}},
 	})}.Markdown()
-	const want = `- PostgreSQL 1 on 2 cores: the median of 3 rounds, with 500 events/s and backlogs of 200,000.
+	const want = `- PostgreSQL 1 on 2 cores: latencies of 10,000 events at 500 a second, backlogs of 200,000, and highest rates over 10 seconds.
 
-| PostgreSQL to JetStream | Postrider | Debezium | Postrider ÷ Debezium |
+| PostgreSQL to JetStream | Postrider | Without history | Debezium |
 |---|---|---|---|
-| Drain, events/s | 30,000 (20,000–90,000) | 40,000 (30,000–50,000) | 0.75 |
-| Drain with clean-up and without history, events/s | 45,000 | 22,500 | 2.00 |
+| Drain, events/s | 30,000 (20,000–90,000) | 45,000 | 40,000 (30,000–50,000) |
 
 | PostgreSQL to Kafka | Debezium |
 |---|---|
@@ -60,6 +62,25 @@ func TestMarkdown_ShowsMediansRangesAndRatiosOfWhatWasMeasured(t *testing.T) {
 `
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
+
+func TestResume_KeepsTheSavedRunsAndTheirConditions(t *testing.T) {
+	folder := filepath.Join(t.TempDir(), "new")
+	conditions, run := Conditions{Build: "a", Events: 5}, Run{Contestant: "loop", Phase: "drain", Round: 1}
+	for _, saved := range []bool{false, true} {
+		all, err := Resume(folder)
+		testutil.Must(t, err)
+		m, err := all.Continue(MySQL, conditions)
+		testutil.Must(t, err)
+		if m.Has(run) != saved || m.Has(Run{Contestant: "loop", Phase: "drain", Round: 2}) || m.Has(Run{Contestant: "loop", Phase: "steady", Round: 1}) {
+			t.Errorf("runs %v, although saved is %t", m.Runs, saved)
+		}
+		m.Runs = append(m.Runs, run)
+		testutil.Must(t, all.Save(folder))
+		if _, err := all.Continue(MySQL, Conditions{Build: "b", Events: 5}); err == nil {
+			t.Error("the runs of two builds are mixed")
+		}
 	}
 }
 
@@ -91,20 +112,21 @@ func drawn(t *testing.T, all Results) (svg image) {
 
 func TestChart_DrawsTheMediansToScale(t *testing.T) {
 	svg := drawn(t, Results{MongoDB: measured(map[string][]Figures{
-		"postrider-mongodb": {{P99: 1}, {P99: 10}, {P99: 500}},
-		"debezium-mongodb":  {{P99: 40}},
+		"postrider-mongodb": {{P50: 1}, {P50: 10}, {P50: 500}},
+		"debezium-mongodb":  {{P50: 40}},
 	})})
 	if b := svg.Bars; len(b) != 2 || b[0].Class != "Postrider" || b[1].Class != "Debezium" || b[0].Width == 0 || 4*b[0].Width != b[1].Width {
 		t.Errorf("bars %+v, want two of which the second is four times as long", b)
 	}
-	if text := strings.Join(svg.Texts, "|"); !strings.Contains(text, "p99 in ms|Shorter is better.|Postrider|10|Debezium|40|") || strings.Contains(text, "Drain") {
+	if text := strings.Join(svg.Texts, "|"); !strings.Contains(text, "p50 in ms|Shorter is better.|Postrider|10|No history|Debezium|40|") || strings.Contains(text, "Drain") {
 		t.Errorf("texts %s", text)
 	}
 }
 
 func TestChart_HasRoomForEveryBar(t *testing.T) {
 	svg := drawn(t, complete())
-	if want := len(headlines(Postgres)) * (3 + 3 + 3); len(svg.Bars) != want {
+	const withoutLatency = 2 * 2 // two peers on two databases
+	if want := len(headlines(Postgres))*len(Databases())*len(peers{}) - withoutLatency; len(svg.Bars) != want {
 		t.Errorf("%d bars, want %d", len(svg.Bars), want)
 	}
 	for _, b := range svg.Bars {
@@ -140,9 +162,15 @@ func TestPublish_ReplacesOnlyTheMeasuredDatabases(t *testing.T) {
 		t.Error("the same results have changed the page")
 	}
 
-	testutil.Must(t, Publish(folder, Results{MongoDB: measured(map[string][]Figures{"postrider-mongodb": {{P99: 777}}})}))
+	fresh := complete()[MongoDB]
+	for _, run := range fresh.Runs {
+		if _, ok := run.Figures[P50]; ok {
+			run.Figures[P50] = 777
+		}
+	}
+	testutil.Must(t, Publish(folder, Results{MongoDB: fresh}))
 	page := read(manualPage)
-	for _, want := range []string{"| MongoDB to JetStream | Postrider |\n|---|---|\n| Commit to consumer, p99 in ms | 777 |\n\n", "| WAL bytes for each event | 100 | 200 | 300 |", "\n## Drain\n"} {
+	for _, want := range []string{"| Commit to consumer, p50 in ms | 777 (777–777) |", "| WAL bytes for each of 100 events | 100 (100–100) | 200 (200–200) |", "\n## Drain\n"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q:\n%s", want, page)
 		}
@@ -150,31 +178,23 @@ func TestPublish_ReplacesOnlyTheMeasuredDatabases(t *testing.T) {
 	if chart := read(chartFile); !strings.Contains(chart, ">777<") || !strings.Contains(chart, ">MySQL<") {
 		t.Errorf("chart:\n%s", chart)
 	}
-	if text := read(readme); !strings.HasPrefix(text, "Before") || !strings.HasSuffix(text, "After\n") || strings.Contains(text, "old") || !strings.Contains(text, "| Drain, events/s | 100,000 |") {
+	if text := read(readme); !strings.HasPrefix(text, "Before") || !strings.HasSuffix(text, "After\n") || strings.Contains(text, "old") || !strings.Contains(text, "| Drain, events/s | 100,000 (100,000–100,000) |") {
 		t.Errorf("README:\n%s", text)
 	}
 }
 
-func TestPublish_LeavesRowsWithoutAPeerToTheDetailedTables(t *testing.T) {
-	folder, read := repository(t)
-	testutil.Must(t, Publish(folder, complete()))
-	for _, label := range []string{"estimated wait", "Without triggers: ", "Relays that own lanes"} {
-		if strings.Contains(read(manualPage), label) || !strings.Contains(complete().Markdown(), label) {
-			t.Errorf("%q should be only in the detailed tables", label)
-		}
-	}
-}
-
 func TestPublish_ChangesNothingAfterAnError(t *testing.T) {
-	failed := complete()
-	failed[MySQL].Unfinished = []string{"debezium-mysql/2"}
+	unfinished, brief := complete(), complete()
+	unfinished[MySQL].Runs = unfinished[MySQL].Runs[1:]
+	brief[MongoDB].Samples = 500
 	for want, c := range map[string]struct {
 		results Results
 		page    string
 	}{
-		"debezium-mysql/2": {results: failed},
-		"empty":            {results: Results{}},
-		"lacks the marker": {results: complete(), page: "<!-- make compare-publish: comparison -->"},
+		"postrider-mysql has 2 of 3 rounds": {results: unfinished},
+		"are of 500 events":                 {results: brief},
+		"empty":                             {results: Results{}},
+		"lacks the marker":                  {results: complete(), page: "<!-- make compare-publish: comparison -->"},
 	} {
 		folder, read := repository(t)
 		if c.page != "" {

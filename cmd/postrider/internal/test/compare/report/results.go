@@ -34,66 +34,90 @@ func (d Database) title() string {
 // A Figure names one result of a contestant's round.
 type Figure string
 
-// These are the figures of the drains, the steady load, the saturation and an event's whole life.
+// These are the figures. Latencies are in milliseconds. The server's CPU time is in microseconds for each event.
 const (
-	DrainRate     Figure = "drain_per_second"
-	CleanRate     Figure = "drain_and_delete_per_second"
-	DistantRate   Figure = "distant_drain_per_second"
-	PeakMemory    Figure = "peak_mib"
-	DatabaseCPU   Figure = "database_cpu_percent"
-	RelayCPU      Figure = "relay_cpu_percent"
-	P50           Figure = "p50_ms"
-	P99           Figure = "p99_ms"
-	Delivering    Figure = "relays_with_lanes"
-	FetchTime     Figure = "fetch_ms"
-	Estimate      Figure = "estimated_wait_ms"
-	BusinessRatio Figure = "business_ratio"
-	Behind        Figure = "behind_percent"
-	WALPerEvent   Figure = "wal_bytes_per_event"
-	WALOverLife   Figure = "wal_bytes_over_life"
-)
+	DrainRate  Figure = "drain_per_second"
+	PeakMemory Figure = "peak_mib"
 
-// These are the highest sustained rates, with one event and with 100 in each transaction.
-const (
+	P50       Figure = "p50_ms"
+	P99       Figure = "p99_ms"
+	CommitP99 Figure = "commit_p99_ms"
+	SteadyCPU Figure = "steady_server_us"
+	RelayCPU  Figure = "relay_cpu_percent"
+
 	HighestOfOne     Figure = "highest_of_1_per_second"
+	CPUOfOne         Figure = "highest_of_1_server_us"
 	HighestOfHundred Figure = "highest_of_100_per_second"
+	CPUOfHundred     Figure = "highest_of_100_server_us"
+	WALPerEvent      Figure = "wal_bytes"
+
+	SnapshotP50 Figure = "old_snapshot_p50_ms"
+	SnapshotP99 Figure = "old_snapshot_p99_ms"
+	SnapshotCPU Figure = "old_snapshot_server_us"
+
+	WALBesideStandby Figure = "wal_bytes_beside_standby"
 )
 
-// A Part is one setup of the sustained load, which has the figures of the steady load.
-type Part string
-
-// These are the parts of the sustained load.
+// A published figure has at least LeastRounds rounds, and each round of a latency at least LeastSamples events.
 const (
-	Sustained   Part = "sustained"
-	Sharing     Part = "sharing"
-	OldSnapshot Part = "old_snapshot"
+	LeastRounds  = 3
+	LeastSamples = 10_000
 )
 
-// In returns the name of a figure in a part.
-func (f Figure) In(p Part) Figure { return Figure(p) + "_" + f }
-
-// Figures are those of one contestant in one round.
+// Figures are those of one run.
 type Figures map[Figure]float64
+
+// A Run is one contestant in one phase and one round.
+type Run struct {
+	Contestant string  `json:"contestant"`
+	Phase      string  `json:"phase"`
+	Round      int     `json:"round"`
+	Figures    Figures `json:"figures"`
+}
+
+// Conditions are what all runs on a database have in common.
+type Conditions struct {
+	// Version is the server's.
+	Version string `json:"version"`
+	// Build is a digest of Postrider's binary.
+	Build string `json:"build"`
+	Cores int    `json:"cores"`
+	// Events is the size of a backlog.
+	Events int `json:"events"`
+	// A steady load has Rate transactions a second. Its latency is that of Samples events, after the warm-up.
+	Rate           int     `json:"rate"`
+	Samples        int     `json:"samples"`
+	WarmSeconds    float64 `json:"warm_seconds"`
+	HighestSeconds float64 `json:"highest_seconds"`
+}
 
 // A Measurement is everything that was measured on one database.
 type Measurement struct {
-	// Version is the server's.
-	Version string `json:"version"`
-	Cores   int    `json:"cores"`
-	Rounds  int    `json:"rounds"`
-	// Events is the size of a backlog, and Rate the transactions a second of the steady load.
-	Events int `json:"events"`
-	Rate   int `json:"rate"`
-	// Flags are those that were given to "make compare".
-	Flags []string `json:"flags,omitempty"`
-	// Unfinished names the runs that have failed or have not ended.
-	Unfinished []string `json:"unfinished,omitempty"`
-	// Contestants has the figures of each round, by the contestant's name.
-	Contestants map[string][]Figures `json:"contestants"`
+	Conditions
+	Runs []Run `json:"runs"`
+}
+
+// Has reports whether a run has been played, whatever its figures.
+func (m *Measurement) Has(run Run) bool {
+	return slices.ContainsFunc(m.Runs, func(r Run) bool {
+		return r.Contestant == run.Contestant && r.Phase == run.Phase && r.Round == run.Round
+	})
 }
 
 // Results has a measurement for each database that took part.
 type Results map[Database]*Measurement
+
+// Continue returns the measurement to which the runs on a database are added. It refuses to mix runs
+// under different conditions.
+func (all Results) Continue(d Database, c Conditions) (*Measurement, error) {
+	if all[d] == nil {
+		all[d] = &Measurement{Conditions: c}
+	}
+	if all[d].Conditions != c {
+		return nil, fmt.Errorf("the saved runs on %s had %+v, and these would have %+v (hint: name a new folder with -out)", d.title(), all[d].Conditions, c)
+	}
+	return all[d], nil
+}
 
 // Read reads what [Results.JSON] has returned.
 func Read(file string) (all Results, _ error) {
@@ -125,8 +149,8 @@ func (m *Measurement) sample(contestant string, f Figure) (s sample) {
 	if m == nil {
 		return nil
 	}
-	for _, round := range m.Contestants[contestant] {
-		if v, ok := round[f]; ok {
+	for _, run := range m.Runs {
+		if v, ok := run.Figures[f]; ok && run.Contestant == contestant {
 			s = append(s, v)
 		}
 	}
@@ -136,13 +160,13 @@ func (m *Measurement) sample(contestant string, f Figure) (s sample) {
 
 func (s sample) median() float64 { return (s[len(s)/2] + s[(len(s)-1)/2]) / 2 }
 
-// text is empty if nothing was measured.
-func (s sample) text(withRange bool) string {
-	switch {
-	case len(s) == 0:
+// text has the median and the range. It is empty if nothing was measured.
+func (s sample) text() string {
+	switch len(s) {
+	case 0:
 		return ""
-	case len(s) == 1 || !withRange:
-		return number(s.median())
+	case 1:
+		return number(s[0])
 	}
 	return fmt.Sprintf("%s (%s–%s)", number(s.median()), number(s[0]), number(s[len(s)-1]))
 }

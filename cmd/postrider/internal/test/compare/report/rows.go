@@ -2,13 +2,28 @@ package report
 
 import "slices"
 
-// peers are the contestants of Postrider, Debezium and the loop. A name is empty if there is none.
-type peers [3]string
+// peers are the contestants of a row, in the order of peerTitles. A name is empty if there is none.
+type peers [4]string
 
-// ours leaves only Postrider.
-func (p peers) ours() peers { return peers{p[0]} }
+// These are the columns of a table.
+const (
+	ours = iota
+	withoutHistory
+	debezium
+	loop
+)
 
-// A row shows one figure of three peers.
+func peerTitles() peers {
+	return peers{"Postrider", "Without history", "Debezium", "Hand-written loop"}
+}
+
+// against returns the peers of a row that has only Postrider and Debezium.
+func against(postrider, other string) peers { return peers{ours: postrider, debezium: other} }
+
+// pair leaves only Postrider and Debezium.
+func (p peers) pair() peers { return against(p[ours], p[debezium]) }
+
+// A row shows one figure of its peers.
 type row struct {
 	label  string
 	figure Figure
@@ -24,125 +39,84 @@ type table struct {
 
 // standard returns the contestants that deliver from a database to JetStream.
 func standard(d Database) peers {
-	return map[Database]peers{
-		Postgres: {"postrider", "debezium", "loop"},
-		MySQL:    {"postrider-mysql", "debezium-mysql", "loop-mysql"},
-		MongoDB:  {"postrider-mongodb", "debezium-mongodb", "loop-mongodb"},
-	}[d]
-}
-
-// cleaning returns the contestants that leave no row behind.
-func cleaning(d Database) peers {
-	p := standard(d)
-	return peers{p[0] + "-0s", p[1] + "-cleanup", p[2]}
+	suffix := "-" + string(d)
+	if d == Postgres {
+		suffix = ""
+	}
+	return peers{"postrider" + suffix, "postrider" + suffix + "-0s", "debezium" + suffix, "loop" + suffix}
 }
 
 func steadyRows(p peers) []row {
 	return []row{
 		{"Commit to consumer, p50 in ms", P50, p},
 		{"Commit to consumer, p99 in ms", P99, p},
-		{"The server's CPU, writers included, % of a core", DatabaseCPU, p},
+		{"COMMIT alone, p99 in ms", CommitP99, p},
+		{"The server's CPU for a transaction with its event, µs", SteadyCPU, p},
+		{"The relays' CPU, % of a core", RelayCPU, p},
 	}
+}
+
+func drainRow(p peers) row { return row{"Drain, events/s", DrainRate, p} }
+
+// usualRows are those of each database. The steady load takes longest, so only PostgreSQL has it for all peers.
+func usualRows(d Database) []row {
+	all, steady := standard(d), standard(d)
+	if d != Postgres {
+		steady = steady.pair()
+	}
+	return append(steadyRows(steady),
+		drainRow(all),
+		row{"Peak memory of the relays in a drain, MiB", PeakMemory, all},
+		row{"Highest rate with 1 event in a transaction, events/s", HighestOfOne, all},
+		row{"The server's CPU for each of those transactions, µs", CPUOfOne, all},
+		row{"Highest rate with 100 events in a transaction, events/s", HighestOfHundred, all},
+		row{"The server's CPU for each of 100 events, µs", CPUOfHundred, all},
+	)
+}
+
+func postgresRows() []row {
+	return append(usualRows(Postgres), row{"WAL bytes for each of 100 events", WALPerEvent, standard(Postgres)})
+}
+
+// only returns the rows that show one of some figures.
+func only(rows []row, figures ...Figure) []row {
+	return slices.DeleteFunc(rows, func(r row) bool { return !slices.Contains(figures, r.figure) })
 }
 
 // headlines are the rows of the chart.
 func headlines(d Database) []row {
-	return append(steadyRows(standard(d)),
-		row{"Drain, events/s", DrainRate, standard(d)},
-		row{"Drain with clean-up and without history, events/s", CleanRate, cleaning(d)})
-}
-
-// highestRows compare relays that leave no row in the outbox, so Debezium has its job in each.
-func highestRows(d Database) []row {
-	withHistory := cleaning(d)
-	withHistory[0] = standard(d)[0]
-	return []row{
-		{"Highest sustained rate with 1 event in a transaction, events/s", HighestOfOne, withHistory},
-		{"The same without Postrider's history", HighestOfOne, cleaning(d)},
-		{"Highest sustained rate with 100 events in a transaction, events/s", HighestOfHundred, withHistory},
-		{"The same without Postrider's history", HighestOfHundred, cleaning(d)},
-	}
-}
-
-func memoryRow(d Database) row {
-	return row{"Peak memory of all relays in a drain, MiB", PeakMemory, standard(d)}
-}
-
-// writerRows are measured only on PostgreSQL.
-func writerRows() []row {
-	return []row{
-		{"Commit rate of 16 writers, relative to their rate without an outbox", BusinessRatio, standard(Postgres)},
-		{"WAL bytes for each event", WALPerEvent, standard(Postgres)},
-	}
+	return only(usualRows(d), P50, DrainRate, HighestOfOne, CPUOfHundred)
 }
 
 func summaryTables() []table {
-	rows := slices.DeleteFunc(headlines(Postgres), func(r row) bool { return r.figure == P99 || r.figure == CleanRate })
-	highest := slices.DeleteFunc(highestRows(Postgres), func(r row) bool { return r.peers == cleaning(Postgres) })
-	return []table{{"PostgreSQL to JetStream", Postgres, slices.Concat(rows, highest, []row{memoryRow(Postgres)}, writerRows())}}
+	return []table{{"PostgreSQL to JetStream", Postgres, only(postgresRows(), P50, SteadyCPU, DrainRate, PeakMemory, HighestOfOne, HighestOfHundred, WALPerEvent)}}
 }
 
 func comparisonTables() []table {
-	common := func(d Database) []row {
-		return append(slices.Concat(headlines(d), highestRows(d)), memoryRow(d),
-			row{"The CPU of all relays, % of a core", RelayCPU, standard(d)},
-			row{"Relays that own lanes in the steady load", Delivering, standard(d).ours()})
-	}
-	noTriggers, kafka := peers{"postrider-no-triggers"}, peers{"postrider-kafka", "debezium-kafka"}
-	large, polling := peers{"postrider-8k", "debezium-8k"}, peers{"postrider-mysql-poll", "debezium-mysql"}
+	pair, kafka := standard(Postgres).pair(), against("postrider-kafka", "debezium-kafka")
 	return []table{
-		{"PostgreSQL to JetStream", Postgres, slices.Concat(common(Postgres), writerRows(), []row{
-			{"WAL bytes for each event until it is removed, beside a standby", WALOverLife, peers{"postrider-standby", "debezium-standby"}},
-			{"Events not yet delivered when the 16 writers stop, %", Behind, standard(Postgres)},
-			{"Without triggers: the server's CPU, % of a core", DatabaseCPU, noTriggers},
-			{"Without triggers: relative commit rate of 16 writers", BusinessRatio, noTriggers},
-		})},
-		{"PostgreSQL to JetStream, events of 8 kB", Postgres, steadyRows(large)},
-		{"PostgreSQL to Kafka", Postgres, []row{
-			{"Commit to consumer, p50 in ms", P50, kafka},
-			{"Commit to consumer, p99 in ms", P99, kafka},
-			{"Drain, events/s", DrainRate, kafka},
-			{"Drain of a captured table with expanded JSON, events/s", DrainRate, peers{"postrider-expanded", "debezium-expanded"}},
+		{"PostgreSQL to JetStream", Postgres, postgresRows()},
+		{"PostgreSQL beside a backup or a standby", Postgres, []row{
+			{"Old snapshot: commit to consumer, p50 in ms", SnapshotP50, pair},
+			{"Old snapshot: commit to consumer, p99 in ms", SnapshotP99, pair},
+			{"Old snapshot: the server's CPU for a transaction, µs", SnapshotCPU, pair},
+			{"Standby: WAL bytes for each event until it is removed", WALBesideStandby, pair},
 		}},
+		{"PostgreSQL to Kafka", Postgres, append(only(steadyRows(kafka), P50, P99, CommitP99), drainRow(kafka))},
 		{"PostgreSQL 2 ms away, the broker 20 ms away", Postgres, []row{
-			{"Drain of 10 keys to JetStream, events/s", DistantRate, peers{"postrider-far-10", "debezium-far-10"}},
-			{"Drain of 10,000 keys to JetStream, events/s", DistantRate, peers{"postrider-far-10000", "debezium-far-10000"}},
-			{"Drain of 10 keys to Kafka, events/s", DistantRate, peers{"postrider-kafka-far-10", "debezium-kafka-far-10"}},
-			{"Drain of 10,000 keys to Kafka, events/s", DistantRate, peers{"postrider-kafka-far-10000", "debezium-kafka-far-10000"}},
+			{"Drain of 10 keys to JetStream, events/s", DrainRate, against("postrider-far-10", "debezium-far-10")},
+			{"Drain of 10,000 keys to JetStream, events/s", DrainRate, against("postrider-far-10000", "debezium-far-10000")},
+			{"Drain of 10 keys to Kafka, events/s", DrainRate, against("postrider-kafka-far-10", "debezium-kafka-far-10")},
 		}},
-		{"MySQL to JetStream, default mode", MySQL, append(steadyRows(polling), row{"Drain, events/s", DrainRate, polling})},
-		{"MySQL to JetStream, `read: tail`", MySQL, common(MySQL)},
-		{"MongoDB to JetStream", MongoDB, common(MongoDB)},
+		{"MySQL to JetStream", MySQL, usualRows(MySQL)},
+		{"MySQL to JetStream, with `read: tail`", MySQL, steadyRows(against("postrider-mysql-tail", "debezium-mysql"))},
+		{"MongoDB to JetStream", MongoDB, usualRows(MongoDB)},
 	}
-}
-
-func sustainedTables() (all []table) {
-	for _, d := range Databases() {
-		load := func(setup string, part Part, p peers) []row {
-			return []row{
-				{setup + ": p50 in ms", P50.In(part), p},
-				{setup + ": p99 in ms", P99.In(part), p},
-				{setup + ": the server's CPU, %", DatabaseCPU.In(part), p},
-			}
-		}
-		estimate := func(setup string, part Part) []row {
-			return []row{
-				{setup + ": mean fetch, ms", FetchTime.In(part), standard(d).ours()},
-				{setup + ": estimated wait, ms", Estimate.In(part), standard(d).ours()},
-			}
-		}
-		all = append(all, table{d.title(), d, slices.Concat(
-			load("Plain load", Sustained, standard(d)), estimate("Plain load", Sustained),
-			load("Shared lanes", Sharing, standard(d).ours()), estimate("Shared lanes", Sharing),
-			load("Old snapshot", OldSnapshot, standard(d)),
-		)})
-	}
-	return all
 }
 
 // Shown returns the figures that the tables show of a contestant.
 func Shown(contestant string) (figures []Figure) {
-	for _, t := range slices.Concat(comparisonTables(), sustainedTables()) {
+	for _, t := range comparisonTables() {
 		for _, r := range t.rows {
 			if slices.Contains(r.peers[:], contestant) {
 				figures = append(figures, r.figure)
