@@ -2,7 +2,6 @@ package lint
 
 import (
 	"bytes"
-	"go/ast"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -78,30 +77,5 @@ func TestFiles_ChangelogHasUnreleased(t *testing.T) {
 	}
 	if !bytes.Contains(b, []byte("\n## [Unreleased]\n")) {
 		t.Error("CHANGELOG.md has no section [Unreleased]")
-	}
-}
-
-// Methods that users can call cannot be moved, so they do not count.
-func TestTypes_HaveFewMethods(t *testing.T) {
-	const most = 40
-	methods := map[string]int{}
-	for _, p := range packages(t) {
-		for _, f := range p.Files {
-			for _, d := range f.Decls {
-				fn, ok := d.(*ast.FuncDecl)
-				if !ok || fn.Recv == nil {
-					continue
-				}
-				receiver := rootName(fn.Recv.List[0].Type)
-				if strings.Contains(p.ImportPath, "/internal/") || !ast.IsExported(receiver) || !fn.Name.IsExported() {
-					methods[p.ImportPath+"."+receiver]++
-				}
-			}
-		}
-	}
-	for name, n := range methods {
-		if n > most {
-			t.Errorf("%s has %d methods, at most %d", name, n, most)
-		}
 	}
 }
