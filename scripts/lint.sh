@@ -12,15 +12,6 @@ linter=$cache/tools/golangci-lint/golangci-lint
 actionlint=$cache/tools/actionlint/bin/actionlint
 [ -x "$actionlint" ] || { echo 'lint: no actionlint; run "make deps"' >&2; exit 1; }
 
-# unless_passed "PATH..." COMMAND... is the cache of a linter that has none. The paths are all that
-# it reads, including the files that fix its version. The runtimes count too.
-unless_passed() {
-	inputs=$(git ls-files -zco --exclude-standard -- scripts $1 | xargs -0 cksum -- 2>&1 || true; java --version; node --version); shift
-	passed=$cache/lint-passed/$(echo "$* $inputs" | git hash-object --stdin)
-	[ ! -f "$passed" ] || { echo "== $*: has passed on the same files"; return; }
-	"$@" && mkdir -p "${passed%/*}" && touch "$passed"
-}
-
 failed=0
 echo "== actionlint"
 "$actionlint" .github/workflows/*.yml || failed=1
@@ -29,11 +20,11 @@ echo "== golangci-lint run"
 packages=$(scripts/modules.sh all | sed 's,$,/...,')
 golangci() { GOLANGCI_LINT_CACHE=${PWD%/src}/lint GOFLAGS=$(quick_goflags) GOGC=400 GOMEMLIMIT=8GiB "$linter" run --allow-parallel-runners $packages; }
 in_copy golangci || failed=1
-unless_passed sdk/java scripts/sdk-java.sh lint & # it uses one core, and so do the linters below
+scripts/sdk-java.sh lint & # it uses one core, and so do the linters below
 scripts/lint-web.sh || failed=1
 scripts/lint-rust.sh || failed=1
 scripts/sdk-python.sh lint || failed=1
 scripts/site.sh lint || failed=1
-unless_passed sdk/typescript scripts/sdk-typescript.sh lint || failed=1
+scripts/sdk-typescript.sh lint || failed=1
 wait $! || failed=1
 exit $failed
