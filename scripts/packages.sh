@@ -4,6 +4,7 @@
 #   packages.sh plain           those whose tests start no server
 #   packages.sh servers         all others; CI runs both
 #   packages.sh quick           the plain ones, and those of the others that have many quick tests
+#   packages.sh cacheable       the plain ones whose results Go may cache
 #   packages.sh stage STAGE     a stage of "make test-all"; each package is in exactly one
 #   packages.sh long FOLDER...  those with tests that have a long form, in and below the folders
 set -eu
@@ -25,6 +26,11 @@ case ${1:-} in
 plain) packages=$(tested | grep -v ' ') ;;
 servers) packages=$(tested | sed -n 's/ servers$//p') ;;
 quick) packages=$(tested | grep -xE "[^ ]*|($(echo "$many_quick_tests" | sed 's/\./\\./g')) servers" | cut -d' ' -f1) ;;
+cacheable) # Go does not notice what another process reads, or a change outside the package's module
+	packages=$(tested | grep -v ' ' | while read -r package; do
+		grep -qE '"os/exec"|"\.\.|/test/vectors"' "$package"/*_test.go || echo "$package"
+	done)
+	;;
 stage)
 	packages=$(tested | cut -d' ' -f1 | while read -r package; do
 		case $package/ in
