@@ -1,4 +1,4 @@
-# Runs .ci/run, and the README's first steps on macOS and Windows, on each pull request and for main.yml.
+# Runs the parts of .ci/run side by side, and the README's first steps on macOS and Windows, on each pull request and for main.yml.
 name: test
 
 on:
@@ -23,6 +23,10 @@ concurrency:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [test, engine, stores, brokers, commands, libraries, chaos, race, checks]
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     # scripts/deps.sh installs Debian 12's packages. The init process reaps the servers that tests kill.
@@ -35,36 +39,11 @@ jobs:
           ref: ${{ inputs.commit }}
           fetch-depth: 0
           persist-credentials: false
-      - run: git config --system --add safe.directory '*' # the checkout belongs to the runner's user
-      - uses: actions/setup-go@v6
-        with:
-          go-version: "1.27"
-          cache: false # it restores only an exact key, and each new pin changes a go.sum
-      - id: go
-        run: |
-          echo "build=$(go env GOCACHE)" >>"$GITHUB_OUTPUT"
-          echo "modules=$(go env GOMODCACHE)" >>"$GITHUB_OUTPUT"
-          echo "version=$(go env GOVERSION)" >>"$GITHUB_OUTPUT"
-      - uses: actions/cache@v5
-        with:
-          path: |
-            ${{ steps.go.outputs.build }}
-            ${{ steps.go.outputs.modules }}
-          key: test-${{ steps.go.outputs.version }}-${{ hashFiles('**/go.sum') }}
-          restore-keys: test-${{ steps.go.outputs.version }}-
-      - uses: mamba-org/setup-micromamba@v3
-        with:
-          init-shell: none
-      - name: Install Python, Java and Maven, because Debian's are too old
-        run: |
-          micromamba create -q -y -p /opt/languages -c conda-forge python=3.15 openjdk=25 maven
-          for program in python3 java javac jar mvn; do ln -s "/opt/languages/bin/$program" /usr/local/bin; done
-          echo JAVA_HOME=/opt/languages/lib/jvm >>"$GITHUB_ENV"
-      - run: rustup component add clippy rustfmt
+      - uses: ./.github/actions/languages
       - if: ${{ !inputs.pinned }}
-        run: .ci/run --pull-request
+        run: .ci/run --pull-request ${{ matrix.part }}
       - if: inputs.pinned
-        run: .ci/run
+        run: .ci/run ${{ matrix.part }}
 
   first-steps:
     strategy:

@@ -74,3 +74,34 @@ func TestTiers_OnlyThePackageTierSelectsTests(t *testing.T) {
 		}
 	}
 }
+
+func TestTiers_EachTestRunsInAWorkflow(t *testing.T) {
+	listed := func(name, expression string) []string {
+		text, err := os.ReadFile(filepath.Join(repository(t), name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		found := regexp.MustCompile(expression).FindSubmatch(text)
+		if found == nil {
+			t.Fatalf("%s has no list like %s", name, expression)
+		}
+		return regexp.MustCompile(`\w[\w-]*`).FindAllString(string(found[1]), -1)
+	}
+	const nightly = ".github/workflows/nightly.yml"
+	stages, parts := listed("Makefile", `\nSTAGES = (.*)`), listed(".ci/run", `\nparts=(.*)`)
+	for _, c := range []struct {
+		where      string
+		want, have []string
+	}{
+		{"the parts of .ci/run", stages, append(parts, "versions")}, // CI has no form of that stage
+		{"the parts in test.yml", parts, listed(".github/workflows/test.yml", `part: \[(.*)\]`)},
+		{"the stages in nightly.yml", stages, listed(nightly, `stage: \[(.*)\]`)},
+		{"the targets in nightly.yml", listed("Makefile", `\nSOAK_PARTS = (.*)`), listed(nightly, `target:((?:\s+- .*)+)`)},
+	} {
+		for _, name := range c.want {
+			if !slices.Contains(c.have, name) {
+				t.Errorf("add %s to %s", name, c.where)
+			}
+		}
+	}
+}
