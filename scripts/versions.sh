@@ -30,7 +30,7 @@ POWERSHELL=7.6.6                 # conda-forge; for "make test-platforms" alone
 WINE_RUNTIMES="python=3.15 nodejs=26 openjdk=25" # likewise: conda-forge's builds for Windows
 VERSIONS_PLUGIN=2.26.1           # for "make test-newest": org.codehaus.mojo:versions-maven-plugin
 DEBEZIUM=3.8.0.Final             # for "make compare" alone, which installs it
-JNATS=2.27.0                     # likewise: io.nats:jnats, for Debezium's embedded engine
+JNATS=2.26.4                     # likewise: io.nats:jnats, for Debezium's embedded engine
 
 # Servers and tools live in the user's cache, so that all clones share them. This is the
 # folder that Go's os.UserCacheDir gives to internal/test/testenv.
