@@ -32,10 +32,10 @@ var (
 	phasesFlag    = flag.String("phases", "", "comma-separated `names` out of drain, steady, highest, snapshot, standby and distance (default: all)")
 	outFlag       = flag.String("out", "", "`folder` for results.json, tables.md and chart.svg; the runs that it has are not repeated")
 	roundsFlag    = flag.Int("rounds", report.LeastRounds, "number of rounds")
-	eventsFlag    = flag.Int("events", 50_000, "number of events in a backlog")
+	eventsFlag    = flag.Int("events", 0, "number of events in a backlog (default: 100,000 on PostgreSQL, and 50,000 elsewhere)")
 	samplesFlag   = flag.Int("samples", report.LeastSamples, "number of events whose latency is measured in a steady load")
 	rateFlag      = flag.Int("rate", 0, "mean number of transactions a second in a steady load (default: 500, and 300 on MongoDB)")
-	warmFlag      = flag.Duration("warm", 3*time.Second, "how long a steady load runs before its latency is measured")
+	warmFlag      = flag.Duration("warm", 5*time.Second, "how long a steady load runs before its latency is measured")
 	highestFlag   = flag.Duration("highest", 10*time.Second, "how long each highest rate is sustained")
 )
 
@@ -45,12 +45,16 @@ type sizes struct {
 	warm, highest         time.Duration
 }
 
-// rateOn has a lower default for MongoDB, whose writers alone fill two cores at 500 transactions a second.
-func (s sizes) rateOn(d report.Database) int {
-	if d == report.MongoDB {
-		return cmp.Or(s.rate, 300)
-	}
-	return cmp.Or(s.rate, 500)
+// on fills in the defaults for a database. MongoDB's writers alone fill two cores at 500 transactions a second.
+func (s sizes) on(d report.Database) sizes {
+	usual := map[report.Database]sizes{
+		report.Postgres: {events: 100_000, rate: 500},
+		report.MySQL:    {events: 50_000, rate: 500},
+		report.MongoDB:  {events: 50_000, rate: 300},
+	}[d]
+	s.events = cmp.Or(s.events, usual.events)
+	s.rate = cmp.Or(s.rate, usual.rate)
+	return s
 }
 
 // A stage is what all runs share.
@@ -70,11 +74,11 @@ func TestCompare(t *testing.T) {
 		t.Skip(`"make compare" runs the comparison`)
 	}
 	size := sizes{events: *eventsFlag, samples: *samplesFlag, rate: *rateFlag, warm: *warmFlag, highest: *highestFlag}
-	if min(*roundsFlag, size.events, size.samples) < 1 || size.highest <= 0 {
-		t.Fatal("-rounds, -events, -samples and -highest must be above zero")
+	if min(*roundsFlag, size.samples) < 1 || size.highest <= 0 {
+		t.Fatal("-rounds, -samples and -highest must be above zero")
 	}
-	if size.rate < 0 || size.warm < 0 {
-		t.Fatal("-rate and -warm must not be negative")
+	if min(size.events, size.rate) < 0 || size.warm < 0 {
+		t.Fatal("-events, -rate and -warm must not be negative")
 	}
 	chosen, err := choose(*onlyFlag, *databasesFlag, *phasesFlag)
 	testutil.Must(t, err)
@@ -91,7 +95,7 @@ func TestCompare(t *testing.T) {
 			continue
 		}
 		t.Run(string(d), func(t *testing.T) { // the servers of one database end before those of the next start
-			s := newStage(t, size, players...)
+			s := newStage(t, size.on(d), players...)
 			s.debezium, s.postrider = *debeziumFlag, binary
 			m, err := all.Continue(d, s.conditions(t, d))
 			testutil.Must(t, err)
@@ -127,7 +131,7 @@ func (s *stage) conditions(t *testing.T, d report.Database) report.Conditions {
 	testutil.Must(t, err)
 	c := report.Conditions{
 		Build: fmt.Sprintf("%.8x", sha256.Sum256(binary)), Cores: runtime.NumCPU(),
-		Events: s.events, Samples: s.samples, Rate: s.rateOn(d), WarmSeconds: s.warm.Seconds(), HighestSeconds: s.highest.Seconds(),
+		Events: s.events, Samples: s.samples, Rate: s.rate, WarmSeconds: s.warm.Seconds(), HighestSeconds: s.highest.Seconds(),
 	}
 	switch d {
 	case report.Postgres:
@@ -189,7 +193,7 @@ func TestMeasure_GivesEveryFigure(t *testing.T) {
 	t.Parallel()
 	chosen, err := choose("loop,postrider,postrider-0s,postrider-far-10", "", "")
 	testutil.Must(t, err)
-	s := newStage(t, sizes{events: 300, samples: 100, highest: 300 * time.Millisecond}, chosen...)
+	s := newStage(t, sizes{events: 300, samples: 100, rate: 500, highest: 300 * time.Millisecond}, chosen...)
 	s.postrider = testenv.Command(t)
 	for _, turn := range schedule(chosen, report.Postgres, 1) {
 		t.Run(turn.String(), func(t *testing.T) {

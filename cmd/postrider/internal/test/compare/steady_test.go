@@ -72,7 +72,7 @@ func (r *run) steadyLoad() (all trips, relayPercent float64) {
 // its first delivery, so the load continues until that is over, for at most longestTrial in all.
 func (r *run) warmUp() {
 	const step, longestTrial = 500 * time.Millisecond, 15 * time.Second
-	eventsIn := func(d time.Duration) int { return int(d.Seconds() * float64(r.rateOn(r.c.database))) }
+	eventsIn := func(d time.Duration) int { return int(d.Seconds() * float64(r.rate)) }
 	r.arrive(eventsIn(r.warm))
 	if r.warm < step || !r.c.ours || r.c.tails { // on MySQL, tail mode leaves the trial out
 		return
@@ -97,7 +97,7 @@ func (r *run) arrive(events int) map[event]trip {
 	)
 	for range events {
 		time.Sleep(time.Until(next))
-		next = next.Add(time.Duration(random.ExpFloat64() * float64(time.Second) / float64(r.rateOn(r.c.database))))
+		next = next.Add(time.Duration(random.ExpFloat64() * float64(time.Second) / float64(r.rate)))
 		group.Go(func() error {
 			e, committing, err := r.transact()
 			t := trip{committing: committing, committed: time.Now()}
