@@ -15,6 +15,7 @@ import (
 	broker "github.com/postrider/postrider/broker/kafka"
 	"github.com/postrider/postrider/consumer/kafka"
 	"github.com/postrider/postrider/internal/receive/outage"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 )
@@ -53,8 +54,9 @@ func TestTrouble_IsReported(t *testing.T) {
 	s.send(t, "k", "0")
 	ack(t, receive(t, m, 1)...)
 
-	away := s.open(t, func(c *kafka.Config) { c.Connect = broker.Config{URL: "kafka://127.0.0.1:1"}.ClientOptions })
-	_ = trouble(t, away, "127.0.0.1:1")
+	closed := testenv.UnusedAddr(t)
+	away := s.open(t, func(c *kafka.Config) { c.Connect = broker.Config{URL: "kafka://" + closed}.ClientOptions })
+	_ = trouble(t, away, closed)
 }
 
 func TestTrouble_AMissingTopicBesideABusyOne(t *testing.T) {
@@ -117,10 +119,10 @@ func TestTrouble_TheClusterMoves(t *testing.T) {
 	s.send(t, "k", "0")
 	asked := 0
 	m := s.open(t, func(c *kafka.Config) {
-		there := c.Connect
+		there, closed := c.Connect, testenv.UnusedAddr(t)
 		c.Connect = func() ([]kgo.Opt, error) {
 			if asked++; asked <= 2 { // by New and by the first Receive
-				return broker.Config{URL: "kafka://127.0.0.1:1"}.ClientOptions()
+				return broker.Config{URL: "kafka://" + closed}.ClientOptions()
 			}
 			return there()
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
+	"github.com/postrider/postrider/internal/test/testenv"
 )
 
 func TestErrors_SayWhatIsWrongAndWhatToDo(t *testing.T) {
@@ -34,7 +35,7 @@ func TestErrors_SayWhatIsWrongAndWhatToDo(t *testing.T) {
 		},
 		{what: "database: login refused", hint: "password", try: open, change: func(c *Config) { c.URL = strings.Replace(c.URL, "@", "x@", 1) }},
 		{what: "database: no such database", hint: "name", try: open, change: func(c *Config) { c.URL = strings.Replace(c.URL, host+"/", host+"/none_", 1) }},
-		{what: "database unreachable", hint: "address", try: open, change: func(c *Config) { c.URL = strings.Replace(c.URL, host, "127.0.0.1:1", 1) }},
+		{what: "database unreachable", hint: "address", try: open, change: func(c *Config) { c.URL = strings.Replace(c.URL, host, testenv.UnusedAddr(t), 1) }},
 	} {
 		var store *Store
 		if c.change != nil {

@@ -68,10 +68,12 @@ func TestOpen_SaysWhatKeepsItFromServing(t *testing.T) {
 
 func TestOpen_UnreachableIsToBeTriedAgain(t *testing.T) {
 	t.Parallel()
+	closed := testenv.UnusedAddr(t)
+	_, port, _ := strings.Cut(closed, ":")
 	for _, u := range []string{
-		"postgres://u:s3cret@127.0.0.1:1/db?connect_timeout=1",
+		"postgres://u:s3cret@" + closed + "/db?connect_timeout=1",
 		"postgres://u:s3cret@nowhere.invalid/db?connect_timeout=1",
-		"host=127.0.0.1 port=1 user=u password=s3cret dbname=db",
+		"host=127.0.0.1 port=" + port + " user=u password=s3cret dbname=db",
 	} {
 		store, err := New(Config{URL: u})
 		must(t, err)

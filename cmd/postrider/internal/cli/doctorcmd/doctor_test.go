@@ -161,7 +161,7 @@ func TestDoctor_ExitCodesOfADatabase(t *testing.T) {
 	if err := json.Unmarshal([]byte(r.Out), &got); err != nil || r.Code != clitest.ExitFailed || got.Databases[0].State != "findings" || got.Databases[0].Findings[0].Check != "disk" {
 		t.Errorf("exit %d, %v\n%s", r.Code, err, r.Shown())
 	}
-	r = clitest.Program(t, nil, "doctor", "--database", "postgres://app:"+clitest.Canary+"@127.0.0.1:1/shop")
+	r = clitest.Program(t, nil, "doctor", "--database", "postgres://app:"+clitest.Canary+"@"+testenv.UnusedAddr(t)+"/shop")
 	clitest.Contains(t, r.Out, "cannot be used", "hint: check that the server runs")
 }
 

@@ -58,7 +58,7 @@ func TestBench_PrintsTheFieldsAndLeavesNothing(t *testing.T) {
 func TestBench_LeavesNothingWhereTheBrokerIsDown(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	for _, broker := range []string{"nats://127.0.0.1:1", "file:/nowhere/at/all.jsonl"} {
+	for _, broker := range []string{"nats://" + testenv.UnusedAddr(t), "file:/nowhere/at/all.jsonl"} {
 		d := clitest.NewFileDB(t)
 		clitest.Exits(t, clitest.ExitFailed, d.Env(), "bench", "drain", "--events", "10", "--broker", broker)
 		if n := leftByBench(t, d); n != "0" {

@@ -100,7 +100,7 @@ func TestInit_ChangesNothingWhenItFails(t *testing.T) {
 	t.Parallel()
 	d := clitest.NewFileDB(t)
 	env, path := initEnv(t)
-	const closed = "app:" + clitest.Canary + "@127.0.0.1:1"
+	closed := "app:" + clitest.Canary + "@" + testenv.UnusedAddr(t)
 	for _, c := range []struct {
 		code int
 		want string

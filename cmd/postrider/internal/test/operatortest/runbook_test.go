@@ -53,7 +53,7 @@ func TestRunbook_RestoreFromABackup(t *testing.T) {
 			clitest.Must(t, env, "migrate", "up")
 			clitest.InsertEvent(t, lost, table, "1")
 			relayUntil(t, env, out, "[1]")
-			r := clitest.StartRelay(t, append(env, "POSTRIDER_BROKER=nats://127.0.0.1:1"))
+			r := clitest.StartRelay(t, append(env, "POSTRIDER_BROKER=nats://"+testenv.UnusedAddr(t)))
 			clitest.InsertEvent(t, lost, table, "2")
 			r.WaitFor(t, "destination unavailable")
 			lost.PG.DumpInto(t, lost.URL, restored.URL) // with a pending event, and a lease on all lanes

@@ -134,5 +134,5 @@ func TestVerify_RefusesWhatItCannotCheck(t *testing.T) {
 	clitest.Complains(t, env, clitest.ExitMistake, []string{"read it back", "hint: "}, "verify", "--broker", "https://example.com/hook")
 	clitest.Complains(t, env, clitest.ExitMistake, []string{"--events", "hint: "}, "verify", "--events", "79")
 	clitest.Complains(t, env, clitest.ExitMistake, []string{"--kills"}, "verify", "--kills", "0")
-	clitest.Complains(t, env, clitest.ExitFailed, []string{`broker "default"`}, "verify", "--broker", "nats://app:"+clitest.Canary+"@127.0.0.1:1")
+	clitest.Complains(t, env, clitest.ExitFailed, []string{`broker "default"`}, "verify", "--broker", "nats://app:"+clitest.Canary+"@"+testenv.UnusedAddr(t))
 }

@@ -236,7 +236,7 @@ func TestS69_Guarantee10_NoAdapterQuotesItsLogin(t *testing.T) {
 			t.Parallel()
 			d := clitest.NewFileDB(t).Migrated(t)
 			clitest.Must(t, d.Env(), clitest.SecretEvent("orders", clitest.Whisper, 1)...)
-			for _, host := range []string{"127.0.0.1:1", mirror.Addr().String()} {
+			for _, host := range []string{testenv.UnusedAddr(t), mirror.Addr().String()} {
 				env := append(d.Env(), "POSTRIDER_LOG__LEVEL=debug", "POSTRIDER_BROKER="+strings.NewReplacer("LOGIN", "app:"+clitest.Canary, "HOST", host).Replace(url))
 				clitest.Must(t, env, "config", "check")
 				r := clitest.StartRelay(t, env)

@@ -164,7 +164,7 @@ func TestOTLP_S69_ABadCollectorHoldsUpNoEventAndNoStop(t *testing.T) {
 	for name, c := range map[string]struct{ endpoint, variable, logged string }{
 		"silent":         {"http://" + silent.Addr().String(), "OTEL_BSP_MAX_EXPORT_BATCH_SIZE=" + clitest.Whisper, "telemetry by OTLP"},
 		"silent to gRPC": {"http://" + silent.Addr().String(), "OTEL_EXPORTER_OTLP_PROTOCOL=grpc", "telemetry by OTLP"},
-		"gone":           {"http://u:" + clitest.Canary + "@127.0.0.1:1/" + clitest.Canary, "OTEL_EXPORTER_OTLP_HEADERS=a=%zz" + clitest.Canary + "," + clitest.Canary, "refused"},
+		"gone":           {"http://u:" + clitest.Canary + "@" + testenv.UnusedAddr(t) + "/" + clitest.Canary, "OTEL_EXPORTER_OTLP_HEADERS=a=%zz" + clitest.Canary + "," + clitest.Canary, "refused"},
 		"quoting":        {quoting.URL + "/" + clitest.Canary, "OTEL_RESOURCE_ATTRIBUTES=" + clitest.Canary, "not accepted: 401"},
 	} {
 		t.Run(name, func(t *testing.T) {

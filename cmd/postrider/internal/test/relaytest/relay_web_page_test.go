@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/tier"
 )
 
@@ -65,15 +66,16 @@ func TestPage_SettingsAndManySchemas(t *testing.T) {
 // The password is the name of the database too, so the driver's errors quote it.
 func TestPage_S69_AnOutageShowsNoPassword(t *testing.T) {
 	t.Parallel()
+	closed := testenv.UnusedAddr(t)
 	r := clitest.StartRelay(t, []string{
-		"POSTRIDER_DATABASE=postgres://app:" + clitest.Canary + "@127.0.0.1:1/" + clitest.Canary, "POSTRIDER_BROKER=nats://app:" + clitest.Canary + "@127.0.0.1:1",
+		"POSTRIDER_DATABASE=postgres://app:" + clitest.Canary + "@" + closed + "/" + clitest.Canary, "POSTRIDER_BROKER=nats://app:" + clitest.Canary + "@" + closed,
 	})
 	api := "http://" + clitest.AdminAddress(t, r) + "/api/"
 	clitest.Answers(t, api+"status", `"kind":"down","database":"default"`)
 	clitest.Answers(t, api+"status", "user=app")
 	clitest.Answers(t, api+"status", "has not answered")
 	clitest.Answers(t, api+"doctor", `"Broker default","findings"`)
-	clitest.Answers(t, api+"routing", `"address":"nats://127.0.0.1:1","state":"down"`)
+	clitest.Answers(t, api+"routing", `"address":"nats://`+closed+`","state":"down"`)
 	for route := range strings.FieldsSeq("traffic counts held causes events event neighbours operation operations audit") {
 		clitest.Answers(t, api+route+"?database=default&state=dead&id=1", "user=app")
 	}
