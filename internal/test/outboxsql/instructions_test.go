@@ -27,7 +27,7 @@ func BenchmarkInstructions(b *testing.B) {
 	}
 	for _, version := range testenv.PGVersions() {
 		b.Run(fmt.Sprint("PostgreSQL ", version), func(b *testing.B) {
-			c := newCounter(b, version)
+			c, bare := newCounter(b, version, ""), newCounter(b, version, dropTriggers)
 			for b.Loop() {
 				alone, beside := c.each("", 10, 60), c.each("EXECUTE other;", 10, 60)
 				b.ReportMetric(alone, "transaction")
@@ -36,10 +36,16 @@ func BenchmarkInstructions(b *testing.B) {
 				b.ReportMetric((c.each("EXECUTE one('%[1]d'); EXECUTE one('a%[1]d');", 10, 60)-alone)/2, "each-of-2")
 				b.ReportMetric((c.each("EXECUTE hundred;", 8, 14)-alone)/100, "each-of-100")
 				b.ReportMetric((c.each("EXECUTE hundred; EXECUTE other;", 8, 14)-beside)/100, "each-of-100-beside-a-writer")
+				b.ReportMetric(bare.each("EXECUTE one('%[1]d');", 10, 60)-alone, "without-triggers")
+				b.ReportMetric(bare.each("EXECUTE one('%[1]d'); EXECUTE other;", 10, 60)-beside, "beside-a-writer-without-triggers")
+				b.ReportMetric((bare.each("EXECUTE hundred;", 8, 14)-alone)/100, "each-of-100-without-triggers")
 			}
 		})
 	}
 }
+
+// dropTriggers leaves the outbox as "migrate up --no-triggers" does.
+const dropTriggers = `DROP TRIGGER outbox_check ON outbox; DROP TRIGGER outbox_commit_order ON outbox; DROP TRIGGER IF EXISTS outbox_bell ON outbox`
 
 // counter runs a stopped server in single-user mode.
 type counter struct {
@@ -47,11 +53,11 @@ type counter struct {
 	program, data, database string
 }
 
-func newCounter(b *testing.B, version int) counter {
+func newCounter(b *testing.B, version int, change string) counter {
 	pg := testenv.StartPostgres(b, testenv.PGConfig{Version: version, Settings: map[string]string{"max_prepared_transactions": "0"}})
 	url := pg.Database(b, testenv.Migrated(outbox.Names{}))
 	pg.Exec(b, url, `CREATE TABLE account (id int PRIMARY KEY, balance bigint); INSERT INTO account SELECT generate_series(0, 999), 0;
-		CREATE TABLE orders (id bigserial PRIMARY KEY, account int, amount bigint)`)
+		CREATE TABLE orders (id bigserial PRIMARY KEY, account int, amount bigint); `+change)
 	value := func(query string) string { return pg.Query(b, url, query)[0] }
 	program, err := os.Readlink(path.Join("/proc", value("SELECT split_part(pg_read_file('postmaster.pid'), E'\\n', 1)"), "exe"))
 	testutil.Must(b, err)
