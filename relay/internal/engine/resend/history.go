@@ -20,38 +20,16 @@ type History struct {
 	ways map[string]*routing.Topic // by the stored topic
 }
 
-// A chunk has at most so many events, and not many more bytes of payloads. Two are in memory.
-const chunkEvents, chunkBytes = 1000, 4 << 20
-
-// read sends the events to chunks in the order of each key, and returns why some are missing.
-func (h *History) read(ctx context.Context, q storeapi.RecallQuery, chunks chan<- []*Event) (missing string, err error) {
-	var chunk []*Event
-	bytes := 0
-	flush := func() error {
-		select {
-		case chunks <- chunk:
-			chunk, bytes = nil, 0
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
+// read passes the events to emit in the order of each key, and returns why some are missing.
+func (h *History) read(ctx context.Context, q storeapi.RecallQuery, emit func(*Event) error) (missing string, err error) {
 	h.ways = map[string]*routing.Topic{}
 	q.Topic = func(name string) bool { return h.way(name) != nil }
-	missing, err = h.Archive.Recall(ctx, q, func(row storeapi.Row) error {
+	return h.Archive.Recall(ctx, q, func(row storeapi.Row) error {
 		if e := h.eventOf(row); e != nil {
-			chunk = append(chunk, e)
-			bytes += len(row.Payload)
+			return emit(e)
 		}
-		if len(chunk) < chunkEvents && bytes < chunkBytes {
-			return nil
-		}
-		return flush()
+		return nil
 	})
-	if err != nil {
-		return missing, err
-	}
-	return missing, flush()
 }
 
 // eventOf returns nil for a row that did not go to the broker.

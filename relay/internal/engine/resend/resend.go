@@ -10,11 +10,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/mask"
+	"github.com/postrider/postrider/internal/contract/readahead"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
@@ -64,26 +64,13 @@ const mostTries = 3
 
 // Send sends the events of a query while it reads the next ones. It returns why the history lacks some.
 func (r *Run) Send(ctx context.Context, q storeapi.RecallQuery) (missing string, err error) {
-	reading, stop := context.WithCancel(ctx)
-	defer stop()
-	chunks := make(chan []*Event)
-	var reader sync.WaitGroup
-	var readErr error
-	reader.Go(func() {
-		defer close(chunks)
-		missing, readErr = r.History.read(reading, q, chunks)
-	})
-	for chunk := range chunks {
-		if err = r.sendChunk(ctx, chunk); err != nil {
-			stop()
-			break
-		}
+	read := func(ctx context.Context, emit func(*Event) error) (err error) {
+		missing, err = r.History.read(ctx, q, emit)
+		return err
 	}
-	reader.Wait()
-	if err != nil {
-		return missing, err
-	}
-	return missing, readErr
+	bytesOf := func(e *Event) int { return len(e.Row.Payload) }
+	err = readahead.Chunks(ctx, read, bytesOf, func(chunk []*Event) error { return r.sendChunk(ctx, chunk) })
+	return missing, err
 }
 
 // sendChunk sends the events of one way after those of another. All events of a key have one way.
