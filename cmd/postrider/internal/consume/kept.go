@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/consumer"
+	"github.com/postrider/postrider/internal/contract/readahead"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/protocol/webhooksig"
 	"github.com/postrider/postrider/internal/receive/rebuilding"
@@ -55,7 +56,7 @@ func IsLibrary(ctx context.Context, cfg Config) (bool, error) {
 	return len(plain) > 0, err
 }
 
-// ScanLog visits the broker's log in the order of time, if the source keeps one.
+// ScanLog visits the broker's log in the order of time, if the source keeps one. It reads ahead of visit.
 func (o Kept) ScanLog(ctx context.Context, visit func(Logged) error) error {
 	source, ok := o.Source.(sourcelog.Source)
 	if !ok {
@@ -84,14 +85,26 @@ func (o Kept) ScanLog(ctx context.Context, visit func(Logged) error) error {
 		}
 		spans = append(spans, &span{partition: p, from: p.First, to: p.End})
 	}
-	return merge(ctx, log, spans, func(p sourcelog.Partition, r sourcelog.Record, _ sourcelog.Place) error {
+	read := func(ctx context.Context, emit func(placedRecord) error) error {
+		return merge(ctx, log, spans, func(p sourcelog.Partition, r sourcelog.Record, _ sourcelog.Place) error {
+			return emit(placedRecord{r, p})
+		})
+	}
+	return readahead.Each(ctx, read, placedRecord.bytes, func(r placedRecord) error {
 		c, err := o.copyOfMessage(ctx, r.Delivery)
 		if err != nil || len(c.Forms) == 0 {
 			return err
 		}
-		return visit(Logged{Copy: c, Partition: p, Time: r.Delivery.Time, Unread: r.Offset >= positions[p.Name]})
+		return visit(Logged{Copy: c, Partition: r.partition, Time: r.Delivery.Time, Unread: r.Offset >= positions[r.partition.Name]})
 	})
 }
+
+type placedRecord struct {
+	sourcelog.Record
+	partition sourcelog.Partition
+}
+
+func (r placedRecord) bytes() int { return len(r.Delivery.Payload) }
 
 // copyOfMessage returns no form for a message that is refused.
 func (o Kept) copyOfMessage(ctx context.Context, d consumer.Delivery) (Copy, error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/cmd/postrider/internal/config"
 	"github.com/postrider/postrider/cmd/postrider/internal/consume"
 	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/readahead"
 	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/receive/rebuilding"
 	"github.com/postrider/postrider/outbox"
@@ -34,8 +35,14 @@ type scan struct {
 	visit   func(Event) error
 }
 
-// Scan implements [Origin]. It goes the way that rows move, so that it misses none.
+// Scan implements [Origin]. It reads on while visit waits for the database.
 func (o ConsumerOrigin) Scan(ctx context.Context, visit func(Event) error) error {
+	bytesOf := func(e Event) int { return len(e.Forms[0].Message.Payload) }
+	return readahead.Each(ctx, o.read, bytesOf, visit)
+}
+
+// read goes the way that rows move, so that it misses none.
+func (o ConsumerOrigin) read(ctx context.Context, visit func(Event) error) error {
 	givenUp, err := o.Table.Rebuilds().GivenUp(ctx)
 	if err != nil {
 		return explainAccess(err)
@@ -89,7 +96,7 @@ func (s scan) readLog(ctx context.Context) error {
 
 // Pages of rows stay within these limits.
 const (
-	pageRows  = 500
+	pageRows  = 2000
 	pageBytes = 8 << 20
 )
 
