@@ -81,9 +81,27 @@ func (s sqlStore) Signal(ctx context.Context, consumer string) error {
 	return err
 }
 
-func (s sqlStore) Next(ctx context.Context, consumer string, after int64, limit int) (items []Item, _ error) {
-	const query = "SELECT place, envelope, payload FROM {{outbox_rebuild_item}} WHERE consumer = $1::text AND place > $2::bigint ORDER BY place LIMIT "
-	err := s.conn.Each(ctx, s.render(query)+strconv.Itoa(limit), []any{consumer, after}, func(scan sqldialect.Scan) error {
+// nextPlaces is the end of a query for the first rows of a consumer in a range of places.
+const nextPlaces = " WHERE consumer = $1::text AND place > $2::bigint AND place <= $3::bigint ORDER BY place LIMIT "
+
+// nearFirst reads the places that a full page would have, and looks further only if they are all empty. A
+// rebuild fills its tables faster than their statistics follow, and PostgreSQL would then sort all
+// remaining rows for each page.
+func nearFirst[T any](after int64, limit int, readUpTo func(last int64) ([]T, error)) ([]T, error) {
+	rows, err := readUpTo(after + int64(limit))
+	if err != nil || len(rows) > 0 {
+		return rows, err
+	}
+	return readUpTo(End)
+}
+
+func (s sqlStore) Next(ctx context.Context, consumer string, after int64, limit int) ([]Item, error) {
+	query := s.render("SELECT place, envelope, payload FROM {{outbox_rebuild_item}}"+nextPlaces) + strconv.Itoa(limit)
+	return nearFirst(after, limit, func(last int64) ([]Item, error) { return s.items(ctx, query, consumer, after, last) })
+}
+
+func (s sqlStore) items(ctx context.Context, query string, args ...any) (items []Item, _ error) {
+	err := s.conn.Each(ctx, query, args, func(scan sqldialect.Scan) error {
 		var place int64
 		var envelope string
 		var payload []byte
@@ -163,10 +181,12 @@ func (t sqlTables) AddForgotten(ctx context.Context, consumer string, rows []For
 }
 
 func (t sqlTables) NextForgotten(ctx context.Context, consumer string, after int64) ([]Forgotten, error) {
-	query := t.render("SELECT place, identity, applied_at, topic, key, version FROM {{outbox_rebuild_inbox}} WHERE consumer = $1::text AND place > $2::bigint ORDER BY place LIMIT ")
-	rows, err := sqldialect.Collect(ctx, t.db, query+strconv.Itoa(BatchItems), []any{consumer, after}, func(scan sqldialect.Scan) (f Forgotten, err error) {
-		err = scan(&f.Place, &f.ID, &f.At, &f.Topic, &f.Key, &f.Version)
-		return f, err
+	query := t.render("SELECT place, identity, applied_at, topic, key, version FROM {{outbox_rebuild_inbox}}"+nextPlaces) + strconv.Itoa(BatchItems)
+	rows, err := nearFirst(after, BatchItems, func(last int64) ([]Forgotten, error) {
+		return sqldialect.Collect(ctx, t.db, query, []any{consumer, after, last}, func(scan sqldialect.Scan) (f Forgotten, err error) {
+			err = scan(&f.Place, &f.ID, &f.At, &f.Topic, &f.Key, &f.Version)
+			return f, err
+		})
 	})
 	return rows, t.explain(err)
 }

@@ -119,7 +119,8 @@ type Tables interface {
 	// Erasures returns those with one of up to [BatchItems] hashes, or without a hash all.
 	Erasures(ctx context.Context, keyHashes ...string) (Erasures, error)
 
-	// AddForgotten inserts up to [BatchItems] rows, and NextForgotten returns that many after a place.
+	// AddForgotten inserts up to [BatchItems] rows, and NextForgotten returns the first after a place:
+	// at most that many, and none only at the end.
 	AddForgotten(ctx context.Context, consumer string, rows []Forgotten) error
 	NextForgotten(ctx context.Context, consumer string, after int64) ([]Forgotten, error)
 	// SaveLast replaces the last rebuild of a handler, and Last returns those of all handlers.
