@@ -178,6 +178,9 @@ func (r Reader) Events(ctx context.Context, state State, f Filter, cursor string
 			next = events[limit-1].Ref.cursor()
 			return false
 		}
+		if events == nil {
+			events = make([]Event, 0, limit)
+		}
 		events = append(events, e)
 		return true
 	})
@@ -337,6 +340,9 @@ func (r Reader) Contents(ctx context.Context, refs []Ref) (map[Ref]Content, erro
 		rows := contentRows
 		if r.backend.Traits().LongLists {
 			rows = max(rows, len(refs))
+		}
+		if len(refs) > 0 && len(refs) <= rows {
+			return bulk.Contents(ctx, refs)
 		}
 		for some := range slices.Chunk(refs, rows) {
 			found, err := bulk.Contents(ctx, some)

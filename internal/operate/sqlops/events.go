@@ -418,8 +418,8 @@ func (o ownTables) readWith(ctx context.Context, q sqldialect.Conn, headers bool
 
 // Contents implements [operate.BulkReader], along the primary key.
 func (o ownTables) Contents(ctx context.Context, refs []operate.Ref) (map[operate.Ref]operate.Content, error) {
-	contents := map[operate.Ref]operate.Content{}
-	byRow := map[int64][]operate.Ref{}
+	contents := make(map[operate.Ref]operate.Content, len(refs))
+	byRow := make(map[int64][]operate.Ref, len(refs))
 	for _, ref := range refs {
 		byRow[ref.ID.Int()] = append(byRow[ref.ID.Int()], ref)
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/internal/db/sql/silence"
@@ -140,10 +141,11 @@ func (db Database) exec(ctx context.Context, q sqldialect.Conn, text string, arg
 func collect[T any](ctx context.Context, db Database, q sqldialect.Conn, fields func(*T) []any, text string, args ...any) ([]T, error) {
 	all := []T{} // an empty list in JSON
 	err := db.query(ctx, q, text, args, func(scan sqldialect.Scan) error {
-		var one T
-		err := scan(fields(&one)...)
-		all = append(all, one)
-		return err
+		if len(all) == cap(all) { // append would grow it by a quarter, and so copy each row four times
+			all = slices.Grow(all, len(all)+1)
+		}
+		all = all[:len(all)+1]
+		return scan(fields(&all[len(all)-1])...)
 	})
 	if err != nil {
 		return nil, err

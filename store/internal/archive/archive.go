@@ -136,7 +136,7 @@ const (
 
 // run reads the events that were not dropped. An hour can have millions, so it lists them in parts.
 func (r *recall) run(ctx context.Context, f operate.Filter, each func(storeapi.Row) error) error {
-	var entries, ready []entry
+	var entries, ready []*entry
 	for cursor, more := "", true; more; more = cursor != "" {
 		page, cancel := context.WithTimeout(ctx, queryTimeout)
 		events, next, err := r.outbox.Events(page, operate.Delivered, f, cursor, pageRows)
@@ -145,7 +145,7 @@ func (r *recall) run(ctx context.Context, f operate.Filter, each func(storeapi.R
 		}
 		for _, e := range events {
 			if key := (storeapi.Key{Topic: r.prefix + e.StoredTopic(), Key: e.Key}); e.State != operate.Dropped && r.query.Topic(key.Topic) {
-				entries = append(entries, entry{e.Ref, key, e.Identity, e.Type, e.Turn(), e.Created})
+				entries = append(entries, &entry{e.Ref, key, e.Identity, e.Type, e.Turn(), e.Created})
 			}
 		}
 		if len(entries) >= listRows {
@@ -163,14 +163,14 @@ func (r *recall) run(ctx context.Context, f operate.Filter, each func(storeapi.R
 }
 
 // compare gives the order in which a replay would queue events, which is that of their first deliveries.
-func compare(a, b entry) int {
+func compare(a, b *entry) int {
 	return cmp.Or(a.turn.Compare(b.turn), cmp.Compare(a.ref.ID.Hi, b.ref.ID.Hi), cmp.Compare(a.ref.ID.Lo, b.ref.ID.Lo))
 }
 
 // olderHalf splits off the first half of a list, with the later entries that precede one of them in their key.
-func olderHalf(entries []entry) (older, rest []entry) {
+func olderHalf(entries []*entry) (older, rest []*entry) {
 	older = slices.Clone(entries[:len(entries)/2])
-	last := map[storeapi.Key]entry{}
+	last := map[storeapi.Key]*entry{}
 	for _, e := range older {
 		if known, ok := last[e.key]; !ok || compare(e, known) > 0 {
 			last[e.key] = e
@@ -187,7 +187,7 @@ func olderHalf(entries []entry) (older, rest []entry) {
 }
 
 // pass passes entries on with their contents, in the order of each key. It loads the next part meanwhile.
-func (r *recall) pass(ctx context.Context, entries []entry, each func(storeapi.Row) error) error {
+func (r *recall) pass(ctx context.Context, entries []*entry, each func(storeapi.Row) error) error {
 	slices.SortStableFunc(entries, compare)
 	ctx, cancel := context.WithCancel(ctx)
 	parts := make(chan part)
@@ -213,11 +213,11 @@ func (r *recall) pass(ctx context.Context, entries []entry, each func(storeapi.R
 
 // part has entries that were loaded together.
 type part struct {
-	entries  []entry
+	entries  []*entry
 	contents map[operate.Ref]operate.Content
 }
 
-func (r *recall) loadParts(ctx context.Context, entries []entry, to chan<- part) error {
+func (r *recall) loadParts(ctx context.Context, entries []*entry, to chan<- part) error {
 	for len(entries) > 0 {
 		refs := nextRefs(entries)
 		contents, err := r.load(ctx, refs)
@@ -235,7 +235,7 @@ func (r *recall) loadParts(ctx context.Context, entries []entry, to chan<- part)
 }
 
 // nextRefs returns the references of the first entries that may be loaded together.
-func nextRefs(entries []entry) (refs []operate.Ref) {
+func nextRefs(entries []*entry) (refs []operate.Ref) {
 	var bytes int64
 	for _, e := range entries[:min(len(entries), loadRows)] {
 		if bytes += e.ref.Bytes; len(refs) > 0 && bytes > loadBytes {
@@ -252,7 +252,7 @@ func (r *recall) load(ctx context.Context, refs []operate.Ref) (map[operate.Ref]
 	return r.outbox.Contents(ctx, refs)
 }
 
-func (r *recall) row(e entry, c operate.Content) storeapi.Row {
+func (r *recall) row(e *entry, c operate.Content) storeapi.Row {
 	row := storeapi.Row{
 		Ref: storeapi.Ref{ID: e.ref.ID, EventID: e.ref.EventID, Generation: e.ref.Generation, Created: e.created},
 		Key: e.key, Identity: e.identity, Type: e.typeName,

@@ -9,11 +9,11 @@ import (
 )
 
 func TestOlderHalf_LeavesNoEarlierEventOfAKeyBehind(t *testing.T) {
-	of := func(key string, place int64) entry {
-		return entry{key: storeapi.Key{Key: key}, turn: operate.Event{Place: place}.Turn(), ref: operate.Ref{ID: storeapi.IntID(place)}}
+	of := func(key string, place int64) *entry {
+		return &entry{key: storeapi.Key{Key: key}, turn: operate.Event{Place: place}.Turn(), ref: operate.Ref{ID: storeapi.IntID(place)}}
 	}
-	older, rest := olderHalf([]entry{of("a", 1), of("a", 4), of("b", 2), of("a", 3), of("b", 5), of("c", 0)})
-	places := func(entries []entry) (all []int64) {
+	older, rest := olderHalf([]*entry{of("a", 1), of("a", 4), of("b", 2), of("a", 3), of("b", 5), of("c", 0)})
+	places := func(entries []*entry) (all []int64) {
 		for _, e := range entries {
 			all = append(all, e.ref.ID.Int())
 		}
