@@ -160,7 +160,13 @@ func (c drainCase) drain(b *testing.B, program string) time.Duration {
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
-	return time.Since(began)
+	took := time.Since(began)
+	var delivered int
+	testutil.Must(b, db.QueryRow(b.Context(), "SELECT count(*) FROM outbox_delivered").Scan(&delivered))
+	if delivered != c.events {
+		b.Fatalf("%d of %d events were delivered", delivered, c.events)
+	}
+	return took
 }
 
 // isDrained searches from the newest event, so that it does not pass over the deleted rows.
