@@ -309,7 +309,7 @@ func TestBranches_APruneKeepsToItsBranchOverManyBatches(t *testing.T) {
 		w.split("orders", twoBranches...)
 		w.deliver()
 		id := w.start(operate.Prune, operate.Filter{Branch: "search", Until: w.later()})
-		w.equal("account", w.run(id), "total=510 done=510 missed=0 left=0")
+		w.equal("account", w.runAtHighRate(id), "total=510 done=510 missed=0 left=0")
 		w.equal("kept", slices.Compact(w.places(operate.Delivered, all)), "[orders/stream:a1]")
 	})
 }

@@ -97,7 +97,7 @@ func TestCancel_KeepsAKeyBlockedUntilItsLastBatch(t *testing.T) {
 		w.write("orders", strings.Repeat("a1 ", 550))
 		w.settle(storeapi.Settlement{Marks: []storeapi.Mark{{Ref: w.fetch()[0].Ref, Held: storeapi.HeldBlocked}}})
 		var sendable []int
-		ok(w.Run(w.t.Context(), w.start(operate.Cancel, all), ann, operate.Pace{Progress: func(operate.Operation) {
+		ok(w.Run(w.t.Context(), w.start(operate.Cancel, all), ann, operate.Pace{Rate: highRate, Progress: func(operate.Operation) {
 			sendable = append(sendable, len(w.fetch()))
 		}}))(w)
 		w.equal("events to send after each batch", sendable, "[0 0]")

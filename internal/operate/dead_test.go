@@ -53,3 +53,16 @@ func (w *world) fillDeadLetters() {
 		w.exec(fmt.Sprintf("INSERT INTO outbox_dead (%[1]s) SELECT %[1]s + %[2]d FROM outbox_dead", columns, n))
 	}
 }
+
+// After a restore, the dead letters of two events can have one row number.
+func TestDead_ALetterThatSharesItsRowNumberIsLeftAlone(t *testing.T) {
+	on(t, ownTables+" mysql", func(w *world) {
+		w.write("orders", "a1 b1 c1 d1")
+		w.bury()
+		w.exec("UPDATE outbox_dead SET id = 1")
+		w.do(operate.Discard, operate.Filter{Key: "a"}, 1)
+		w.do(operate.RetryDead, operate.Filter{Key: "b"}, 1)
+		w.equal("dead", w.list(operate.Dead, all), "[c1 d1]")
+		w.equal("sent", payloads(w.deliver()), "[b1]")
+	})
+}

@@ -368,6 +368,14 @@ func (w *world) run(id int64) string {
 	return ok(w.Run(w.t.Context(), id, ann, operate.Pace{}))(w).Account()
 }
 
+// highRate keeps batches at 500 events, and makes no test wait.
+const highRate = 1_000_000
+
+func (w *world) runAtHighRate(id int64) string {
+	w.t.Helper()
+	return ok(w.Run(w.t.Context(), id, ann, operate.Pace{Rate: highRate}))(w).Account()
+}
+
 // do runs an action that has to change exactly n events.
 func (w *world) do(a operate.Action, f operate.Filter, n int) {
 	w.t.Helper()

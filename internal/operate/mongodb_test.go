@@ -55,9 +55,9 @@ func TestMongoDB_ReplayKeepsTheOrderOverManyBatches(t *testing.T) {
 		}
 		w.write("orders", strings.Join(names, " "))
 		w.deliver()
-		w.do(operate.Replay, all, len(names))
+		w.equal("replay", w.runAtHighRate(w.start(operate.Replay, all)), "total=1050 done=1050 missed=0 left=0")
 		w.equal("sent", payloads(w.deliver()), fmt.Sprint(names))
-		w.do(operate.Prune, operate.Filter{Until: w.later()}, len(names))
+		w.equal("prune", w.runAtHighRate(w.start(operate.Prune, operate.Filter{Until: w.later()})), "total=1050 done=1050 missed=0 left=0")
 	})
 }
 

@@ -32,6 +32,7 @@ package operate
 
 import (
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/errclass"
@@ -55,7 +56,10 @@ func New(b Backend, competing bool) Outbox {
 	return Outbox{
 		Backend: b, Reader: reader, Journal: journal,
 		Planner: Planner{reader: reader, competing: competing, claimsHold: claimsHold},
-		Runner:  Runner{reader: reader, journal: journal, writer: b.Writer(), singleWriter: traits.SingleWriter, claimsHold: claimsHold},
+		Runner: Runner{
+			reader: reader, journal: journal, writer: b.Writer(), noOldSets: new(atomic.Bool),
+			singleWriter: traits.SingleWriter, claimsHold: claimsHold, bulk: !traits.SingleWriter && !traits.Adopted,
+		},
 	}
 }
 

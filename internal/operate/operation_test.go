@@ -321,7 +321,7 @@ func TestReplay_KeepsItsRateAndItsOrderOverManyBatchesAndOldSetsGo(t *testing.T)
 		w.write("orders", strings.Join(names, " "))
 		w.deliver()
 		id := w.start(operate.Replay, all)
-		w.run(id)
+		w.runAtHighRate(id)
 		w.equal("sent", payloads(w.deliver()), fmt.Sprint(names))
 
 		w.exec("UPDATE outbox_operation SET updated_at = " + w.spell("'2001-01-01'", "'2001-01-01'", "0"))
