@@ -33,6 +33,9 @@ func (o ownTables) keyOf(refs []operate.Ref) (key []keyColumn) {
 		add("delivered_at", "timestamptz", func(r operate.Ref) string { return o.sql().Time(time.UnixMicro(r.At)) })
 	}
 	add("id", "bigint", func(r operate.Ref) string { return strconv.FormatInt(r.ID.Int(), 10) })
+	if o.byID && refs[0].State == operate.Delivered && o.sql().JoinIDs != "" { // MySQL's key ends here
+		return key
+	}
 	add("event_id", "uuid", func(r operate.Ref) string { return "'" + r.EventID.String() + "'" })
 	add("generation", "integer", func(r operate.Ref) string { return strconv.Itoa(r.Generation) })
 	return key

@@ -28,13 +28,14 @@ func (o ownTables) Apply(ctx context.Context, tx *sql.Tx, op operate.Operation, 
 		byTable[table] = append(byTable[table], r)
 	}
 	for _, table := range slices.Sorted(maps.Keys(byTable)) {
-		locked, err := o.lock(ctx, tx, op, byTable[table])
+		locked, alone, err := o.lock(ctx, tx, op, byTable[table])
 		if err != nil {
 			return nil, err
 		}
 		if len(locked) == 0 {
 			continue
 		}
+		o.byID = alone
 		if op.Action.Sends() {
 			operate.InOrderOf(refs, locked, func(r operate.Ref) operate.Ref { return r })
 			locked, err = o.sendValid(ctx, tx, op, locked)
@@ -82,29 +83,40 @@ func (r rowSet) update(assignments string) string {
 
 func (r rowSet) remove() string { return "DELETE " + r.alias + " FROM " + r.from + r.where }
 
+// leadsWithID reports whether few rows of a state share an id, with which their primary key begins.
+// The dead letters of an adopted table with uuids all have the id 0.
+func (o ownTables) leadsWithID(s operate.State) bool {
+	return s != operate.Delivered && !(s == operate.Dead && o.copies)
+}
+
+// rows reaches the named rows of a table. With [ownTables.byID], it may reach all rows that have their ids.
 func (o ownTables) rows(table string, refs []operate.Ref) rowSet {
-	set := rowSet{from: table, where: " WHERE " + o.among(refs...), lock: o.sql().ForUpdate}
-	if source, _ := home(refs[0].State); source != "{{outbox}}" || o.sql().Arrays { // elsewhere, ids repeat
-		return set
+	if !o.leadsWithID(refs[0].State) || o.sql().Arrays {
+		return rowSet{from: table, where: " WHERE " + o.among(refs...), lock: o.sql().ForUpdate}
 	}
 	ids := make([]string, len(refs))
 	for i, r := range slices.SortedFunc(slices.Values(refs), byID) {
 		ids[i] = strconv.FormatInt(r.ID.Int(), 10)
 	}
 	list := strings.Join(slices.Compact(ids), ", ")
-	if join := o.sql().JoinIDs; join != "" {
-		// IS TRUE keeps the planner from making ranges of the condition.
-		return rowSet{strings.Replace(join.Of(list), "{table}", table, 1), set.where + " IS TRUE", "o", o.sql().LockJoined.Of("o")}
+	join := o.sql().JoinIDs
+	if join == "" {
+		return rowSet{from: table, where: " WHERE " + o.among(refs...) + " AND id IN (" + list + ")", lock: o.sql().ForUpdate}
 	}
-	set.where += " AND id IN (" + list + ")"
+	set := rowSet{from: strings.Replace(join.Of(list), "{table}", table, 1), alias: "o", lock: o.sql().LockJoined.Of("o")}
+	if !o.byID {
+		// IS TRUE keeps the planner from making ranges of the condition.
+		set.where = " WHERE " + o.among(refs...) + " IS TRUE"
+	}
 	return set
 }
 
-// lock returns the rows that are still as named, and keeps them so.
-func (o ownTables) lock(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (locked []operate.Ref, err error) {
+// lock returns the rows that are still as named, and keeps them so. alone says that each is the only
+// row with its id, and that no other row was found.
+func (o ownTables) lock(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (locked []operate.Ref, alone bool, _ error) {
 	table, _ := home(refs[0].State)
-	rows := o.rows(table, refs)
-	events, err := o.read(ctx, tx, "SELECT "+o.columns(refs[0].State)+" FROM "+rows.from+rows.where+" ORDER BY id"+rows.lock)
+	o.byID = true
+	events, err := o.readStanding(ctx, tx, refs[0].State, o.rows(table, refs))
 	named := make(map[operate.Ref]bool, len(refs))
 	for _, ref := range refs {
 		named[ref] = true
@@ -114,11 +126,53 @@ func (o ownTables) lock(ctx context.Context, tx *sql.Tx, op operate.Operation, r
 			locked = append(locked, ref)
 		}
 	}
-	return locked, err
+	distinct := slices.CompactFunc(slices.Clone(locked), sameID)
+	return locked, len(distinct) == len(events), err
+}
+
+// readStanding locks rows, and reads only what [operate.Action.RefOf] and [operate.Operation.Takes] need.
+func (o ownTables) readStanding(ctx context.Context, tx *sql.Tx, s operate.State, rows rowSet) ([]operate.Event, error) {
+	_, at := home(s)
+	columns := []string{"id, event_id, generation", o.payloadSize(), o.isOmitted(), o.micros(at), o.micros("created_at"), o.slot(s), o.header(operate.RowHeader)}
+	inOutbox := s != operate.Delivered && s != operate.Dead
+	if inOutbox {
+		columns = append(columns, o.outboxState(), heldState, "attempts", "coalesce("+heldCause+", '')")
+	}
+	events, err := collect(ctx, o.Database, tx, func(e *operate.Event) []any {
+		e.State = s
+		fields := []any{&e.Place, &e.Identity, &e.Generation, &e.Bytes, &e.Omitted, instant{&e.At}, instant{&e.Created}, &e.Ref.Slot, &e.Ref.Spelled}
+		if inOutbox {
+			fields = append(fields, &e.State, &e.Held, &e.Attempts, &e.Cause)
+		}
+		return fields
+	}, "SELECT "+strings.Join(columns, ", ")+" FROM "+rows.from+rows.where+" ORDER BY id"+rows.lock)
+	for i := range events {
+		if err := completeRef(&events[i]); err != nil {
+			return nil, err
+		}
+	}
+	return events, err
+}
+
+// removeLetters removes the dead letters of rows that a restore of the outbox has brought back.
+func (o ownTables) removeLetters(ctx context.Context, tx *sql.Tx, refs []operate.Ref) error {
+	if o.sql().JoinIDs != "" && !o.copies { // there are usually none, which the ids tell at less cost
+		o.byID = true
+		var found bool
+		if err := o.on(tx).Row(ctx, "SELECT EXISTS (SELECT 1 FROM "+o.rows("{{dead}}", refs).from+")")(&found); err != nil || !found {
+			return err
+		}
+	}
+	o.byID = false
+	_, err := o.exec(ctx, tx, o.rows("{{dead}}", refs).remove())
+	return err
 }
 
 func (o ownTables) change(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (err error) {
 	table, _ := home(refs[0].State)
+	if op.Action == operate.Erase { // no count would reveal a further row
+		o.byID = false
+	}
 	rows := o.rows(table, refs)
 	if err := o.noteGivenUp(ctx, tx, op.Action, rows, refs); err != nil {
 		return err
@@ -137,14 +191,13 @@ func (o ownTables) change(ctx context.Context, tx *sql.Tx, op operate.Operation,
 		if o.firstInRow() {
 			columns += ", " + firstColumns
 		}
-		// A restore of the outbox can bring back a row that is a dead letter already.
-		if _, err := o.exec(ctx, tx, o.rows("{{dead}}", refs).remove()); err != nil {
+		if err := o.removeLetters(ctx, tx, refs); err != nil {
 			return err
 		}
 		copied, err = o.exec(ctx, tx, "INSERT INTO {{dead}} ("+columns+", cause_class, cause) SELECT "+columns+
 			", '"+class+"', coalesce("+heldCause+", '"+cause+"') FROM "+rows.from+rows.where)
 	case operate.Replay, operate.RetryDead:
-		copied, err = o.requeue(ctx, tx, op, table, refs)
+		copied, err = o.requeue(ctx, tx, op, rows, refs)
 	case operate.Discard, operate.Prune:
 	default: // of a newer release
 		return operate.UnknownAction(op.Action)
@@ -153,8 +206,13 @@ func (o ownTables) change(ctx context.Context, tx *sql.Tx, op operate.Operation,
 		return err
 	}
 	removed, err := o.exec(ctx, tx, rows.remove())
-	if err == nil && removed != copied { // a trigger or a policy of somebody else's
-		err = fmt.Errorf("%d rows would be removed in place of %d", removed, copied)
+	switch {
+	case err != nil:
+		return err
+	case removed != copied: // a trigger or a policy of somebody else's
+		return fmt.Errorf("%d rows would be removed in place of %d", removed, copied)
+	case removed > int64(len(refs)): // a dead letter with one of the ids has arrived since the lock
+		return fmt.Errorf("%d rows would be removed in place of %d", removed, len(refs))
 	}
-	return err
+	return nil
 }

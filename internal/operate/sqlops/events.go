@@ -89,6 +89,8 @@ func (db Database) PageQuery(s operate.Search) string {
 type ownTables struct {
 	Database
 	copies bool
+	// byID names rows without their event ids and generations on MySQL, which parses such lists much faster.
+	byID bool
 }
 
 // header is the value of a header that a copy carries, or the empty text.
@@ -341,17 +343,9 @@ const (
 	heldCause       = whenHeldUnknown + "'its writer set the column held, which only relays may set' ELSE last_error END"
 )
 
-// columns are what read scans.
+// columns are what readWith scans.
 func (o ownTables) columns(s operate.State) string {
 	_, at := home(s)
-	slot := "0"
-	if o.ring(s) {
-		slot = "slot"
-	}
-	size := "octet_length(payload)"
-	if o.OldSQLite {
-		size = "length(CAST(payload AS BLOB))"
-	}
 	var standing string
 	switch s {
 	case operate.Delivered:
@@ -359,7 +353,7 @@ func (o ownTables) columns(s operate.State) string {
 	case operate.Dead:
 		standing = "'dead', '', NULL, cause, cause_class, ''"
 	default:
-		standing = "CASE WHEN held IS NOT NULL THEN 'held' WHEN available_at > " + o.sql().Now + " THEN 'scheduled' ELSE 'pending' END, " + heldState + ", " +
+		standing = o.outboxState() + ", " + heldState + ", " +
 			o.micros("CASE WHEN held IS NULL THEN available_at ELSE retry_at END") + ", coalesce(" + heldCause + ", ''), '', " + o.sql().Failures
 	}
 	first := "NULL, 0"
@@ -368,17 +362,31 @@ func (o ownTables) columns(s operate.State) string {
 		first = o.micros(at) + ", coalesce(" + row + ", 0)"
 	}
 	return strings.Join([]string{
-		"id, event_id, generation, topic, key, coalesce(type, ''), attempts, coalesce(" + size + ", 0)",
-		o.isOmitted(), o.micros(at), o.micros("created_at"), slot, standing, o.header(operate.RowHeader), o.header(operate.IdentityHeader),
+		"id, event_id, generation, topic, key, coalesce(type, ''), attempts", o.payloadSize(),
+		o.isOmitted(), o.micros(at), o.micros("created_at"), o.slot(s), standing, o.header(operate.RowHeader), o.header(operate.IdentityHeader),
 		"coalesce(schema_version, 0)", first,
 	}, ", ")
 }
 
-func (o ownTables) read(ctx context.Context, q sqldialect.Conn, text string, args ...any) ([]operate.Event, error) {
-	return o.readWith(ctx, q, false, text, args...)
+func (o ownTables) slot(s operate.State) string {
+	if o.ring(s) {
+		return "slot"
+	}
+	return "0"
 }
 
-// readWith is read for a query that may have the headers as a further column.
+func (o ownTables) payloadSize() string {
+	if o.OldSQLite {
+		return "coalesce(length(CAST(payload AS BLOB)), 0)"
+	}
+	return "coalesce(octet_length(payload), 0)"
+}
+
+func (o ownTables) outboxState() string {
+	return "CASE WHEN held IS NOT NULL THEN 'held' WHEN available_at > " + o.sql().Now + " THEN 'scheduled' ELSE 'pending' END"
+}
+
+// readWith scans the columns of a query, which may have the headers as a further one.
 func (o ownTables) readWith(ctx context.Context, q sqldialect.Conn, headers bool, text string, args ...any) ([]operate.Event, error) {
 	headerBytes := 0
 	events, err := collect(ctx, o.Database, q, func(e *operate.Event) []any {
@@ -402,18 +410,26 @@ func (o ownTables) readWith(ctx context.Context, q sqldialect.Conn, headers bool
 	}, text, args...)
 	for i := range events {
 		e := &events[i]
-		id, err := outbox.ParseID(e.Identity)
-		if err != nil {
-			return nil, fmt.Errorf("row %d: %w", e.Place, err)
+		if err := completeRef(e); err != nil {
+			return nil, err
 		}
 		// Until here, Row holds the identity that a copy carries.
 		e.Identity, e.Row = cmp.Or(e.Row, e.Identity), cmp.Or(e.Ref.Spelled, strconv.FormatInt(e.Place, 10))
-		e.Ref = operate.Ref{
-			State: e.State, ID: storeapi.IntID(e.Place), EventID: id, Generation: e.Generation,
-			At: e.At.UnixMicro(), Created: e.Created.UnixMicro(), Slot: e.Ref.Slot, Spelled: e.Ref.Spelled, Bytes: e.Bytes,
-		}
 	}
 	return events, err
+}
+
+// completeRef sets the reference of an event that has just been scanned.
+func completeRef(e *operate.Event) error {
+	id, err := outbox.ParseID(e.Identity)
+	if err != nil {
+		return fmt.Errorf("row %d: %w", e.Place, err)
+	}
+	e.Ref = operate.Ref{
+		State: e.State, ID: storeapi.IntID(e.Place), EventID: id, Generation: e.Generation,
+		At: e.At.UnixMicro(), Created: e.Created.UnixMicro(), Slot: e.Ref.Slot, Spelled: e.Ref.Spelled, Bytes: e.Bytes,
+	}
+	return nil
 }
 
 // Contents implements [operate.BulkReader], along the primary key.

@@ -1,6 +1,7 @@
 package sqlops
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -16,7 +17,8 @@ import (
 
 // requeue copies locked rows of a table into the outbox, in the order of refs. An event
 // that was cancelled before it fell due keeps its schedule.
-func (o ownTables) requeue(ctx context.Context, tx *sql.Tx, op operate.Operation, table string, refs []operate.Ref) (copied int64, err error) {
+func (o ownTables) requeue(ctx context.Context, tx *sql.Tx, op operate.Operation, source rowSet, refs []operate.Ref) (copied int64, err error) {
+	table, _ := home(refs[0].State)
 	columns := carried + ", available_at, generation"
 	values := append(strings.Split(carried, ", "), "CASE WHEN available_at > "+o.sql().Now+" THEN available_at END", "generation + 1")
 	values[slices.Index(values, "topic")] = o.sentTopic(op, refs...)
@@ -27,20 +29,29 @@ func (o ownTables) requeue(ctx context.Context, tx *sql.Tx, op operate.Operation
 		return 0, err
 	}
 	insert := "INSERT INTO {{outbox}} (" + columns + ") "
-	from := " FROM " + table + " WHERE " + o.among(refs...) + " ORDER BY " + positionAmong(refs)
+	from := " FROM " + source.from + source.where
 	if !o.sql().InsertSelectBlocks {
-		return o.exec(ctx, tx, insert+"SELECT "+strings.Join(values, ", ")+from)
+		return o.exec(ctx, tx, insert+"SELECT "+strings.Join(values, ", ")+from+" ORDER BY "+positionAmong(refs))
 	}
 	rows, err := o.literalRows(ctx, tx, table, refs[0].State, values, from)
 	if err != nil {
 		return 0, err
 	}
+	positions := make(map[operate.Ref]int, len(refs))
+	for i, ref := range refs {
+		positions[primaryKey(ref)] = i
+	}
+	slices.SortFunc(rows, func(a, b literalRow) int { return cmp.Compare(positions[a.key], positions[b.key]) })
 	head, _, err := o.on(tx).Render(insert+"VALUES ", nil)
 	if err != nil {
 		return 0, err
 	}
-	for _, some := range sqldialect.MySQLChunks(rows, func(row string) int { return len(row) }) {
-		n, err := sqldialect.Affected(tx.ExecContext(ctx, head+strings.Join(some, ", ")))
+	for _, some := range sqldialect.MySQLChunks(rows, func(row literalRow) int { return len(row.text) }) {
+		texts := make([]string, len(some))
+		for i, row := range some {
+			texts[i] = row.text
+		}
+		n, err := sqldialect.Affected(tx.ExecContext(ctx, head+strings.Join(texts, ", ")))
 		if err != nil {
 			return 0, err
 		}
@@ -67,9 +78,20 @@ func sameID(a, b operate.Ref) bool { return a.ID == b.ID }
 // statements. The server copies a longer one by a subquery, which costs more.
 const literalBytes = 1000
 
-// literalRows reads values from MySQL, and returns each row as a rendered list for VALUES. Texts go in
-// hexadecimal, so they stay what they are, whatever the session's character set.
-func (o ownTables) literalRows(ctx context.Context, tx *sql.Tx, table string, state operate.State, values []string, from string) (rows []string, err error) {
+// literalRow is a rendered list for VALUES, with the primaryKey of the row that it copies.
+type literalRow struct {
+	key  operate.Ref
+	text string
+}
+
+// primaryKey returns the parts of a reference that tell the rows of the history or the dead letters apart.
+func primaryKey(r operate.Ref) operate.Ref {
+	return operate.Ref{ID: r.ID, EventID: r.EventID, Generation: r.Generation, At: r.At}
+}
+
+// literalRows reads values from MySQL, in any order. Texts go in hexadecimal, so they stay what they
+// are, whatever the session's character set.
+func (o ownTables) literalRows(ctx context.Context, tx *sql.Tx, table string, state operate.State, values []string, from string) (rows []literalRow, err error) {
 	const long = "long"
 	_, at := home(state)
 	columns := []string{"id", "event_id", "generation", o.micros(at)}
@@ -104,10 +126,10 @@ func (o ownTables) literalRows(ctx context.Context, tx *sql.Tx, table string, st
 			case i == 1 || values[i] == "key" || values[i] == "payload": // like the topic, they are bytes
 				literals[i] = "x'" + text.String + "'"
 			default:
-				literals[i] = "CONVERT(x'" + text.String + "' USING utf8mb4)"
+				literals[i] = "_utf8mb4 x'" + text.String + "'"
 			}
 		}
-		rows = append(rows, "("+strings.Join(literals, ", ")+")")
+		rows = append(rows, literalRow{primaryKey(ref), "(" + strings.Join(literals, ", ") + ")"})
 		return err
 	})
 	return rows, err
