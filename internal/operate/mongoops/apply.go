@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/db/mongodb/mongoapp"
@@ -37,8 +38,12 @@ func (t transaction) Apply(ctx context.Context, op operate.Operation, refs []ope
 		if err != nil {
 			return nil, err
 		}
+		named := make(map[operate.Ref]bool, len(here))
+		for _, ref := range here {
+			named[ref] = true
+		}
 		events = slices.DeleteFunc(events, func(e stored) bool {
-			return !slices.Contains(here, op.Action.RefOf(e.Event)) || !op.Takes(e.Event) || op.Action.Sends() && e.malformed()
+			return !named[op.Action.RefOf(e.Event)] || !op.Takes(e.Event) || op.Action.Sends() && e.malformed()
 		})
 		if len(events) == 0 {
 			continue
@@ -115,9 +120,8 @@ func (t transaction) noteGivenUp(ctx context.Context, a operate.Action, events [
 // older one of the same row, which a restore of the outbox alone has brought back.
 func (t transaction) bury(ctx context.Context, a operate.Action, events []stored, now time.Time) (err error) {
 	class, cause := a.DeadLetter()
-	letters, older := make([]bson.Raw, len(events)), make(bson.A, len(events))
+	letters := make([]bson.Raw, len(events))
 	for i, e := range events {
-		older[i] = mongobase.Match(e.row.Ref)
 		letters[i], err = mongobase.Rewrite(e.doc, bson.D{
 			{Key: "_id", Value: bson.NewObjectID()},
 			{Key: "died_at", Value: now},
@@ -128,11 +132,39 @@ func (t transaction) bury(ctx context.Context, a operate.Action, events []stored
 			return err
 		}
 	}
-	if _, err := t.db.Dead.DeleteMany(ctx, bson.M{"$or": older}); err != nil {
+	if err := t.removeLetters(ctx, events); err != nil {
 		return err
 	}
 	_, err = t.db.Dead.InsertMany(ctx, letters)
 	return err
+}
+
+// removeLetters removes the dead letters of the same rows. There are usually none, and the server
+// would take longer to plan an alternative for each row than to look the events up.
+func (t transaction) removeLetters(ctx context.Context, events []stored) error {
+	ids, rows := make(bson.A, len(events)), make(map[storeapi.Ref]bool, len(events))
+	for i, e := range events {
+		ids[i] = mongobase.UUID(e.row.EventID)
+		rows[rowName(e.row.Ref)] = true
+	}
+	naming := options.Find().SetProjection(bounded("seq", "event_id", "generation"))
+	cursor, err := t.db.Dead.Find(ctx, bson.M{"event_id": bson.M{"$in": ids}}, naming)
+	letters, err := mongobase.All[bson.Raw](ctx, cursor, err)
+	var same bson.A
+	for _, letter := range letters {
+		if rows[rowName(mongobase.Decode(letter).Ref)] {
+			same = append(same, letter.Lookup("_id"))
+		}
+	}
+	if len(same) > 0 {
+		_, err = t.db.Dead.DeleteMany(ctx, bson.M{"_id": bson.M{"$in": same}})
+	}
+	return err
+}
+
+// rowName returns the parts of a reference that [mongobase.Match] compares.
+func rowName(r storeapi.Ref) storeapi.Ref {
+	return storeapi.Ref{ID: r.ID, EventID: r.EventID, Generation: r.Generation}
 }
 
 // requeue inserts events in their order as a writer does, with the next generation. That also

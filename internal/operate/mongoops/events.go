@@ -3,6 +3,7 @@ package mongoops
 import (
 	"context"
 	"encoding/json"
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/db/mongodb/mongobase"
@@ -73,18 +75,13 @@ const payloadBytes = "payload_bytes"
 // the server.
 func (h home) read(ctx context.Context, now time.Time, whole bool, stages ...bson.M) ([]stored, error) {
 	measurable := bson.M{"$in": bson.A{bson.M{"$type": "$payload"}, bson.A{"binData", "string"}}}
-	stages = append(stages, bson.M{"$set": bson.M{payloadBytes: bson.M{"$cond": bson.A{measurable, bson.M{"$binarySize": "$payload"}, 0}}}})
-	if !whole {
-		fields := bounded("seq", "event_id", "generation", "topic", "key", "type", "created_at", "queued_at", "available_at", "scheduled",
-			"held", "retry_at", "attempts", "last_error", "failures", "delivered_at", "died_at", "cause_class", "cause", "schema_version", payloadBytes,
-			"first_delivered_at", "first_id")
-		fields["headers"] = bson.M{"$cond": bson.A{bson.M{"$eq": bson.A{"$headers", mongobase.OmittedHeaders}}, "$headers", "$$REMOVE"}}
-		if h.headers {
-			fields["headers"] = "$headers"
-		}
-		stages = append(stages, bson.M{"$project": fields})
+	size := bson.M{"$cond": bson.A{measurable, bson.M{"$binarySize": "$payload"}, 0}}
+	if whole {
+		stages = append(stages, bson.M{"$set": bson.M{payloadBytes: size}})
+	} else {
+		stages = append(stages, h.withoutContent(size)...)
 	}
-	cursor, err := h.Aggregate(ctx, stages)
+	cursor, err := h.Aggregate(ctx, stages, options.Aggregate().SetBatchSize(wholeResult))
 	headerBytes := 0
 	return all(ctx, cursor, err, func(doc bson.Raw) stored {
 		found := h.describe(doc, now)
@@ -99,6 +96,36 @@ func (h home) read(ctx context.Context, now time.Time, whole bool, stages ...bso
 		return stored{Event: found.Event}
 	})
 }
+
+// describing are the fields of an event apart from its content.
+var describing = []string{
+	"_id", "seq", "event_id", "generation", "topic", "key", "type", "created_at", "queued_at", "available_at", "scheduled",
+	"held", "retry_at", "attempts", "last_error", "failures", "delivered_at", "died_at", "cause_class", "cause", "schema_version",
+	"first_delivered_at", "first_id",
+}
+
+// withoutContent returns the stages that reduce a document to its description. Measuring each field
+// would cost the server more than all else, so only a large description is [bounded].
+func (h home) withoutContent(payloadSize bson.M) []bson.M {
+	var headers any = bson.M{"$cond": bson.A{bson.M{"$eq": bson.A{"$headers", mongobase.OmittedHeaders}}, "$headers", "$$REMOVE"}}
+	if h.headers {
+		headers = 1
+	}
+	fields := bson.M{payloadBytes: payloadSize, "headers": headers}
+	for _, name := range describing {
+		fields[name] = 1
+	}
+	reduced := bounded(describing...)
+	for _, name := range []string{"_id", "headers", payloadBytes} {
+		reduced[name] = "$" + name
+	}
+	isSmall := bson.M{"$lte": bson.A{bson.M{"$bsonSize": "$$ROOT"}, maxField}}
+	return []bson.M{{"$project": fields}, {"$replaceWith": bson.M{"$cond": bson.A{isSmall, "$$ROOT", reduced}}}}
+}
+
+// wholeResult is a batch size that saves the round trip after a cursor's first 101 documents. The
+// server still ends a batch at 16 MiB.
+const wholeResult = math.MaxInt32
 
 // maxField is above the size of every valid field but payload and headers.
 const maxField = 20 << 10
@@ -307,8 +334,11 @@ func (h home) beyond(last operate.Ref, newest bool) bson.M {
 // among selects by index the documents that may be those of refs. The caller compares the rest.
 func (h home) among(refs ...operate.Ref) bson.M {
 	var seqs, times bson.A
-	for _, ref := range refs {
-		seqs, times = append(seqs, mongobase.SeqOf(ref.ID)), append(times, time.UnixMicro(ref.At))
+	for i, ref := range refs {
+		seqs = append(seqs, mongobase.SeqOf(ref.ID))
+		if i == 0 || ref.At != refs[i-1].At {
+			times = append(times, time.UnixMicro(ref.At))
+		}
 	}
 	filter := bson.M{"seq": bson.M{"$in": seqs}}
 	if h.at != "" {

@@ -147,6 +147,6 @@ func between(id, after, upTo int64) bson.M {
 }
 
 func items(ctx context.Context, db *mongobase.DB, filter bson.M) ([]operate.Item, error) {
-	cursor, err := db.OperationItem.Find(ctx, filter, options.Find().SetSort(bson.M{"place": 1}))
+	cursor, err := db.OperationItem.Find(ctx, filter, options.Find().SetSort(bson.M{"place": 1}).SetBatchSize(wholeResult))
 	return all(ctx, cursor, err, itemDoc.item)
 }
