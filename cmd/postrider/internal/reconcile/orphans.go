@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -50,14 +51,26 @@ type Orphans struct {
 type orphanSearch struct {
 	*check
 	onlyProducer bool
-	// unknown are the consumer's events that the producer has not been found to know.
-	unknown map[outbox.ID]operate.Event
+	// unknown are the consumer's events that the producer has not been found to know. At first that is
+	// all of them, so only those that remain are read in full, as candidates.
+	unknown    map[outbox.ID]sighting
+	candidates map[outbox.ID]operate.Event
+	// erased has the time of the last erasure of a key, by its hash.
+	erased  map[string]time.Time
 	checked int64
 	// unnamed counts the events whose format names no source, and matched says that the producer knows one.
 	unnamed int
 	matched bool
 	// coveredSince is a time from which on the producer has a row of every event that it has not lost.
 	coveredSince time.Time
+}
+
+// sighting is what the search keeps of each event of the consumer.
+type sighting struct {
+	// written is [operate.Event.OriginalTime] and stored is [operate.Event.At], in microseconds since 1970.
+	written, stored int64
+	// named says that the message has named its source.
+	named bool
 }
 
 // FindOrphans lists the events of o.Topics that the consumer has and the producer lacks, after the
@@ -72,7 +85,11 @@ func FindOrphans(ctx context.Context, p Producer, consumer Consumer, o Options, 
 		return nil, ConsumerError{operate.Refuse(`check --consumer and --consumer-database; for another consumer, "postrider why ID" finds no event if ID is an orphan`,
 			`the database has no tables of a "postrider consume" named %q, and an inbox alone knows no topics`, consumer.Name)}
 	}
-	s := &orphanSearch{check: c, onlyProducer: onlyProducer, unknown: map[outbox.ID]operate.Event{}, coveredSince: o.Since}
+	s := &orphanSearch{
+		check: c, onlyProducer: onlyProducer, coveredSince: o.Since,
+		unknown: map[outbox.ID]sighting{}, candidates: map[outbox.ID]operate.Event{}, erased: map[string]time.Time{},
+	}
+	consumer.Queue.UseOriginalTopics(consume.Topic)
 	// The producer knows an event before a consumer does, so it is read second.
 	if err := s.readConsumer(ctx, consumer.Queue); err != nil {
 		return nil, ConsumerError{err}
@@ -81,6 +98,9 @@ func FindOrphans(ctx context.Context, p Producer, consumer Consumer, o Options, 
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
+	}
+	if err := s.readCandidates(ctx, consumer.Queue); err != nil {
+		return nil, ConsumerError{err}
 	}
 	found, err := s.result(consumer.Name)
 	if err != nil {
@@ -95,31 +115,55 @@ func FindOrphans(ctx context.Context, p Producer, consumer Consumer, o Options, 
 // everyState lists the states in an order in which no moving event is missed.
 var everyState = []operate.State{operate.Scheduled, operate.Pending, operate.Dead, operate.Delivered, operate.Dead, operate.Pending}
 
-func (s *orphanSearch) readConsumer(ctx context.Context, queue operate.Outbox) error {
-	queue.UseOriginalTopics(consume.Topic)
-	timeless, others := map[outbox.ID]bool{}, map[string]bool{}
+// eachReceived visits the consumer's events of the topics. Of the applied ones, it reads those since a time.
+func (s *orphanSearch) eachReceived(ctx context.Context, queue operate.Outbox, appliedSince time.Time, visit func(outbox.ID, operate.Event)) error {
 	for _, state := range everyState {
-		err := s.walk(ctx, "consumer", queue, state, operate.Filter{Type: s.Type}, func(e operate.Event) {
-			id := consume.RowEventID(e.Identity)
-			switch seen, known := s.unknown[id]; {
-			case !s.selectsTopic(e.OriginalTopic), known && waits(seen): // another copy of it may be delivered
-			case consume.NamesProducer(e.OriginalSource) && !slices.Contains(s.producer.Sources, e.OriginalSource):
-				others[e.OriginalSource] = true
-			case e.OriginalTime.IsZero():
-				timeless[id] = true
-			case s.Until.IsZero() || e.OriginalTime.Before(s.Until):
-				s.unknown[id] = e
+		f := operate.Filter{Type: s.Type}
+		if state == operate.Delivered {
+			f.Since = appliedSince
+		}
+		err := s.walk(ctx, "consumer", queue, state, f, func(e operate.Event) {
+			if s.selectsTopic(e.OriginalTopic) {
+				visit(consume.RowEventID(e.Identity), e)
 			}
 		})
 		if err != nil {
 			return err
 		}
 	}
-	for _, e := range s.unknown {
-		if !e.OriginalTime.Before(s.Since) {
+	return nil
+}
+
+func (s *orphanSearch) hasOtherSource(e operate.Event) bool {
+	return !slices.Contains(s.producer.Sources, e.OriginalSource) && consume.NamesProducer(e.OriginalSource)
+}
+
+// mayBeLost reports whether an event may be the producer's, and is known to be written before the period's end.
+func (s *orphanSearch) mayBeLost(e operate.Event) bool {
+	inPeriod := s.Until.IsZero() || e.OriginalTime.Before(s.Until)
+	return inPeriod && !e.OriginalTime.IsZero() && !s.hasOtherSource(e)
+}
+
+func (s *orphanSearch) readConsumer(ctx context.Context, queue operate.Outbox) error {
+	timeless, others := map[outbox.ID]bool{}, map[string]bool{}
+	err := s.eachReceived(ctx, queue, time.Time{}, func(id outbox.ID, e operate.Event) {
+		switch {
+		case s.mayBeLost(e):
+			s.unknown[id] = sighting{written: e.OriginalTime.UnixMicro(), stored: e.At.UnixMicro(), named: consume.NamesProducer(e.OriginalSource)}
+		case s.hasOtherSource(e):
+			others[e.OriginalSource] = true
+		case e.OriginalTime.IsZero():
+			timeless[id] = true
+		}
+	})
+	if err != nil {
+		return err
+	}
+	for _, seen := range s.unknown {
+		if seen.written >= s.Since.UnixMicro() {
 			s.checked++
 		}
-		if !consume.NamesProducer(e.OriginalSource) {
+		if !seen.named {
 			s.unnamed++
 		}
 	}
@@ -147,7 +191,7 @@ func (s *orphanSearch) dropKnown(ctx context.Context) error {
 		err := s.walk(ctx, "producer", s.producer.Outbox, state, operate.Filter{}, func(e operate.Event) {
 			id := consume.RowEventID(e.Identity)
 			if theirs, has := s.unknown[id]; has {
-				s.matched = s.matched || !consume.NamesProducer(theirs.OriginalSource)
+				s.matched = s.matched || !theirs.named
 				delete(s.unknown, id)
 			}
 			if state == operate.Delivered && !e.At.IsZero() {
@@ -163,7 +207,7 @@ func (s *orphanSearch) dropKnown(ctx context.Context) error {
 
 // dropRemoved leaves out what the producer's operators have erased or discarded.
 func (s *orphanSearch) dropRemoved(ctx context.Context) error {
-	erased, since := map[string]time.Time{}, s.coveredSince
+	since := s.coveredSince
 	for _, action := range []operate.Action{operate.Prune, operate.Discard} {
 		ops, err := operationsSince(ctx, s.producer.Outbox, action, since)
 		if err != nil {
@@ -171,7 +215,7 @@ func (s *orphanSearch) dropRemoved(ctx context.Context) error {
 		}
 		for _, op := range ops {
 			if key := op.Selected("key"); key != "" && action == operate.Prune {
-				erased[key] = later(erased[key], op.Updated)
+				s.erased[key] = later(s.erased[key], op.Updated)
 			} else if action == operate.Prune {
 				s.coveredSince = later(s.coveredSince, prunedUntil(op))
 			}
@@ -181,9 +225,6 @@ func (s *orphanSearch) dropRemoved(ctx context.Context) error {
 			return err
 		}
 	}
-	maps.DeleteFunc(s.unknown, func(_ outbox.ID, e operate.Event) bool {
-		return e.Key != "" && e.OriginalTime.Before(erased[naming.HashKey(e.Key)])
-	})
 	return nil
 }
 
@@ -204,12 +245,44 @@ func (s *orphanSearch) checkCoverage(ctx context.Context) error {
 	return err
 }
 
+// readCandidates reads the unknown events again, apart from those that may have expired at the producer.
+// It reads the whole history only if one of them is no longer where it was.
+func (s *orphanSearch) readCandidates(ctx context.Context, queue operate.Outbox) error {
+	expiredBefore := earlier(s.coveredSince, s.Since).UnixMicro()
+	maps.DeleteFunc(s.unknown, func(_ outbox.ID, seen sighting) bool { return seen.written < expiredBefore })
+	firstStored := int64(math.MaxInt64)
+	for _, seen := range s.unknown {
+		firstStored = min(firstStored, seen.stored)
+	}
+	for _, since := range []time.Time{time.UnixMicro(firstStored), {}} {
+		if len(s.candidates) == len(s.unknown) {
+			break
+		}
+		if !operate.Plausible(since) {
+			since = time.Time{}
+		}
+		if err := s.eachReceived(ctx, queue, since, s.addCandidate); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addCandidate prefers the copy of an event that waits, because another may be delivered.
+func (s *orphanSearch) addCandidate(id outbox.ID, e operate.Event) {
+	if _, unknown := s.unknown[id]; unknown && s.mayBeLost(e) && !waits(s.candidates[id]) {
+		s.candidates[id] = e
+	}
+}
+
 func (s *orphanSearch) result(consumer string) (*Orphans, error) {
 	found := &Orphans{Consumer: consumer, Checked: s.checked, Events: []operate.Event{}, Notes: s.report.Notes}
 	var early []operate.Event
 	shared := false
-	for _, e := range s.unknown {
+	for _, e := range s.candidates {
 		switch {
+		case e.Key != "" && e.OriginalTime.Before(s.erased[naming.HashKey(e.Key)]):
+			continue
 		case e.OriginalTime.Before(s.coveredSince) && e.OriginalTime.Before(s.Since):
 			continue
 		case e.OriginalTime.Before(s.Since):
