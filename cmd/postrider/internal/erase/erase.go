@@ -1,8 +1,8 @@
 // Package erase removes the events of some keys from outboxes, consumers and inboxes.
 //
 // An erasure counts, removes, and counts again, so that its verdict rests on what is stored. Each
-// visit reads a state once for all keys, and then removes the rows that it has found, in an audited
-// operation for each key. The audit log thus keeps the hash of each erased key.
+// visit reads a state once for all keys, and removes the rows that it has found, in audited
+// operations of one key each. The audit log thus keeps the hash of each erased key.
 package erase
 
 import (
@@ -52,6 +52,8 @@ type Erasure struct {
 	keys    *Keys
 	waiting bool
 	by      func() operate.Actor
+	// mostHeld is the number of found events at which a search removes them.
+	mostHeld int
 
 	matched map[Key]bool
 	// doubted has the topics of the events that count as unsure, and "" for those without one.
@@ -72,7 +74,7 @@ type reading struct {
 // New returns an erasure. With waiting, it also removes the events that wait to be delivered.
 func New(keys *Keys, waiting bool, by func() operate.Actor) *Erasure {
 	return &Erasure{
-		keys: keys, waiting: waiting, by: by,
+		keys: keys, waiting: waiting, by: by, mostHeld: max(heldPerKey*keys.Len(), leastHeld),
 		matched: map[Key]bool{}, doubted: map[string]bool{}, elsewhere: map[string]string{}, renamed: map[Key]bool{},
 		unnamed: map[reading]bool{},
 	}
@@ -155,15 +157,16 @@ func (e *Erasure) visit(ctx context.Context, p Place, remove bool) (r Remains, _
 				continue
 			}
 			s := &search{Erasure: e, place: p, outbox: o, state: step.state, matches: map[Key][]operate.Event{}}
-			if err := s.run(ctx); err != nil {
-				return err
+			if remove {
+				s.action = step.action
 			}
-			if !remove {
-				*step.count, r.Unsure = *step.count+s.found, r.Unsure+s.unsure
-				continue
+			err := s.run(ctx)
+			if remove {
+				*step.count += s.removed
+			} else {
+				*step.count += s.found
+				r.Unsure += s.unsure
 			}
-			done, err := s.remove(ctx, step.action)
-			*step.count += done
 			if err != nil {
 				return err
 			}

@@ -16,20 +16,34 @@ const (
 	pageEvents = 2000
 	// A consumer's headers come with their payloads, so only some are loaded together.
 	loadedEvents, loadedBytes = 25, 4 << 20
+	// A removal holds heldPerKey events for each named key, or leastHeld, before it removes them. Each
+	// key costs an operation at that point, so a fixed number would make many keys slow.
+	heldPerKey, leastHeld = 50, 50_000
 )
 
-// search finds the events of all keys in one state of a place.
+// search finds the events of all keys in one state of a place, and removes them if it has an action.
 type search struct {
 	*Erasure
 	place  Place
 	outbox operate.Outbox
 	state  operate.State
+	action operate.Action
 
-	matches       map[Key][]operate.Event // by the pair that selects them
-	found, unsure int64
+	// matches are to be removed, by the pair that selects them, and held is their number.
+	matches map[Key][]operate.Event
+	held    int
+
+	found, unsure, removed int64
 }
 
 func (s *search) run(ctx context.Context) error {
+	if err := s.readAll(ctx); err != nil {
+		return err
+	}
+	return s.remove(ctx)
+}
+
+func (s *search) readAll(ctx context.Context) error {
 	if len(s.keys.topics) > fewKeys {
 		return s.read(ctx, operate.Filter{})
 	}
@@ -57,10 +71,18 @@ func (s *search) read(ctx context.Context, f operate.Filter) error {
 		} else {
 			s.matchWritten(events)
 		}
+		if err == nil && s.isFull() {
+			err = s.remove(ctx)
+		}
 		if cursor = next; err != nil || cursor == "" {
 			return err
 		}
 	}
+}
+
+// isFull is never true for a cancellation, which must take a key's failed event after all its others.
+func (s *search) isFull() bool {
+	return s.action != operate.Cancel && s.held >= s.mostHeld
 }
 
 func (s *search) matchWritten(events []operate.Event) {
@@ -72,7 +94,10 @@ func (s *search) matchWritten(events []operate.Event) {
 }
 
 func (s *search) take(pair Key, e operate.Event) {
-	s.matches[pair] = append(s.matches[pair], e)
+	if s.action != "" {
+		s.matches[pair] = append(s.matches[pair], e)
+		s.held++
+	}
 	s.matched[pair] = true
 	s.found++
 }
@@ -125,25 +150,27 @@ func (s *search) matchOne(e operate.Event, t operate.ReceivedTopics) {
 }
 
 // remove runs an audited operation on the rows that were found of each key.
-func (s *search) remove(ctx context.Context, action operate.Action) (done int64, _ error) {
+func (s *search) remove(ctx context.Context) error {
 	for _, pair := range s.keys.list {
 		described := operate.Filter{Topic: pair.Topic, Key: pair.Key}
 		if s.place.IsConsumer { // the broker's topic can contain the key
 			described.Topic = ""
 		}
 		for some := range slices.Chunk(s.matches[pair], operate.MaxFound) {
-			removed, err := s.act(ctx, action, described, some)
-			done += removed
+			removed, err := s.act(ctx, described, some)
+			s.removed += removed
 			if err != nil {
-				return done, err
+				return err
 			}
 		}
 	}
-	return done, nil
+	clear(s.matches)
+	s.held = 0
+	return nil
 }
 
-func (s *search) act(ctx context.Context, action operate.Action, f operate.Filter, events []operate.Event) (done int64, _ error) {
-	plan, err := s.outbox.PlanRemoval(ctx, action, f, events)
+func (s *search) act(ctx context.Context, f operate.Filter, events []operate.Event) (done int64, _ error) {
+	plan, err := s.outbox.PlanRemoval(ctx, s.action, f, events)
 	if err != nil || plan.Total == 0 {
 		return 0, err
 	}
