@@ -28,7 +28,7 @@ func BenchmarkOrphans(b *testing.B) {
 			producer := h.atProducer(b, fmt.Sprintf("n <= %d OR n %% 100 <> 0", events/10*9))
 			consumer := h.atConsumer(b)
 			for b.Loop() {
-				measureCommand(b, fmt.Sprintf("checked=%d orphans=%d ", events, events/1000), "reconcile", "--orphans", "--only-producer",
+				reportSearch(b, fmt.Sprintf("checked=%d orphans=%d ", events, events/1000), "reconcile", "--orphans", "--only-producer",
 					"--database", producer, "--consumer", "billing", "--consumer-database", consumer, "--topic", "orders", "--since", "3h")
 			}
 		})
@@ -51,7 +51,7 @@ func BenchmarkErase(b *testing.B) {
 				b.StopTimer()
 				database := h.atProducer(b, "true")
 				b.StartTimer()
-				measureCommand(b, want, "erase", "--database", database, "--csv", file, "--yes")
+				reportSearch(b, want, "erase", "--database", database, "--csv", file, "--yes")
 			}
 		})
 		b.Run(name+"/consumer", func(b *testing.B) {
@@ -59,7 +59,7 @@ func BenchmarkErase(b *testing.B) {
 				b.StopTimer()
 				database := h.atConsumer(b)
 				b.StartTimer()
-				measureCommand(b, want, "erase", "--database", database, "--consumer", "billing", "--csv", file, "--yes")
+				reportSearch(b, want, "erase", "--database", database, "--consumer", "billing", "--csv", file, "--yes")
 			}
 		})
 	}
@@ -69,7 +69,7 @@ func benchProgram(b *testing.B) string {
 	return cmp.Or(os.Getenv("POSTRIDER_BENCH_BASELINE"), testenv.Command(b))
 }
 
-func measureCommand(b *testing.B, want string, args ...string) {
+func reportSearch(b *testing.B, want string, args ...string) {
 	cmd := exec.CommandContext(b.Context(), benchProgram(b), args...)
 	cmd.Env = []string{}
 	if said, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(said), want) {
