@@ -39,4 +39,4 @@ fi
 javac -proc:none -cp "$jars/engine/*" -d "$jars/engine" $package/testdata/Engine.java
 
 POSTRIDER_TEST_REQUIRE=all exec go test $package -v -count=1 -timeout 0 -run "^${COMPARE_TEST:-TestCompare}\$" -args \
-	-debezium "$jars" -out "$PWD/bin/compare" "$@"
+	-debezium "$jars" -debezium-version "${DEBEZIUM%.Final}" -out "$PWD/bin/compare" "$@"

@@ -44,8 +44,7 @@ type database interface {
 	// eventCounts and setEventCounts read and write the number of events of each account.
 	eventCounts() []int
 	setEventCounts(counts []int)
-	// deleteEvents empties the outbox in the order of its primary key, cleanupRows at a time. It adds
-	// the rows of each statement to deleted.
+	// deleteEvents empties the outbox in one pass, and adds the rows to deleted.
 	deleteEvents(deleted *atomic.Int64)
 	isEmpty() bool
 	// hasHistory reports whether Postrider's history has an event.

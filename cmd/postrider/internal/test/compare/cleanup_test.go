@@ -11,8 +11,8 @@ import (
 	"github.com/postrider/postrider/internal/contract/xtime"
 )
 
-// Debezium leaves the clean-up to its users. Their job runs every jobInterval, and deletes cleanupRows
-// in a statement until the table is empty. Debezium reads the log, so the job need not wait for it.
+// Debezium leaves the clean-up to its users. Their job empties the table every jobInterval, on MongoDB
+// in ranges of cleanupRows. Debezium reads the log, so the job need not wait for it.
 const (
 	jobInterval = 500 * time.Millisecond
 	cleanupRows = 1000

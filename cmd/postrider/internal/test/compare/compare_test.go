@@ -25,6 +25,7 @@ import (
 
 var (
 	debeziumFlag  = flag.String("debezium", "", "`folder` of Debezium's jars; without it, nothing is measured")
+	versionFlag   = flag.String("debezium-version", "", "the `version` of those jars")
 	postriderFlag = flag.String("postrider", "", "`binary` to measure (default: built from this checkout)")
 	besideFlag    = flag.String("beside", "", "comma-separated further `binaries`, each of which also plays the contestants of Postrider")
 	onlyFlag      = flag.String("only", "", "comma-separated `names` of contestants (default: all)")
@@ -130,7 +131,7 @@ func (s *stage) conditions(t *testing.T, d report.Database) report.Conditions {
 	binary, err := os.ReadFile(s.postrider)
 	testutil.Must(t, err)
 	c := report.Conditions{
-		Build: fmt.Sprintf("%.8x", sha256.Sum256(binary)), Cores: runtime.NumCPU(),
+		Build: fmt.Sprintf("%.8x", sha256.Sum256(binary)), Debezium: *versionFlag, Cores: runtime.NumCPU(),
 		Events: s.events, Samples: s.samples, Rate: s.rate, WarmSeconds: s.warm.Seconds(), HighestSeconds: s.highest.Seconds(),
 	}
 	switch d {

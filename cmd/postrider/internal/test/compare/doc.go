@@ -30,8 +30,8 @@
 //   - Debezium reads the log and applies its outbox event router. Its embedded engine publishes
 //     to JetStream (testdata/Engine.java), and Kafka Connect to Kafka. Each of its runs begins with a
 //     backlog that does not count, so that the JVM has compiled the code. It deletes no rows, so a job
-//     does, twice a second and 1,000 at a time by the primary key. That is in Debezium's favor: the
-//     job needs no index on a time, and the connector skips deletions.
+//     empties the table twice a second, in one pass. That is in Debezium's favor: the job needs no index
+//     on a time, and the connector skips deletions.
 //
 // TestSwitch, which "make test-debezium" runs, moves from Debezium to Postrider and back while an
 // application writes.
@@ -45,17 +45,20 @@
 // Every load begins and ends with empty tables. After the last delivery, the run waits until the rows and
 // Postrider's history are gone, vacuums PostgreSQL's outbox, and waits until the server is quiet, which
 // includes MySQL's purge. The server's CPU time and the WAL count up to then. A rate is charged for that rest
-// too: the server's CPU time for it, divided by the cores, is added to the duration.
+// too: the server's CPU time for it, divided by the cores, is added to the duration. Postrider
+// removes expired events only every ten seconds, and the idle server's CPU time until then counts against it.
 //
 // A business transaction updates an account, inserts an order and writes an event. -phases chooses among these:
 //
 //   - drain: the relays start on a backlog. The time runs from the broker's time of the first message, so
 //     the start of a process does not count, until the broker has the last one and the outbox is empty.
-//     Debezium's job starts with the first message.
+//     Debezium's job starts with the first message. Debezium is suspended while the backlog is written, and
+//     the server meanwhile fills the connection's buffers, which gives it a small head start.
 //   - steady: business transactions arrive at random. The latency lasts from sending COMMIT until a consumer
-//     has the event. Postrider's relays share the lanes for a few seconds after their start, while the second
-//     one is on trial, so the warm-up lasts until that is over. If the writers alone fill the machine, lower
-//     -rate, or the latency is only the wait for a core.
+//     has the event. A stall of the server holds most transactions up before their COMMIT, so a further p99
+//     counts from the planned arrival of the request. Postrider's relays share the lanes for a few seconds
+//     after their start, while the second one is on trial, so the warm-up lasts until that is over. If the
+//     writers alone fill the machine, lower -rate, or the latency is only the wait for a core.
 //   - highest: 16 writers commit business transactions, and then 4 writers commit 100 events at a time and
 //     nothing else. They pause while more events wait than the broker has got in the last half second, so no
 //     search for the rate is needed. A rate counts only if the last event arrives within a second, and

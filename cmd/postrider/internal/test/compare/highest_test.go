@@ -76,7 +76,8 @@ func (r *run) writePaced(count int, commit func(writer int)) (took time.Duration
 	defer pacing.Wait()
 	defer stop()
 	pacing.Go(func() { p.keepPace(ctx) })
-	defer r.startJob()()
+	stopJob := r.startJob()
+	defer stopJob()
 
 	began := time.Now()
 	for d := r.highest; time.Since(began) < r.highest+patience; d = r.highest / 10 {
@@ -84,6 +85,7 @@ func (r *run) writePaced(count int, commit func(writer int)) (took time.Duration
 		stopped := time.Now()
 		r.awaitDelivery()
 		if time.Since(stopped) < longestLag {
+			stopJob() // its last pass counts too
 			return time.Since(began)
 		}
 	}

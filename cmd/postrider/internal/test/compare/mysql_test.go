@@ -186,20 +186,20 @@ func (d mysqlDatabase) setEventCounts(counts []int) {
 	d.exec("INSERT INTO account (id, events) SELECT c.place - 1, c.n FROM "+countsTable+" ON DUPLICATE KEY UPDATE events = c.n", string(list))
 }
 
-// deleteEvents avoids the default isolation level, whose locks on gaps would hold up the writers.
+// deleteEvents avoids the default isolation level, whose locks on gaps would hold up the writers. Without
+// a last id, the statement would follow the writers.
 func (d mysqlDatabase) deleteEvents(deleted *atomic.Int64) {
-	for {
-		tx, err := d.db.BeginTx(d.r.t.Context(), &sql.TxOptions{Isolation: sql.LevelReadCommitted})
-		d.r.check(err)
-		result, err := tx.ExecContext(d.r.t.Context(), "DELETE FROM outbox ORDER BY id LIMIT ?", cleanupRows)
-		d.r.check(err)
-		rows, err := result.RowsAffected()
-		d.r.check(err)
-		d.r.check(tx.Commit())
-		if deleted.Add(rows); rows < cleanupRows {
-			return
-		}
-	}
+	ctx := d.r.t.Context()
+	tx, err := d.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	d.r.check(err)
+	var last sql.NullString
+	d.r.check(tx.QueryRowContext(ctx, "SELECT max(id) FROM outbox").Scan(&last))
+	result, err := tx.ExecContext(ctx, "DELETE FROM outbox WHERE id <= ?", last)
+	d.r.check(err)
+	rows, err := result.RowsAffected()
+	d.r.check(err)
+	d.r.check(tx.Commit())
+	deleted.Add(rows)
 }
 
 func (d mysqlDatabase) isEmpty() bool { return len(d.integers("SELECT 1 FROM outbox LIMIT 1")) == 0 }

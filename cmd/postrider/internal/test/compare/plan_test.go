@@ -33,7 +33,7 @@ func (p phase) figures(d report.Database) []report.Figure {
 	case drain, distance:
 		return []report.Figure{report.DrainRate, report.PeakMemory}
 	case steady:
-		return []report.Figure{report.P50, report.P99, report.CommitP99, report.SteadyCPU, report.RelayCPU}
+		return []report.Figure{report.P50, report.P99, report.ArrivalP99, report.CommitP99, report.SteadyCPU, report.RelayCPU}
 	case snapshot:
 		return []report.Figure{report.SnapshotP50, report.SnapshotP99, report.SnapshotCPU}
 	case standby:

@@ -69,13 +69,9 @@ func (d postgresDatabase) setEventCounts(counts []int) {
 }
 
 func (d postgresDatabase) deleteEvents(deleted *atomic.Int64) {
-	for {
-		tag, err := d.db.Exec(d.t.Context(), fmt.Sprintf("DELETE FROM outbox WHERE ctid = ANY (ARRAY(SELECT ctid FROM outbox ORDER BY id LIMIT %d))", cleanupRows))
-		d.check(err)
-		if deleted.Add(tag.RowsAffected()); tag.RowsAffected() < cleanupRows {
-			return
-		}
-	}
+	tag, err := d.db.Exec(d.t.Context(), "DELETE FROM outbox")
+	d.check(err)
+	deleted.Add(tag.RowsAffected())
 }
 
 func (d postgresDatabase) isEmpty() bool {

@@ -22,6 +22,7 @@ func (r *run) steady() {
 	r.figures[report.RelayCPU] = relayPercent
 	r.figures[report.P50] = trips.percentile(50, trip.whole)
 	r.figures[report.P99] = trips.percentile(99, trip.whole)
+	r.figures[report.ArrivalP99] = trips.percentile(99, trip.sinceArrival)
 	r.figures[report.CommitP99] = trips.percentile(99, trip.inCommit)
 }
 
@@ -96,11 +97,12 @@ func (r *run) arrive(events int) map[event]trip {
 		next   = time.Now()
 	)
 	for range events {
-		time.Sleep(time.Until(next))
+		arrived := next
+		time.Sleep(time.Until(arrived))
 		next = next.Add(time.Duration(random.ExpFloat64() * float64(time.Second) / float64(r.rate)))
 		group.Go(func() error {
 			e, committing, err := r.transact()
-			t := trip{committing: committing, committed: time.Now()}
+			t := trip{arrived: arrived, committing: committing, committed: time.Now()}
 			mu.Lock()
 			defer mu.Unlock()
 			sent[e] = t

@@ -3,14 +3,18 @@
 package compare
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
 	"time"
 )
 
-// A trip is the way of one event from its COMMIT to the consumer.
-type trip struct{ committing, committed, received time.Time }
+// A trip is the way of one event from the arrival of its request to the consumer.
+type trip struct{ arrived, committing, committed, received time.Time }
+
+// sinceArrival includes the wait for a connection. In a stall, most transactions wait there and not in COMMIT.
+func (t trip) sinceArrival() time.Duration { return t.received.Sub(t.arrived) }
 
 func (t trip) whole() time.Duration    { return t.received.Sub(t.committing) }
 func (t trip) inCommit() time.Duration { return t.committed.Sub(t.committing) }
@@ -43,7 +47,9 @@ func (all trips) describeSlowest() string {
 		after += milliseconds(t.whole() - t.inCommit())
 		seconds[t.committing.Unix()] = true
 	}
-	return fmt.Sprintf("took %.1f ms in COMMIT and %.1f ms after it, and began in %d different seconds", inCommit/count, after/count, len(seconds))
+	longest := slices.MaxFunc(all, func(a, b trip) int { return cmp.Compare(a.inCommit(), b.inCommit()) })
+	return fmt.Sprintf("took %.1f ms in COMMIT and %.1f ms after it, and began in %d different seconds; the longest COMMIT took %.0f ms",
+		inCommit/count, after/count, len(seconds), milliseconds(longest.inCommit()))
 }
 
 func TestTrips_TellTheCommitFromTheRest(t *testing.T) {
@@ -51,12 +57,12 @@ func TestTrips_TellTheCommitFromTheRest(t *testing.T) {
 	var all trips
 	for i := range time.Duration(200) { // the slowest trips have the quickest commits
 		at := time.Unix(100, 0)
-		all = append(all, trip{at, at.Add((200 - i) * time.Millisecond), at.Add((1000 + i) * time.Millisecond)})
+		all = append(all, trip{at, at, at.Add((200 - i) * time.Millisecond), at.Add((1000 + i) * time.Millisecond)})
 	}
 	if p50, p99, commit := all.percentile(50, trip.whole), all.percentile(99, trip.whole), all.percentile(99, trip.inCommit); p50 != 1100 || p99 != 1198 || commit != 199 {
 		t.Errorf("p50 %v, p99 %v, p99 of COMMIT %v", p50, p99, commit)
 	}
-	if got, want := all.describeSlowest(), "took 1.5 ms in COMMIT and 1197.0 ms after it, and began in 1 different seconds"; got != want {
+	if got, want := all.describeSlowest(), "took 1.5 ms in COMMIT and 1197.0 ms after it, and began in 1 different seconds; the longest COMMIT took 200 ms"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

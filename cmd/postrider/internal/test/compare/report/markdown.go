@@ -46,8 +46,8 @@ func (all Results) conditions() string {
 	var b strings.Builder
 	for _, d := range Databases() {
 		if m := all[d]; m != nil {
-			fmt.Fprintf(&b, "- %s %s on %d cores: latencies of %s events at %d a second, backlogs of %s, and highest rates over %v seconds.\n",
-				d.title(), m.Version, m.Cores, humanize.Comma(int64(m.Samples)), m.Rate, humanize.Comma(int64(m.Events)), m.HighestSeconds)
+			fmt.Fprintf(&b, "- %s %s and Debezium %s on %d cores: latencies of %s events at %d a second, backlogs of %s, and highest rates over %v seconds.\n",
+				d.title(), m.Version, m.Debezium, m.Cores, humanize.Comma(int64(m.Samples)), m.Rate, humanize.Comma(int64(m.Events)), m.HighestSeconds)
 		}
 	}
 	return b.String()

@@ -11,7 +11,7 @@ import (
 )
 
 func measured(contestants map[string][]Figures) *Measurement {
-	m := &Measurement{Version: "1", Cores: 2, Events: 200_000, Rate: 500, Samples: LeastSamples, HighestSeconds: 10}
+	m := &Measurement{Version: "1", Debezium: "3", Cores: 2, Events: 200_000, Rate: 500, Samples: LeastSamples, HighestSeconds: 10}
 	for name, rounds := range contestants {
 		for i, figures := range rounds {
 			m.Runs = append(m.Runs, Run{Contestant: name, Round: i + 1, Figures: figures})
@@ -50,7 +50,7 @@ func TestMarkdown_ShowsMediansAndRangesOfWhatWasMeasured(t *testing.T) {
 		"debezium":       {{DrainRate: 50_000}, {DrainRate: 30_000}},
 		"debezium-kafka": {{P99: 14.2}},
 	})}.Markdown()
-	const want = `- PostgreSQL 1 on 2 cores: latencies of 10,000 events at 500 a second, backlogs of 200,000, and highest rates over 10 seconds.
+	const want = `- PostgreSQL 1 and Debezium 3 on 2 cores: latencies of 10,000 events at 500 a second, backlogs of 200,000, and highest rates over 10 seconds.
 
 | PostgreSQL to JetStream | Postrider | Without history | Debezium |
 |---|---|---|---|

@@ -39,11 +39,12 @@ const (
 	DrainRate  Figure = "drain_per_second"
 	PeakMemory Figure = "peak_mib"
 
-	P50       Figure = "p50_ms"
-	P99       Figure = "p99_ms"
-	CommitP99 Figure = "commit_p99_ms"
-	SteadyCPU Figure = "steady_server_us"
-	RelayCPU  Figure = "relay_cpu_percent"
+	P50        Figure = "p50_ms"
+	P99        Figure = "p99_ms"
+	ArrivalP99 Figure = "arrival_p99_ms"
+	CommitP99  Figure = "commit_p99_ms"
+	SteadyCPU  Figure = "steady_server_us"
+	RelayCPU   Figure = "relay_cpu_percent"
 
 	HighestOfOne     Figure = "highest_of_1_per_second"
 	CPUOfOne         Figure = "highest_of_1_server_us"
@@ -81,7 +82,9 @@ type Conditions struct {
 	Version string `json:"version"`
 	// Build is a digest of Postrider's binary.
 	Build string `json:"build"`
-	Cores int    `json:"cores"`
+	// Debezium is its version.
+	Debezium string `json:"debezium"`
+	Cores    int    `json:"cores"`
 	// Events is the size of a backlog.
 	Events int `json:"events"`
 	// A steady load has Rate transactions a second. Its latency is that of Samples events, after the warm-up.

@@ -51,6 +51,7 @@ func steadyRows(p peers) []row {
 		{"Commit to consumer, p50 in ms", P50, p},
 		{"Commit to consumer, p99 in ms", P99, p},
 		{"COMMIT alone, p99 in ms", CommitP99, p},
+		{"Request to consumer, p99 in ms", ArrivalP99, p},
 		{"The server's CPU for a transaction with its event, µs", SteadyCPU, p},
 		{"The relays' CPU, % of a core", RelayCPU, p},
 	}
