@@ -29,6 +29,8 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/languages
+        with:
+          cache: ${{ matrix.stage }}
       - run: make deps test-all-${{ matrix.stage }}
       - if: failure()
         uses: actions/upload-artifact@v7
@@ -71,4 +73,11 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/languages
+        with:
+          cache: test
       - run: make deps ${{ matrix.target }}
+      - if: failure()
+        uses: actions/upload-artifact@v7
+        with:
+          name: results-${{ matrix.target }}
+          path: bin/test

@@ -22,7 +22,7 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  test:
+  part:
     strategy:
       fail-fast: false
       matrix:
@@ -40,10 +40,21 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: ./.github/actions/languages
+        with:
+          cache: ${{ matrix.part }}
       - if: ${{ !inputs.pinned }}
         run: .ci/run --pull-request ${{ matrix.part }}
       - if: inputs.pinned
         run: .ci/run ${{ matrix.part }}
+
+  # One check with a fixed name, for a rule of the branch. It must fail, and not be skipped, if a part has failed.
+  test:
+    needs: part
+    if: always()
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - run: test ${{ needs.part.result }} = success
 
   first-steps:
     strategy:

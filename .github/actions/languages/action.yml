@@ -1,6 +1,11 @@
 name: languages
 description: Installs what scripts/deps.sh expects in the container rust:1.100-bookworm, and restores Go's caches
 
+inputs:
+  cache:
+    description: The name of the job's cache. Jobs compile different packages, and cannot add to a saved cache.
+    required: true
+
 runs:
   using: composite
   steps:
@@ -21,8 +26,8 @@ runs:
         path: |
           ${{ steps.go.outputs.build }}
           ${{ steps.go.outputs.modules }}
-        key: test-${{ steps.go.outputs.version }}-${{ hashFiles('**/go.sum') }}
-        restore-keys: test-${{ steps.go.outputs.version }}-
+        key: ${{ inputs.cache }}-${{ steps.go.outputs.version }}-${{ hashFiles('**/go.sum') }}
+        restore-keys: ${{ inputs.cache }}-${{ steps.go.outputs.version }}-
     - uses: mamba-org/setup-micromamba@v3
       with:
         init-shell: none
