@@ -158,7 +158,9 @@ func mysqlRoleStatements(user string, table, outbox TableName, server mysqlserve
 	statements := []string{
 		"CREATE ROLE IF NOT EXISTS " + role,
 		"GRANT SELECT, TRIGGER ON " + mysql.Quote(table.Schema) + ".* TO " + role,
-		"GRANT INSERT ON " + outbox.quoted(mysql) + " TO " + role,
+		// A first import has not created the outbox yet, and only a grant with CREATE may name a missing table.
+		"GRANT CREATE, INSERT ON " + outbox.quoted(mysql) + " TO " + role,
+		"REVOKE CREATE ON " + outbox.quoted(mysql) + " FROM " + role,
 		"GRANT " + role + " TO " + user,
 	}
 	if server.MariaDB {

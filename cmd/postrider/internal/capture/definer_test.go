@@ -137,7 +137,9 @@ func TestDefiner_ALoginIsRefusedWithTheStatementsForARole(t *testing.T) {
 		if !found {
 			t.Fatalf("got %v, want a refusal", err)
 		}
+		d.Exec("RENAME TABLE postrider TO absent") // a first import refuses before it creates the outbox
 		d.Exec(statements)
+		d.Exec("RENAME TABLE absent TO postrider")
 		rollOut(t, d.As(user), events())
 		d.Exec("DROP USER " + user + "; " + insertEvent)
 		wantDefiner(t, d, "", "")
