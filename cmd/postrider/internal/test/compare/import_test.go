@@ -40,20 +40,40 @@ func debeziumExpanded() contestant {
 // importedRelay runs the configuration that [importConnector] has written.
 func importedRelay(r *run) *exec.Cmd { return exec.Command(r.postrider, "relay", "--database", r.url) }
 
-func importConnector(r *run) {
-	command(r, "import", "debezium", r.file("imported.properties", expandedConnector(r)), "--broker", r.sink.url(), "--write", "postrider.yaml", "--apply")
+func importArguments(r *run) []string {
+	return []string{"import", "debezium", r.file("imported.properties", expandedConnector(r)), "--broker", r.sink.url(), "--write", "postrider.yaml", "--apply"}
+}
+
+func importConnector(r *run) { command(r, importArguments(r)...) }
+
+// createCaptureRole pastes the hint with which a first import on MySQL fails.
+func createCaptureRole(r *run) {
+	out, err := tryCommand(r, importArguments(r)...)
+	_, hint, found := strings.Cut(out, "let an administrator run: ")
+	if err == nil || !found {
+		r.t.Fatalf("the import asks for no role: %v\n%s", err, out)
+	}
+	hint, _, _ = strings.Cut(hint, ";\n")
+	for statement := range strings.SplitSeq(hint, "; ") {
+		r.database.(mysqlDatabase).exec(statement)
+	}
 }
 
 // command runs a command that must succeed, and returns its output.
 func command(r *run, args ...string) string {
 	r.t.Helper()
-	cmd := exec.CommandContext(r.t.Context(), r.postrider, append(args, "--database", r.url)...)
-	cmd.Dir, cmd.Env = r.dir, r.environment()
-	out, err := cmd.CombinedOutput()
+	out, err := tryCommand(r, args...)
 	if err != nil {
 		r.t.Fatalf("%s: %v\n%s", args, err, out)
 	}
-	return string(out)
+	return out
+}
+
+func tryCommand(r *run, args ...string) (string, error) {
+	cmd := exec.CommandContext(r.t.Context(), r.postrider, append(args, "--database", r.url)...)
+	cmd.Dir, cmd.Env = r.dir, r.environment()
+	out, err := cmd.CombinedOutput()
+	return string(out), err
 }
 
 // TestSwitch follows docs/guides/debezium.md beside Kafka Connect, there and back.
@@ -78,6 +98,7 @@ func TestSwitch(t *testing.T) {
 	t.Run("mysql", func(t *testing.T) {
 		s.mysql = testenv.StartMySQL(t, testenv.MySQLConfig{})
 		r := s.newRun(t, switching(report.MySQL, debeziumOnMySQL("json").create), steady)
+		createCaptureRole(r)
 		thereAndBack(r, func(sql string) { r.database.(mysqlDatabase).exec(sql) })
 	})
 }

@@ -44,7 +44,7 @@ func runPostgres(ctx context.Context, databaseURL, natsURL string) error {
 	if err != nil {
 		return err
 	}
-	// The comparison turns autovacuum off, so a plan made for an empty table would never be replaced.
+	// A plan that was made for the empty table would scan all of it, until autovacuum has analyzed it.
 	if _, err := db.Exec(ctx, "SET enable_seqscan = off"); err != nil {
 		return err
 	}
