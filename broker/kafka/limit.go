@@ -65,6 +65,9 @@ const limitSetting = "socket.request.max.bytes"
 // suspectSize follows a request whose connection was lost. If its size may be the cause, later
 // requests get smaller, and an event that is too large by itself fails. The batches are not
 // split, because the leader may have stored them under their sequence numbers.
+//
+// That event fails permanently if the server tells its limit. Otherwise the failure is ambiguous: the
+// relay assumes an outage until the success of other events shows that this one is at fault.
 func (c *call) suspectSize(ctx context.Context, sent []*part, size int) {
 	if size <= minLimit {
 		return

@@ -45,7 +45,7 @@ func (b *Broker) outcome(ctx context.Context, l *link, e *relay.Event, err error
 
 // refusals are the answers that speak of the server, the user or the stream, by
 // their first word, with what to do about them. None of them is the event's
-// fault.
+// fault. Each is therefore an outage, during which events wait and use no attempts.
 var refusals = map[string]string{
 	"OOM":         "raise maxmemory, or trim streams that have been read",
 	"READONLY":    "the server is a replica: name the master in the broker's URL, all servers, or sentinel_master",

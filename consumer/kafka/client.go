@@ -215,6 +215,7 @@ func topicError(resp *kmsg.MetadataResponse) error {
 }
 
 // notePartitions makes the member look for added partitions, which it otherwise does once a minute.
+// A client that gets no records asks for its topics every ten seconds, and so finds them that soon.
 func (c *Client) notePartitions(resp *kmsg.MetadataResponse) {
 	var n int64
 	for _, topic := range resp.Topics {

@@ -14,6 +14,7 @@ import (
 // of waiting clients for it, so a client that finds it taken asks until it is free.
 
 // standbyInterval is how often a client asks for a queue that has its consumer.
+// A standby therefore takes over about that long after the other consumer has gone.
 const standbyInterval = time.Second
 
 var (

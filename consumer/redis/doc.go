@@ -17,5 +17,6 @@
 // # Lost entries
 //
 // Redis trims a stream without regard to its groups. If unacknowledged entries were trimmed,
-// or the group disappears, Receive fails until an operator runs the command in its error.
+// Receive fails until an operator runs the command in its error. If the group disappears, the
+// client creates it again, and logs that events may be lost.
 package redis

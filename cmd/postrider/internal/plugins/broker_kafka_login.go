@@ -82,6 +82,10 @@ var containerVariables = []string{"AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CON
 // aws_profile is set. The SDK ranks a profile or a web identity above the container
 // endpoint, and fails on an AWS_PROFILE that does not exist. Either would change the
 // identity of a relay that relies on those variables.
+//
+// The first configured source therefore wins, in this order: the URL, aws_profile, the access key in
+// the environment, the container endpoint of ECS or EKS Pod Identity, a web identity, AWS_PROFILE or
+// the default profile, and the EC2 instance profile. Temporary credentials are renewed automatically.
 func (l kafkaLogin) useAWSChain(cfg *kafka.Config, b config.Broker) {
 	isSet := func(name string) bool { return os.Getenv(name) != "" }
 	if l["aws_profile"] == "" && (isSet("AWS_ACCESS_KEY_ID") || slices.ContainsFunc(containerVariables, isSet)) {
