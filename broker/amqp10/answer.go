@@ -35,6 +35,11 @@ func outcomeError(state amqp.DeliveryState) error {
 }
 
 // rejection classifies the condition with which the server refused one message.
+//
+// A malformed message is a rejection, and uses an attempt. The conditions amqp:not-allowed and
+// Artemis's failed are ambiguous: they count as an outage until other events pass while this one keeps
+// failing. A message that is too large fails permanently. After any other condition, such as
+// amqp:internal-error, the event is sent again and uses no attempt.
 func rejection(cause *amqp.Error) error {
 	err := amqp10conn.Explain(cause)
 	switch amqp10conn.Condition(cause) {

@@ -81,6 +81,8 @@ func notSent(err error) error { return keychain.Untried(fmt.Errorf("not sent: %w
 
 // answer turns the PUBACK of an event into its outcome. The reason string that
 // may come with it is left out: a server is free to quote the message there.
+//
+// A code without a cause, such as 0x80 or 0x83, leaves the outcome unknown, so the event is sent again.
 func (b *Broker) answer(e *relay.Event, ack *paho.PublishResponse) error {
 	code := ack.ReasonCode
 	if code == codeNoSubscribers && b.cfg.needsSubscriber() {

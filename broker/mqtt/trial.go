@@ -13,6 +13,7 @@ const trialTime = time.Minute
 
 // trial finds the event for which a server ends the connection. While it lasts
 // there is one event on its way, so that the blame cannot fall on another.
+// An event that causes another such disconnect in that time fails permanently.
 type trial struct {
 	until time.Time // zero: there is none
 	turn  chan struct{}

@@ -26,6 +26,7 @@ const (
 	// normally finishes with a broken connection within a few milliseconds.
 	handoverPause = 250 * time.Millisecond
 	// standbyInterval is how often a client asks for a queue that has its consumer.
+	// A standby therefore takes over about that long after the active process has ended.
 	standbyInterval = time.Second
 )
 
@@ -65,6 +66,9 @@ func (s *subscription) liftArtemisLimit() error {
 
 // acceptSharedAddress takes care of the address's delivery limit. It refuses settings against which
 // the precautions do not help.
+//
+// With a limit of 10 or more, the client reads the queue and takes the precautions of package
+// redelivery. Config.Shared makes it accept a redelivery delay, but not a lower limit.
 func (s *subscription) acceptSharedAddress(settings map[string]any, delays bool) error {
 	limit := artemisLimit
 	if attempts, err := strconv.Atoi(fmt.Sprint(settings["maxDeliveryAttempts"])); err == nil {
