@@ -23,6 +23,7 @@ type depth struct {
 }
 
 // get returns 0 if pipelines do not pay.
+// That is the case below a round trip of 1 ms, which has room for only one event.
 func (d *depth) get(roundTrip time.Duration) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()

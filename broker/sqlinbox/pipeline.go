@@ -24,9 +24,11 @@ import (
 const (
 	// maxWait is the longest that an event waits behind others, apart from the round trip. It
 	// also waits for at most one waitShare of its timeout.
+	// So a timeout below 5 s moves it sooner: one of 2 s after 100 ms.
 	maxWait   = 250 * time.Millisecond
 	waitShare = 20
 	// Answers are read after all is written, so a pipeline must fit in the sockets' buffers.
+	// An event above maxRequestBytes is always sent alone.
 	maxPipelineBytes = 64 << 10
 	maxRequestBytes  = 16 << 10
 )

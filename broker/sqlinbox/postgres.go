@@ -271,7 +271,7 @@ func sessionFailed(kind sqlcode.Kind, state string) bool {
 }
 
 // setupHint is hintFor for the codes that fail every event only if the server itself
-// reports them.
+// reports them. These are outages: an exhausted sequence, and classes such as 25, 2D, 2F, 55 and HV.
 func setupHint(state string) string {
 	if state == "2200H" {
 		return "a sequence has reached its limit: raise it"

@@ -38,6 +38,9 @@ func (p *Pool) Deserializer(registry config.Registry) Deserializer {
 
 // Deserialize returns the JSON of a value from a topic, or nil if the value names no schema.
 // idHeader is the record's [IDHeader], or "". An error is the value's fault unless it is [relay.Unavailable].
+//
+// Each value is decoded with the schema that it was written with. The id is looked up through the
+// subject <topic>-value, which selects the registry's context.
 func (d Deserializer) Deserialize(ctx context.Context, topic, idHeader string, value []byte) ([]byte, error) {
 	if d.cache == nil || value == nil || idHeader == "" && (len(value) == 0 || value[0] != 0) {
 		return nil, nil

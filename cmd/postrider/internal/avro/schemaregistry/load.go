@@ -101,6 +101,8 @@ func (c client) compile(ctx context.Context, found document, reading bool) (*sch
 		return nil, fmt.Errorf("%w: its type is %.20s", errUnusable, found.SchemaType)
 	}
 	// Migration rules do not count, because they apply only where a reader asks for another version.
+	// That leaves the enabled rules under domainRules and encodingRules, such as an encryption or a
+	// CEL condition.
 	for _, r := range slices.Concat(found.RuleSet.DomainRules, found.RuleSet.EncodingRules) {
 		if !r.Disabled && r.Mode != otherMode && !c.cfg.Ignores(r.Name) {
 			return nil, relay.Hint(fmt.Errorf("%w %.80q of the type %.40q is not supported", errRule, r.Name, r.Type),
