@@ -51,4 +51,7 @@
 //
 // Tailing is not the default. It needs a privilege that reveals every table, and a large
 // write to any table delays the wake-up.
+//
+// Without floors, one relay's backlog of 200,000 events adds tens of milliseconds to the other
+// relays' fetches.
 package mysql

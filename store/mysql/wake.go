@@ -38,6 +38,7 @@ const (
 )
 
 // restAfter returns the time between two looks at the commits, for an outbox that has been quiet so long.
+// It is 20 ms right after an event, and reaches its maximum of 250 ms after about eight seconds.
 func restAfter(quiet time.Duration) time.Duration { return min(commitRest+quiet/32, longestRest) }
 
 var (

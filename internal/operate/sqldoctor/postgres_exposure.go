@@ -14,7 +14,8 @@ import (
 )
 
 // publicRoles are the roles as which the HTTP APIs of hosted databases run their callers'
-// queries: Supabase, Neon and PostgREST.
+// queries: Supabase, Neon and PostgREST. The doctor fails if one of them or PUBLIC has access to
+// Postrider's tables, and only notes any other role.
 var publicRoles = []string{"anon", "anonymous", "authenticated", "web_anon"}
 
 // ownRelations are the tables, views and sequences of the migrations, as tokens of outbox.Names.

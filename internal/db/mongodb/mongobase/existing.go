@@ -16,6 +16,7 @@ import (
 // An insert or an upsert creates a missing collection, without its options. "mongorestore --drop"
 // aborts if that happens between its drop and its create. A relay's writes therefore carry the
 // UUID of their collection, and the server refuses them once that collection is gone.
+// So the relays can keep running during such a restore, but must be stopped for one without --drop.
 
 // ErrNoCollection is returned by [DB.Into] for a collection that does not exist.
 var ErrNoCollection = errors.New("not found")
