@@ -18,6 +18,7 @@ import (
 
 // routesCheck finds the branches that the configured routes lack, as with an outdated file: those that
 // take new events by their record, and those whose copies still wait.
+// With a pattern of schemas, it tells whether any tenant's outbox still needs such a branch.
 type routesCheck struct {
 	conn     connect.Connector
 	database config.Database
