@@ -53,6 +53,11 @@ def install(
     such as SQLAlchemy's `engine.begin`. It never waits for Django's or SQLAlchemy's pool. If it
     cannot be stored, it goes straight to the broker, with one warning. With `strict`, or Celery's
     setting `postrider_strict`, every call outside a transaction raises NoTransactionError instead.
+    That holds in eager mode too. A transaction of another thread does not count as open.
+
+    A task that another task's own code sends is stored like any other. What Celery sends to continue
+    its work goes straight to the broker: `retry`, `replace`, `add_to_chord`, a workflow's later steps,
+    beat and control commands. So does a call that passes a connection to another broker, with one warning.
     """
     _require_application(app)
     if outbox is not None and not hasattr(outbox, "awrite"):
@@ -81,7 +86,8 @@ def using(tx: Any) -> Iterator[None]:
     """Store the block's tasks in the open transaction of `tx`, which is a connection or a session.
 
     A SQLAlchemy session may commit inside the block. If it then changes nothing more, the tasks
-    after that commit are stored when the block ends without an exception.
+    after that commit are stored when the block ends without an exception. Until then they are only in
+    memory, so a crash loses them, and so does a rollback of the session or a change that stays uncommitted.
     """
     attach_hooks()
     block = plain_block if session_of(tx) is None else session_block
@@ -110,6 +116,9 @@ def enqueue(
 
     This needs no `install`, and connects neither to Celery's broker nor to its result backend. Wrong
     arguments raise before anything is written. Until `available_at`, the task waits in the outbox.
+
+    In eager mode, the task runs at once. A record of it is still stored, so that a test's `assert_task`
+    finds it, and the forwarder skips that record.
     """
     events, result = _events(signature, available_at, topic, watch(tx, never))
     outbox.write(tx, *events)
@@ -159,6 +168,10 @@ def forward(app: Any, *others: Any, otherwise: Handler | None = None) -> Handler
     The application needs the settings of the broker and the result backend, but no tasks. `others`
     are applications with other brokers that write to the same outbox. Events that are not tasks go
     to the handler `otherwise`, and fail if there is none. On RabbitMQ, this turns on `confirm_publish`.
+
+    A task that cannot be forwarded waits, and uses no attempt, as during an outage of the broker or while
+    this library is too old to read it. It uses an attempt only if the error shows that the task is at fault,
+    or if it has failed eight times while its queue accepted other tasks.
     """
     for each in app, *others:
         _require_application(each)

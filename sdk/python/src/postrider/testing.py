@@ -148,7 +148,10 @@ class OutboxEvents:
         self._patch.stop()
 
     def written(self, tx: Transaction) -> Events:
-        """Return the test's events that `tx` sees in the outbox. Rolled-back events are not among them."""
+        """Return the test's events that `tx` sees in the outbox. Rolled-back events are not among them.
+
+        It also works for a test that runs inside a transaction which never commits.
+        """
         driver = adapt(tx)
         return Events(e for names in self._seen for e in self._find(names, driver.query(_ids(names, driver))))
 

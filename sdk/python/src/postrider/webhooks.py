@@ -6,6 +6,9 @@ and 400 for a request that is not an event. It answers 503 for an outage or a Re
 application's error handlers, whose status could acknowledge the event or pass for an outage. Django
 routes every method to a view, so that view answers 405 to all but POST.
 
+A signature also counts as wrong if its timestamp is more than five minutes off. The logger "postrider"
+gets the reason for each 401 and 400.
+
 `secret`, `unsigned` and `topic` are the arguments of `from_webhook`. An inbox of `postrider.mongodb`
 commits a transaction of its own, so its view takes no `transaction`.
 """

@@ -30,7 +30,11 @@ class Block:
 
 @dataclass
 class Call:
-    """The outermost call of a task or workflow. Its events are written together when it returns."""
+    """The outermost call of a task or workflow. Its events are written together when it returns.
+
+    Each task is one event, and has no key. A chord's writes to the result backend are further events.
+    All events of such a call share one key, so that the forwarder handles them in order.
+    """
 
     app: Any
     is_enqueue: bool = False

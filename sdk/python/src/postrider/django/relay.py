@@ -23,6 +23,8 @@ def create_relay(**overrides: Any) -> Relay:
     The options are those of Relay, and two more: `using` is the alias of the outbox's database,
     and `celery` is a Celery application to which tasks are forwarded. That and `handler` can be
     dotted paths. If that database has a pool, the default `concurrency` leaves a connection of it free.
+
+    The argument `using`, which is --database on the command line, also overrides a `database` in the setting.
     """
     project = getattr(settings, "POSTRIDER", {})
     options = {"names": project.get("names"), **project.get("relay", {})}

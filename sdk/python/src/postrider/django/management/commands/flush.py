@@ -1,4 +1,7 @@
-"""Extends Django's flush, which knows only the tables of models."""
+"""Extends Django's flush, which knows only the tables of models.
+
+If another application overrides flush too, Django uses the one that comes first in INSTALLED_APPS.
+"""
 
 from typing import Any
 
