@@ -1,4 +1,7 @@
 // better-sqlite3 commits when a transaction's function returns, so nothing here is asynchronous.
+//
+// The relay writes to the same file, so a transaction must take the write lock at its start: with
+// BEGIN IMMEDIATE, with `.immediate()`, or by making its first statement a write.
 import { NoTransactionError, TransactionEndedError } from "./errors.js";
 import type { OutboxEvent, OutboxOptions } from "./event.js";
 import { claimer, followUp, type InboxMessage, type InboxOptions } from "./inbox.js";

@@ -24,6 +24,7 @@ export interface Queue {
 /**
  * Returns the event for `queue.add(name, data, opts)`, to be passed to `outbox.write`. The job's id is the
  * event's, unless `opts` has one. It throws a TypeError for what BullMQ would refuse, and does not use Redis.
+ * The job's data is stored as JSON, by the rules for any payload.
  */
 export function job<Q extends Queue>(queue: Q, ...args: Parameters<Q["add"]>): OutboxEvent;
 export function job(queue: string, name: string, data: unknown, opts?: object): OutboxEvent;

@@ -1,5 +1,8 @@
 // Finds the postrider command: in the package for this platform, in the folder bin of a library
 // that was installed from a clone, or in PATH.
+//
+// "npm pack" runs the script "prepare", also in npm 12, unless ignore-scripts is set. Such a tarball
+// has the command only for the platform that packed it, so on another platform the one in PATH is used.
 import { accessSync, constants, readFileSync, statSync } from "node:fs";
 import { createRequire } from "node:module";
 import { delimiter, join, resolve } from "node:path";

@@ -51,6 +51,7 @@ export function openPg(client: PgTransaction): Session {
       let refusal: unknown;
       if (!client.getTransactionStatus) {
         // Before pg 8.21, the server is asked right ahead of the statement. A promise would answer too late.
+        // That check costs an extra round trip.
         void client.query(probe, ((error: unknown) => (open = !(refusal = error))) as never);
       } else if (client.getTransactionStatus() !== "T") {
         await client.query(probe).catch(refuseUnbegun); // BEGIN is missing or still under way.
@@ -124,6 +125,7 @@ export function openMysql2(tx: Mysql2Transaction): Session {
     dialect: "mysql",
     async run({ sql, args }) {
       // The server is asked if no transaction is known to be open, and always by an old mysql2.
+      // A version without serverStatus, such as 3.11, therefore pays a round trip for each write.
       if (!((core.serverStatus ?? 0) & inTransaction) && isOutside(((await tx.query("DO 0"))[0] as Mysql2Result).serverStatus)) {
         throw new NoTransactionError("call beginTransaction() on this connection first");
       }

@@ -1,5 +1,9 @@
 // BullMQ deduplicates by the order and the times in which jobs are added. A backlog changes both,
 // so these functions restore the order and the times in which the jobs were written.
+//
+// A `ttl` thus counts from the write, so that a delay in forwarding does not lengthen it. In two cases,
+// it still counts from when the first job reached Redis: if `deduplication` has `extend` but not
+// `replace`, and if the first job had its own `jobId` and has been removed, so that its time is unknown.
 import { createHash } from "node:crypto";
 import type { StoredJob } from "./job.js";
 import { keyProblem } from "./rules.js";

@@ -128,6 +128,7 @@ export class MongoInbox<S extends Session> {
   /**
    * Runs `process` in a new transaction, and resolves after a majority has its commit. After a
    * transient error, such as a conflict with another consumer, `handler` can run again.
+   * The function of a webhook route can call this method and return its result.
    */
   async processAndCommit(consumer: string, message: InboxMessage<Key>, handler: (session: S) => unknown): Promise<boolean> {
     reportProgress("started");

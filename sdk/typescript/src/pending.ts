@@ -1,5 +1,8 @@
 // An ORM sends a statement some time after the call, so a COMMIT can overtake a call that was not
 // awaited. No ORM's hooks cover all its transactions, so the adapters wrap the method that commits.
+//
+// With Prisma 7, Knex, TypeORM, Sequelize, MikroORM and Kysely's startTransaction, the commit thus
+// waits for a write that was not awaited, and fails if that write fails.
 import { NoTransactionError, TransactionEndedError } from "./errors.js";
 
 /** Reports when it gets a rejection handler. `await` calls `then` only on a subclass of Promise. */

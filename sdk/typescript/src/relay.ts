@@ -82,7 +82,8 @@ const warnOfUnknown = unknownNames("option", [
 /**
  * Starts a relay that delivers to a function or publishes to a broker. It rejects for a wrong setting,
  * but not for an unreachable database. The relay is restarted if it exits, and ends with this process,
- * even after SIGKILL.
+ * even after SIGKILL. In a worker of `cluster`, it also stops when that worker disconnects.
+ * If the process ends without a call of `stop`, the events in flight are delivered again later.
  */
 export async function startRelay(options: RelayOptions): Promise<Relay> {
   validate("startRelay", options);
