@@ -36,6 +36,9 @@ func (s *Service[T]) Run(ctx context.Context) error {
 //
 // A handler's failure is no error of Drain: the report lists the event under Left, or counts it as
 // Dead. Drain fails if the database is unreachable, or if ctx ends first.
+//
+// Two failures that Run would retry end differently here. An event whose payload does not decode
+// becomes a dead letter at once, and one whose handler exceeds its Timeout stays for a later Drain.
 func (s *Service[T]) Drain(ctx context.Context) (report relay.DrainReport, err error) {
 	err = s.work(ctx, false, func(ctx context.Context) (err error) {
 		report, err = s.drain(ctx)

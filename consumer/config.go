@@ -33,7 +33,8 @@ type Config struct {
 	Inbox inbox.Config
 	// IDsPerSource makes every Event.ID "<source> <id>". Without it, only those ids of other
 	// producers that are no UUIDs have their source. After a change of this or of a source,
-	// repeats of earlier events are applied again. Default false.
+	// repeats of earlier events are applied again. It also applies to the events that Decode
+	// returns. Default false.
 	IDsPerSource bool
 	// Decode reads a message of another format. It must give every copy of a message the same
 	// ID. After an error, the message is a dead letter. Default: CloudEvents, in binary or

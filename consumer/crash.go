@@ -27,6 +27,9 @@ import (
 // process is, and a consumer that keeps up pays nothing. A job reads its count once and writes
 // it as a value, so that a database which is away adds nothing to it.
 //
+// The first crash by a newer event is therefore not counted, and such an event causes one
+// more crash before it becomes a dead letter.
+//
 // A broker's delivery count cannot replace the notes: Kafka and webhooks have none, and
 // elsewhere a crash raises it for every unacknowledged message. Counting is off by
 // default, because it triples the transactions of a backlog, needs more privileges, and

@@ -80,6 +80,9 @@ func candidates(members []Member) (sharing, probing []Member) {
 
 // withAwaitedHandlers returns those of some relays that handle each type for which events wait. It
 // returns all if there is none, or if one of those has fallen behind.
+//
+// Where only one relay may deliver, as on SQLite or with relay.active 1, the relay that has the
+// handler keeps all lanes even if it falls behind.
 func withAwaitedHandlers(relays []Member) []Member {
 	able := slices.DeleteFunc(slices.Clone(relays), Member.awaitsHandler)
 	if len(able) == 0 || !all(able, func(m Member) bool { return m.Says.KeepsUp }) {

@@ -20,6 +20,10 @@ import (
 // This relay then announces the type, upon which the lanes move to the relays that handle it.
 //
 // The event is also held for some minutes after the last such relay has gone, because that may be a restart.
+//
+// The lanes move even if a single canary has the handler, and also in a rollback, where only the outgoing
+// version has it. If a deploy ignores a type that had a handler, the relay logs that, and "postrider status"
+// mentions it for a day.
 
 // Peers knows the other relays of this relay's application.
 type Peers interface {

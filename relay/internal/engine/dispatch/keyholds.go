@@ -20,6 +20,9 @@ import (
 // next owner then leaves that key alone, and delivers the others. The call's outcome is recorded as
 // usual, and the new owner makes any further attempt. If the call hangs or this relay dies,
 // the hold runs out.
+//
+// A hold lasts twice the lease or one minute, whichever is shorter, which bounds the time until a killed
+// instance's call is repeated. If a held call asks for a delay above a minute, its event waits only a minute.
 type keyHolds struct {
 	*env.Env
 	length    time.Duration

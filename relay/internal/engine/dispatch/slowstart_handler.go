@@ -24,6 +24,13 @@ import (
 //     call can take minutes. Another event may then have caused a crash, so only the marker counts it.
 //   - The last trial that the route's MaxCrashes allows runs alone. If it crashes too, all of them become
 //     attempts, and the event is given up. Without a limit, there are two trials, and the event is blocked.
+//
+// The relay dies with the application in Go, where both are one process, and when a whole container is
+// killed. Nothing records the first such crash, so trials then begin after three crashes instead of two.
+//
+// By default, an event has ten trials. Its earlier failures count, so that it has seven after three
+// exceptions, but it always has at least two. A kill counts for no event once the relay has been
+// stopping for a second.
 
 // exitTime is how far apart the parent's end may break a call and stop the relay, in either order.
 const exitTime = time.Second

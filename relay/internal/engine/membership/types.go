@@ -56,6 +56,8 @@ func (r *roll) renewed(members []driver.Member) {
 // KnowsRelaysOf reports whether this relay has heard of all relays that ran when a row was written.
 // If not, it renews its lease soon. An instance that has just started can write a new type of event
 // long before the next regular renewal. read is when the row was fetched.
+//
+// The relay asks this before it ignores an event, which can delay the event's key by a quarter of a second.
 func (l *Lease) KnowsRelaysOf(row *storeapi.Row, read time.Time) bool {
 	if l.roll.complete.After(read) {
 		return true
