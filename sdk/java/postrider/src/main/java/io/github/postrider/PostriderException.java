@@ -2,7 +2,10 @@ package io.github.postrider;
 
 import org.jspecify.annotations.Nullable;
 
-/** The base of the library's exceptions. Failures of the database are {@link java.sql.SQLException}s. */
+/**
+ * The base of the library's exceptions, which are all unchecked. Failures of the database are
+ * {@link java.sql.SQLException}s.
+ */
 public class PostriderException extends RuntimeException {
   private static final long serialVersionUID = 1;
 

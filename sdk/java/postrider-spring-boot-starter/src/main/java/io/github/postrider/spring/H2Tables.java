@@ -10,7 +10,10 @@ import org.apache.commons.logging.LogFactory;
 import org.springframework.boot.jdbc.DataSourceBuilder;
 import org.springframework.jdbc.datasource.SimpleDriverDataSource;
 
-/** Creates the tables in H2 at their first use, because "postrider migrate up" cannot reach a test's database. */
+/**
+ * Creates the tables in H2 at their first use, because "postrider migrate up" cannot reach a test's database.
+ * That works with or without Flyway or Liquibase.
+ */
 final class H2Tables {
   private static final AtomicBoolean WARNED = new AtomicBoolean();
 

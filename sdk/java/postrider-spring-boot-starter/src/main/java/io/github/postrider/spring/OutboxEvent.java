@@ -17,7 +17,10 @@ public @interface OutboxEvent {
   /** The topic. */
   String topic();
 
-  /** A SpEL expression on the event, such as {@code "orderId"}. Without a key, events have no order. */
+  /**
+   * A SpEL expression on the event, such as {@code "orderId"}, or a template, such as {@code "#{orderId}"}.
+   * Without a key, events have no order.
+   */
   String key() default "''";
 
   /** The event type. The default is the simple name of the event's class. */

@@ -17,6 +17,10 @@ import org.springframework.transaction.PlatformTransactionManager;
  *
  * <p>Each method flushes JPA first, and throws {@code NoTransactionException} unless a writable transaction
  * is open on the outbox's database. After any other failure, the transaction can only roll back.
+ *
+ * <p>Do not write from a {@code @TransactionalEventListener}. Spring only logs an exception after the commit,
+ * and it silently skips a {@code BEFORE_COMMIT} listener if no transaction is open, or if another such
+ * listener has published the application event.
  */
 public class SpringOutbox {
   private final PlatformTransactionManager manager;
