@@ -22,6 +22,8 @@ import (
 //	the log begins after it               the messages in between are reported as removed
 //	the log ends before it                the broker has lost its tail, and the group's position applies
 //	the log has another epoch             the topic was recreated, and is read from its beginning
+//
+// A process may therefore keep running while its database is restored.
 
 // plan returns how many of the first messages leave no gap, and the moves over them. The moves
 // are sorted, so that transactions do not deadlock.

@@ -104,6 +104,10 @@ func (p *progress) moveBack(ctx context.Context, watermark int64) error {
 
 // lastDrawn returns the last value of the sequence of the positions, or behindAll if it is
 // unknown or cannot fall behind the rows.
+//
+// After an import of ids above the sequence, the application's next rows get lower positions than the
+// imported ones. On PostgreSQL, the watermark then stays at this value, so that those rows are found at
+// once. That needs the privilege to read the sequence, which "postrider grants" gives.
 func (p *progress) lastDrawn(ctx context.Context) (int64, error) {
 	d := p.Table.Dialect
 	if d.LastDrawn == "" || !p.Position.counted() || !p.Position.Column.Serial {

@@ -85,6 +85,14 @@ const (
 
 // compare says whether an unsent row is the entry's event. restarted says that a number just
 // below has been reused more often than this one.
+//
+// A replayed or retried row is the same event, unless a restore has put an older row under its number, or it
+// has no time, its content has changed and the numbers have restarted. Any other row is new if it has
+// another time, and the same if it has the same precise time. The number of an undelivered event belongs to
+// that event, edited, unless the numbers have restarted. Beyond that, other content makes a new event. The
+// same time in whole seconds, in a table that keeps its rows, means that somebody has removed the mark by
+// hand. A row that equals a delivered event in every other way is uncertain, except in a [Recycled] table,
+// such as one of SQLite, where it is always new.
 func (k Kind) compare(e entry, r Row, restarted bool) verdict {
 	timed := e.created != 0 && r.Created != 0
 	digested := e.digest != 0 && r.Digest != 0
