@@ -88,6 +88,8 @@ func (e *Erasure) Remove(ctx context.Context, p Place) (Remains, error) { return
 
 // KeepOutOfRebuilds records the erasure at a place. It counts nothing. A rebuild must leave out what
 // a search selects, and nothing else.
+// The broker may have messages that no table has, so the erasure is recorded even if no event was found.
+// That is a change too, for which the command asks.
 func (e *Erasure) KeepOutOfRebuilds(ctx context.Context, p Place) (Remains, error) {
 	lasting := slices.Clone(e.keys.list)
 	for r := range e.unnamed {

@@ -121,6 +121,10 @@ const olderHint = `if the inbox was pruned, add "--older-events apply", which ap
 
 // checkPrunes refuses a list that may lack events of the read model. The entries alone prove
 // nothing, because the oldest may have been pruned.
+//
+// A rebuild with --accept-missing clears the marker of lost entries, so that the same prune stops no later
+// rebuild. A prune to less than a day leaves a second marker, which stays because reconcile needs it, so
+// every later rebuild meets that one again.
 func (j *Job) checkPrunes(ctx context.Context, signs pruneSigns, list []*entry) error {
 	marks, err := j.Inbox.InboxEntries(ctx, dbapi.InboxPage{Consumer: inbox.PrunedEarly, Among: []string{j.Handler, j.Handler + inbox.LostEntries}, Limit: 1})
 	if err != nil {

@@ -17,6 +17,9 @@ import (
 // as if the handler had applied it last, so that it moves up to just before the next event of its key.
 // older.go places the pruned ones. An event that still waits comes by itself, and one that an operator has
 // erased or given up stays out. An added event must have a place in its key, and no earlier event of the key may wait.
+//
+// A handler that records an event before it ignores its type needs no added type, because its inbox lists
+// that event.
 
 // unlisted collects those events during a scan.
 type unlisted struct {
