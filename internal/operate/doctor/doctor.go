@@ -7,6 +7,7 @@
 //
 // Nothing is changed. Repairs are only printed, because they need privileges that a relay
 // must not have, and a person must first find out who owns the session or slot.
+// The one exception is that opening the store switches a SQLite file to WAL mode, as a relay does.
 package doctor
 
 import (

@@ -20,6 +20,8 @@ import (
 //
 // The wait also lets the other events through between two crashes. It is bounded, because no other
 // events may come, and short at first, because one coincidence proves little.
+//
+// It usually takes about ten crashes to find the event.
 type crashTest struct {
 	rounds   int
 	began    uint64 // Call.Ended of the failure that began this round

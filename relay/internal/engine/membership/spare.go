@@ -23,6 +23,10 @@ import (
 //
 // Other relays cannot see which lanes are borrowed. When space returns, they may serve such a lane
 // until the holder's next renewal, which causes duplicates and keeps the order.
+//
+// A relay that starts on a full disk thus delivers too, as long as the server accepts its connections. An
+// event whose type has no handler in this relay still waits, because without a lease the relay cannot learn
+// whether another has one.
 
 // borrow follows a statement about the lease that has failed for lack of space.
 func (m *Membership) borrow(refusal error) {

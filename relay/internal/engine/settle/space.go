@@ -23,6 +23,11 @@ import (
 //
 // A key is always read again from its first row, so none of this changes its order. After a restart,
 // a failed event is sent once more.
+//
+// A key also waits if its later rows are held and its first row is not, as after a slow destination, because
+// that row must first be marked too. If the server can commit nothing at all, the relay stops sending, and
+// keeps its last deliveries in memory until it can record them. A restart forgets those, and their events
+// are sent again.
 
 // spaceEvery is the time between two tries to write what waits for space.
 const spaceEvery = 2 * time.Second
