@@ -62,6 +62,7 @@ func Parse(text string) (*mysql.Config, error) {
 }
 
 // secure sets up TLS.
+// Without a mode, ssl-ca means VERIFY_CA, as it does in MySQL's own client.
 func secure(cfg *mysql.Config, host string, query url.Values) error {
 	mode := strings.ToUpper(query.Get("ssl-mode"))
 	switch {
