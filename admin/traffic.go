@@ -272,8 +272,8 @@ func reportOfSchema(all relay.Report, schema string) (sum relay.Report) {
 }
 
 const (
-	// recentRows bounds the rows that one request reads and the rows that stay in memory.
-	// Those take about 4 MB.
+	// recentRows bounds the rows that one request reads and the rows that stay in memory. The cached
+	// rows take about 4 MB.
 	recentRows = 100_000
 	// recentSpan is how far back the history is read.
 	recentSpan = time.Hour

@@ -41,10 +41,10 @@ type Config struct {
 	// structured mode.
 	Decode func(Delivery) (Event, error)
 	// IgnorePositions relies on the broker's group alone, so events that a restore of the database
-	// has lost are not read again. Set it if the members of a group do not share one inbox and Name,
-	// or each would also apply the events of the others. Default false.
-	// Also set it if two consumers of different clusters share their Name, topic and group, because they
-	// would overwrite each other's positions.
+	// has lost are not read again. Set it if the members of a group do not share one inbox and Name, or
+	// each would also apply the events of the others. Also set it if two consumers of different clusters
+	// share their Name, topic and group, because they would overwrite each other's positions. Default
+	// false.
 	IgnorePositions bool
 
 	// Concurrency is how many handlers run at once, each with a connection of the

@@ -8,9 +8,8 @@ import (
 	"github.com/postrider/postrider/outbox/inbox"
 )
 
-// witness is what a transaction must find before it may apply an event.
-// It lets a consumer keep running while its database is restored, and costs up to two round trips for each
-// event.
+// witness is what a transaction must find before it may apply an event. It lets a consumer keep running
+// while its database is restored, and costs up to two round trips for each event.
 type witness struct {
 	partition string
 	events    []string

@@ -23,9 +23,8 @@ func (s traceStep) mayLeadToStream() bool {
 }
 
 // reachesNoStream reports whether it is certain that no mapping, import or other server leads a
-// subject to a stream.
-// A subject that no stream lists may still reach one, so doctor can tell only with nats-server 2.11, and
-// with the permission to publish on "_INBOX.>".
+// subject to a stream. Doctor can tell that only with nats-server 2.11, and with the permission to
+// publish on "_INBOX.>".
 func (l *link) reachesNoStream(ctx context.Context, subject string) bool {
 	steps, known := l.trace(ctx, subject)
 	return known && !slices.ContainsFunc(steps, traceStep.mayLeadToStream)

@@ -43,9 +43,9 @@ var errNoRoom = errors.New("the disk has no room for new pages of the database")
 // logPages is the length that the log reaches before SQLite makes a checkpoint.
 const logPages = 1000
 
-// withinRoom runs f, and returns errNoRoom if f has added pages that the next checkpoint may be unable to write.
-// With the default page size, that refuses new pages while less than about 4 MB are free. The free space is
-// known only on Linux and macOS.
+// withinRoom runs f, and returns errNoRoom if f has added pages that the next checkpoint may be unable
+// to write. With the default page size, that refuses new pages while less than about 4 MB are free. The
+// free space is known only on Linux and macOS.
 func (db *client) withinRoom(ctx context.Context, tx transaction, f func(transaction) error) error {
 	before, err := pragma(ctx, tx, "page_count")
 	if err != nil {

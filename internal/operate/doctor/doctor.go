@@ -5,9 +5,9 @@
 // other checks come from a [Checker]. Each stands alone: one that the role may not make,
 // or that a provider forbids, is reported as [Unknown] and the others go on.
 //
-// Nothing is changed. Repairs are only printed, because they need privileges that a relay
+// Nothing is changed, except that opening the store switches a SQLite file to WAL mode, as it
+// does for a relay. Repairs are only printed, because they need privileges that a relay
 // must not have, and a person must first find out who owns the session or slot.
-// The one exception is that opening the store switches a SQLite file to WAL mode, as a relay does.
 package doctor
 
 import (

@@ -165,8 +165,8 @@ func cannotReach(s *Status, r Relay) Concern {
 	}
 }
 
-// lostRelays returns those that the live relays remember.
-// The list is therefore forgotten if all relays stop at once.
+// lostRelays returns those that the live relays remember. The list is therefore forgotten if all relays
+// stop at once.
 func lostRelays(relays []Relay) []selfreport.LostRelay {
 	var all []selfreport.LostRelay
 	for _, r := range relays {

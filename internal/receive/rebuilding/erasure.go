@@ -100,9 +100,9 @@ type Doubts struct {
 	example map[string]string // a key, by topic
 }
 
-// InDoubt reports whether an event that [Erasures.Cover] has let through may be an erased one.
-// With key_from, a message has two keys: the one under which it is stored, and its subject. An erasure of
-// the subject may mean this message or another entity with the same id, so a rebuild or a rewind refuses
+// InDoubt reports whether an event that [Erasures.Cover] has let through may be an erased one. With
+// key_from, a message has two keys: the one under which it is stored, and its subject. An erasure of the
+// subject may mean this message or another entity with the same id, so a rebuild or a rewind refuses
 // until the stored key is erased too.
 func (all Erasures) InDoubt(it Item, applied time.Time) bool {
 	mayMean := func(e Erasure) bool { return it.hasTopicOf(e) || it.OutboxTopic == "" || e.names(it.Message.Topic) }

@@ -78,9 +78,9 @@ func fingerprint(headers map[string]string, payload []byte) string {
 	return eventID(fmt.Sprintf("%s%x", text, sha256.Sum256(payload))).String()
 }
 
-// reconsider returns a refused row as the row that its message would be now.
-// If only the database's encoding has refused the message, that row is valid. With on_failure: block, which
-// keeps the refused row among the waiting ones, such a message is therefore delivered at once.
+// reconsider returns a refused row as the row that its message would be now. If only the database's
+// encoding has refused the message, that row is valid. With on_failure: block, which keeps the refused
+// row among the waiting ones, such a message is therefore delivered at once.
 func (dec Decoder) reconsider(row relay.Event) (relay.Event, error) {
 	stored, cause := maps.Clone(row.Headers), row.Headers[headerRefused]
 	delete(stored, headerRefused)

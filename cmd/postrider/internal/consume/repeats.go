@@ -34,10 +34,9 @@ import (
 // Pruning frees claims that the handler's inbox may still hold. An id that has needed the last rule
 // is therefore recorded under [Config.reusedOwner], which is not pruned, and takes no claim again.
 
-// reusedOwner is the name in the inbox of the ids that are known to name entities.
-// Two messages with one id and different contents do not normally put it there, because their digests
-// already tell them apart. After a prune, the handler's inbox can therefore still skip a new message that
-// equals the first.
+// reusedOwner is the name in the inbox of the ids that are known to name entities. Two messages with one
+// id and different contents do not normally put it there, because their digests already tell them apart.
+// After a prune, the handler's inbox can therefore still skip a new message that equals the first.
 func (c *Config) reusedOwner() string { return "reused:" + c.Name }
 
 // verdict is what the inbox says about a message.

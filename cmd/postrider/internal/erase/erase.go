@@ -87,9 +87,8 @@ func (e *Erasure) Count(ctx context.Context, p Place) (Remains, error) { return 
 func (e *Erasure) Remove(ctx context.Context, p Place) (Remains, error) { return e.visit(ctx, p, true) }
 
 // KeepOutOfRebuilds records the erasure at a place. It counts nothing. A rebuild must leave out what
-// a search selects, and nothing else.
-// The broker may have messages that no table has, so the erasure is recorded even if no event was found.
-// That is a change too, for which the command asks.
+// a search selects, and nothing else. The broker may have messages that no table has, so the erasure is
+// recorded even if no event was found. That is a change too, so the command still asks for confirmation.
 func (e *Erasure) KeepOutOfRebuilds(ctx context.Context, p Place) (Remains, error) {
 	lasting := slices.Clone(e.keys.list)
 	for r := range e.unnamed {

@@ -25,8 +25,9 @@ func natsSource(c config.Consumer, o *sourceOptions) (consumer.Client, error) {
 	if strings.ContainsAny(durable, ` .*>/\`) { // JetStream forbids them
 		durable = c.Prefix()
 	}
-	// MaxAckPending applies from nats-server 2.11 on, and only to a durable consumer that is created here.
-	// With the server's default of 1,000 and a database that is 10 ms away, consume is about a third slower.
+	// MaxAckPending applies from nats-server 2.11 on, and only to a durable consumer that is created
+	// here. With the server's default of 1,000 and a database that is 10 ms away, consume is about a
+	// third slower.
 	cfg := source.Config{
 		Stream: o.required("stream"), Consumer: cmp.Or(o.text("consumer"), durable),
 		Subjects: splitList(o.text("subjects")), AckWait: o.duration("ack_wait"), Start: o.start, Update: true,

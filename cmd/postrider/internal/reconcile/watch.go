@@ -286,9 +286,9 @@ func (w *Watch) verify(ctx context.Context, r *records) error {
 	return nil
 }
 
-// conclude publishes the standing.
-// The proven time goes back if a long transaction has committed an older event. A round that fails publishes
-// nothing, so the counts stand still too. The log's proven_since is the time from which this process checks.
+// conclude publishes the standing. The proven time goes back if a long transaction has committed an
+// older event. A round that fails publishes nothing, so the counts stand still too. The log's
+// proven_since is the time from which this process checks.
 func (w *Watch) conclude(c *check) {
 	counts, holds := w.ledger.sum()
 	proven := earlier(c.began.Add(-c.Grace), earlier(holds, w.debt.holds))

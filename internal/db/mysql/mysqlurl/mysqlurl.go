@@ -61,8 +61,7 @@ func Parse(text string) (*mysql.Config, error) {
 	return cfg, allowCleartext(cfg, query)
 }
 
-// secure sets up TLS.
-// Without a mode, ssl-ca means VERIFY_CA, as it does in MySQL's own client.
+// secure sets up TLS. Without a mode, ssl-ca means VERIFY_CA, as it does in MySQL's own client.
 func secure(cfg *mysql.Config, host string, query url.Values) error {
 	mode := strings.ToUpper(query.Get("ssl-mode"))
 	switch {

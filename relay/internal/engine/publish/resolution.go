@@ -31,8 +31,8 @@ import (
 //
 // Payloads that the row does not have are not known before they are there, so
 // memory is set aside for them: an eighth of the budget for each call. Should it not
-// do, the events at the end of the call are left for the next one.
-// A payload that is larger than that eighth is sent alone.
+// do, the events at the end of the call are left for the next one. A payload that is
+// larger than that eighth is sent alone.
 type Resolution struct {
 	store  storeapi.Resolver
 	prober storeapi.Prober // nil if the ids need no check

@@ -10,6 +10,6 @@
 //
 // Entries are stored in pages of consecutive numbers. Pages of old rows that have left the table
 // are replaced by one range. A fetch changes the ledger by compare-and-swap. A settlement changes
-// it in the transaction that ends the rows.
-// Together they cost a batch two to five statements.
+// it in the transaction that ends the rows. Both changes together cost two to five statements for each
+// batch.
 package ledger
