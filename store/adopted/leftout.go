@@ -18,7 +18,8 @@ import (
 	"github.com/postrider/postrider/store/adopted/internal/query"
 )
 
-// slowCheck is the time from which fetches leave the check to the housekeeping.
+// slowCheck is the time from which fetches leave the check to the housekeeping. The pause between two
+// checks is then the 10 seconds of the housekeeping or twenty times the last check, whichever is longer.
 const slowCheck = 50 * time.Millisecond
 
 // leftOutKeys finds the keys that left-out rows hold.

@@ -107,7 +107,8 @@ func (o *operated) lockHeld(ctx context.Context, tx *sql.Tx, refs []operate.Ref)
 	return err
 }
 
-// release retries, skips or cancels rows by a settlement, as a relay would make it.
+// release retries, skips or cancels rows by a settlement, as a relay would make it. Skipping or cancelling
+// a row can need up to five times its size in memory.
 func (o *operated) release(ctx context.Context, tx *sql.Tx, op operate.Operation, refs []operate.Ref) (done []operate.Ref, err error) {
 	w := &settlement{session: o.session, tx: tx}
 	if err := w.read(ctx, relayRefs(refs)); err != nil {

@@ -55,6 +55,8 @@ func (sess *session) riskOfDisorder() string {
 	}
 	// Such an index makes the writers of a key take turns, as in an event store.
 	countsEachKey := m.OrderBy != "" && t.Catalog.IsUnique(append(subject, by.Name)...) && !t.Catalog.IsUnique(by.Name)
+	// A column rises if it is an identity column, has a nextval default or AUTO_INCREMENT, or is SQLite's
+	// INTEGER PRIMARY KEY. Package usertable has PostgreSQL's further conditions.
 	if by.Rising || countsEachKey {
 		return ""
 	}

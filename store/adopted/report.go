@@ -257,6 +257,8 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
+// cachedTally counts the rows of an omission. It gives up after [pool.OptionalTimeout] and reuses a slow
+// result, so on a large table the number that "status" shows can be too low or out of date.
 func (ct *counter) cachedTally(ctx context.Context, o omission) (tally, error) {
 	l, began := ct.cache, time.Now()
 	l.mu.Lock()

@@ -118,7 +118,8 @@ func (a Answers) hasValues() bool {
 	return len(a.Pending)+len(a.Processing)+len(a.Ignore) > 0 || a.SentValue != "" || a.DeadValue != "" || a.TakeOver
 }
 
-// settles reports whether the user has said how a column selects the rows to send.
+// settles reports whether the user has said how a column selects the rows to send. A condition of --where
+// that names the column replaces the one that adopt would propose for it.
 func (a Answers) settles(c *Column) bool {
 	return slices.Contains(a.Unused, c.Name) || mentions(strings.Join(a.Where, " "), c.Name)
 }

@@ -169,7 +169,8 @@ func (p *presetRules) eventuate() {
 func (p *presetRules) gruelbox() {
 	p.draft.Payload, p.draft.AvailableAt, p.draft.Topic = p.pool.named("invocation"), p.pool.named("next_attempt_time"), "="+strings.ToLower(p.table.Name)
 	p.pool.named("unique_request_id")
-	// A topic is a group of entries that run in order. Entries outside one have no seq.
+	// A topic is a group of entries that run in order. Entries outside one have no seq. So the topic
+	// becomes the key only if every sampled row has a seq.
 	topic, seq := p.pool.named("topic"), p.pool.named("seq")
 	if len(p.table.Sample.rows()) > 0 && seq != "" && !p.table.Sample.any(func(r Row) bool { return r[seq] == "" }) {
 		p.draft.Key, p.draft.OrderBy = topic, seq

@@ -139,7 +139,8 @@ func (f *routeFinder) onlyReference() string {
 // outboxWord matches "outbox" or "outboxes" as a word of a name in snake case or camel case.
 var outboxWord = regexp.MustCompile(`(?:(^|[^A-Za-z])(?i:outbox(?:es)?)|Outbox(?:es)?)($|[^a-z])`)
 
-// defaultTopic is the table's name, without the word "outbox" if the rest says enough.
+// defaultTopic is the table's name, without the word "outbox" if the rest says enough. So orders_outbox
+// gets the topic orders, but outbox_events keeps its name, because only a generic word would remain.
 func (f *routeFinder) defaultTopic() string {
 	bare := strings.ToLower(outboxWord.ReplaceAllString(f.table.Name, "${1}${2}"))
 	bare = strings.Trim(strings.ReplaceAll(bare, "__", "_"), "_- ")

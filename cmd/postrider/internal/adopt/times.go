@@ -106,7 +106,9 @@ func newZoneEvidence(t *Table, m adopted.Mapping) *zoneEvidence {
 	return e
 }
 
-// decide returns the zone to map, or a question. Both are empty if nothing speaks against UTC.
+// decide returns the zone to map, or a question. Both are empty if nothing speaks against UTC. It proposes
+// the database's zone if a column's default or the newest row shows that the times are in it. It asks if
+// the times may be local and nothing shows their zone, as when the database is not in UTC.
 func (e *zoneEvidence) decide() (zone string, _ *Question) {
 	zone, question := e.weigh()
 	local := e.clock.Location().String()

@@ -17,7 +17,8 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// Backfill writes the events of the rows that capture has missed.
+// Backfill writes the events of the rows that capture has missed. An event gets the values that its row
+// has now, and the id that the trigger would have given it.
 //
 // A row counts as missed unless its id is that of a waiting, delivered or dead event, or of one that an
 // operator has removed. So a row may be sent again, but none is skipped. After a missed row, the later

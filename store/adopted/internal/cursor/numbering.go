@@ -38,7 +38,8 @@ type numberedRow struct {
 	created time.Time
 }
 
-// CheckNumbering refuses an order_by that does not grow over the whole table.
+// CheckNumbering refuses an order_by that does not grow over the whole table. It goes by the unique
+// indexes and by up to 10,000 rows, so it finds nothing in an empty table without such an index.
 func (c *Cursor) CheckNumbering(ctx context.Context) error {
 	column := c.Position.Column
 	if c.Table.Mapping.OrderBy == "" || !c.Position.counted() {

@@ -79,7 +79,8 @@ func (u *Update) assign(values map[string]string) {
 	}
 }
 
-// undo takes back the times and flags that assign wrote.
+// undo takes back the times and flags that assign wrote. It leaves a column that got any other value as it
+// is.
 func (u *Update) undo(values map[string]string) {
 	for _, name := range mapping.SortedKeys(values) {
 		switch value := values[name]; {

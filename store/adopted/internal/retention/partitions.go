@@ -65,7 +65,8 @@ FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = CAST
 
 // scriptDrop is one transaction, as all statements of one text are. In READ COMMITTED
 // the check sees what those committed whom the lock waited for.
-// Locks: ACCESS EXCLUSIVE on the table, then on the partition, as DROP takes them.
+// Locks: ACCESS EXCLUSIVE on the table, then on the partition, as DROP takes them. Inserts wait for at
+// most 100 ms while it asks for a lock, and for at most 1 s for each statement under the locks.
 //
 // table, partition, a block that raises an exception if it has to stay.
 const scriptDrop = `

@@ -181,7 +181,8 @@ func (pr *Pruner) readRefs(ctx context.Context, q sqldialect.Querier, st *dialec
 	})
 }
 
-// addSentBefore adds the condition that a row has our mark, and its time is before the cut.
+// addSentBefore adds the condition that a row has our mark, and its time is before the cut. A row whose
+// time is a placeholder or in the future stays, because nothing shows that it is old enough.
 func (pr *Pruner) addSentBefore(st *dialect.Stmt, cut time.Time) {
 	d, c := pr.table.Dialect, pr.table.AgeColumn()
 	st.Add(pr.table.State.Prunable(), " AND ")
