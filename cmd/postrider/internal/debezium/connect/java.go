@@ -76,7 +76,8 @@ func appendQuoted(dst []byte, s string) []byte {
 // hasExponent reports whether Java writes a number in scientific notation.
 func hasExponent(f float64) bool { return f != 0 && (math.Abs(f) < 1e-3 || math.Abs(f) >= 1e7) }
 
-// appendFloat follows Double.toString and Float.toString of Java 19 and later.
+// appendFloat follows Double.toString and Float.toString of Java 19 and later. Debezium on an earlier Java
+// writes an extra digit for a few numbers.
 func appendFloat(dst []byte, f float64, bits int) []byte {
 	switch {
 	case math.IsInf(f, 1):

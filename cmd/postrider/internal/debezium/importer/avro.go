@@ -23,14 +23,16 @@ type avroSettings struct {
 }
 
 // knownAvroOptions are read, or do not change the records of an outbox. Its schemas have no maps,
-// unions or Avro enums.
+// unions or Avro enums. Every other option is refused, such as use.schema.id, rule executors and schema
+// ids in headers.
 var knownAvroOptions = regexp.MustCompile(`^(schema\.registry\.(url|url\.randomize|ssl\..*)|(schema\.registry\.)?((basic|bearer)\.auth|http)\..*|` +
 	`auto\.register\.schemas|use\.latest\.version|connect\.meta\.data|scrub\.invalid\.names|ignore\.default\.for\.nullables|` +
 	`(key|value)\.subject\.name\.strategy|normalize\.schemas|(latest|id)\.compatibility\.strict|latest\.cache\..*|max\.retries|retries\..*|` +
 	`schemas\.(enable|cache\..*)|max\.schemas\.per\.subject|enhanced\.avro\.schema\.support|generalized\.sum\.type\.support|` +
 	`allow\.optional\.map\.keys|flatten\.singleton\.unions|avro\.(use\.logical\.type\.converters|remove\.java\.properties))$`)
 
-// readAvro reads the converter that an option names, which can be a delegate.
+// readAvro reads the converter that an option names, which can be a delegate. Its options
+// auto.register.schemas and use.latest.version become the setting schema, as "register" and "latest".
 func (c *Connector) readAvro(o options, name string) connect.Converter {
 	part, _, _ := strings.Cut(o.prefix+name, ".")
 	if part == "header" {

@@ -110,6 +110,7 @@ func (c *Connector) converterOf(part string, worker options) converter {
 	return converter{connect.AsJSONSchema, connect.AsJSONSchema}
 }
 
+// readConverter takes JsonConverter with or without schemas, and BinaryDataConverter with its delegate.
 func (c *Connector) readConverter(o options, name string) converter {
 	as, settings := connect.AsString, o.under(name)
 	switch class := strings.TrimSuffix(o.class(name), "Converter"); {

@@ -85,6 +85,8 @@ func isCaptured(plan *Plan, table capture.TableName, home string) bool {
 }
 
 // dependsOnTable reports whether a table with the same columns could get another router than this one.
+// That is so with a column list, with a TopicNameMatches predicate on the topic that Debezium names after
+// the table, and with an envelope that has a schema, whose name contains the table's.
 func (c *Connector) dependsOnTable(router config.Debezium) bool {
 	if include, exclude := c.lists("column"); include != nil || exclude != nil || router.EnvelopeName != "" {
 		return true

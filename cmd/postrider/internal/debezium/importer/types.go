@@ -24,6 +24,8 @@ var (
 	mysqlSource = source{
 		dialect: outbox.MySQL, schemaFilter: "database", readerOption: "database.user",
 		types: map[string]string{
+			// MySQL's BOOLEAN is a tinyint, and so a number. Debezium sends the same once it has taken a
+			// snapshot of the schema.
 			"char": "string", "varchar": "string", "tinytext": "string", "text": "string", "mediumtext": "string", "longtext": "string",
 			"binary": "bytes", "varbinary": "bytes", "tinyblob": "bytes", "blob": "bytes", "mediumblob": "bytes", "longblob": "bytes",
 			"json": "binlog_json", "uuid": "uuid", "enum": "enum", "bit": "boolean", "float": "float", "double": "double", "decimal": "decimal",
