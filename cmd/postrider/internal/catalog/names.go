@@ -114,6 +114,10 @@ func namedAsValue(member, parent *shape) bool {
 // fieldNames returns the sorted names of the members that are fields. undecided says that the
 // sample cannot tell, so that there are none. A payload's top level is rarely a map, and needs
 // stronger evidence than a nested object.
+//
+// An object whose names all have a digit counts as a map. So does a nested one whose values have one type,
+// if the sample has it only once, if it has more than maxUniform members, if one of its names is data, or
+// if its names often equal values elsewhere in the event.
 func fieldNames(s *shape, top bool) (fields []string, undecided bool) {
 	c := censusOf(s)
 	nestedUniform := c.uniform && !top

@@ -29,7 +29,8 @@ const (
 	// maxListed is how many rows of each state are listed, without their payloads.
 	maxListed = 100_000
 	// maxSearched is the largest history in which the database passes over the kinds that have their
-	// sample, of which it is told maxExcept. That takes one query over the whole table.
+	// sample, of which it is told maxExcept. That takes one query over the whole table. The rows that it
+	// passes over do not count toward maxListed, whereas in an adopted table every row counts.
 	maxSearched = 2_000_000
 	maxExcept   = 1000
 

@@ -55,7 +55,8 @@ func (p Place) Within(path string) Place {
 	return p
 }
 
-// Via returns where a route with a destination sends. A webhook's destination can be a URL of its own.
+// Via returns where a route with a destination sends. A webhook's destination can be a URL of its own. The
+// URLs that events name are no places, and so need no confirmation.
 func (p Place) Via(destination string) Place {
 	if p.Kind == "http" && p.Hosts != "" && strings.Contains(destination, "://") {
 		return New(p.Kind, HostsIn(destination))
@@ -131,7 +132,8 @@ func (p Place) onLoopback() bool {
 	return p.Hosts != "" && !slices.ContainsFunc(strings.Fields(p.Hosts), func(host string) bool { return !strings.HasPrefix(host, loopback+":") })
 }
 
-// is reports whether p stands in for a recorded place. Any broker may be the one of a Go program.
+// is reports whether p stands in for a recorded place. Any broker may be the one of a Go program. Only a
+// terminal, a file or a handler in place of such an undescribed broker needs a confirmation.
 func (p Place) is(recorded Place) bool {
 	if recorded.Kind == "" {
 		return p.binds() && p.Kind != Handler

@@ -13,7 +13,8 @@ import (
 //
 // A relay is refused if it has a place that the record does not know, and lacks one that is in use. So
 // a first delivery, a further broker and a return to an earlier one need no confirmation. Nor does a new
-// address of the same running server.
+// address of the same running server. The refusal also applies to the only relay of an outbox, and to
+// "relay --once".
 //
 // A record of schema 8 lacks the spaces, Servers and Databases. The next delivery adds them.
 type Record struct {
@@ -136,7 +137,8 @@ func (r Record) admits(relay Relay, p Place) bool {
 }
 
 // sameServer reports whether a relay's place leads to the very process that a recorded one led to. A
-// port-forward does not count, because its address leads to a developer's own broker on other days.
+// port-forward does not count, because its address leads to a developer's own broker on other days. A
+// restarted server does not count either, because nothing tells it from a copy.
 func (r Record) sameServer(relay Relay, p, recorded Place) bool {
 	if p.onLoopback() && !recorded.onLoopback() {
 		return false

@@ -108,7 +108,9 @@ func (c Choice) Judge(f Facts) ([]driver.Finding, error) {
 	return nil, nil
 }
 
-// Shared is the refusal of a relay that meets one with another current schema.
+// Shared is the refusal of a relay that meets one with another current schema. Only that reveals two
+// applications on one outbox, and only if neither relay names a schema. Those that share it on purpose
+// name "public".
 func Shared(home, rival string) error {
 	own := home
 	if own == Default {
