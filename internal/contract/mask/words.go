@@ -21,7 +21,9 @@ var (
 	connectives = strings.Fields("and are can cannot does for from has in is must of on or takes that to was will with")
 )
 
-// isOrdinary reports whether a value is likely to be in an error message by chance.
+// isOrdinary reports whether a value is likely to be in an error message by chance. That is a common word,
+// or a value of up to two letters or three digits. So "eu" stays in "no server in eu", but not in "header:
+// eu".
 func isOrdinary(value string) bool {
 	if len(value) >= commonBytes { // longer than every common word
 		return false

@@ -9,7 +9,8 @@ import (
 	"github.com/postrider/postrider/internal/contract/errclass"
 )
 
-// products has a part of each product's greeting, in lower case.
+// products has a part of each product's greeting, in lower case. Citus is an extension, so its server
+// greets as PostgreSQL and is not refused.
 var products = []struct{ sign, name string }{
 	{"cockroachdb", "CockroachDB"},
 	{"-yb-", "YugabyteDB"},
