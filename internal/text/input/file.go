@@ -17,7 +17,9 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// The size limits in bytes. docs/reference/input.md lists them.
+// The size limits in bytes. docs/reference/input.md lists them. They do not cover a cloud SDK's default
+// credentials, the PostgreSQL certificates of a relay in a Go program, or a pipe that is named as such a
+// certificate or as NATS credentials, because another client reads those.
 const (
 	maxFile   = 16 << 20
 	maxSecret = 1 << 20

@@ -33,7 +33,8 @@ var (
 )
 
 // Time parses a point in time: a date, a date with a time, a time of day, a Unix timestamp,
-// or a duration from now. A time without a zone is in UTC. The result is in UTC.
+// or a duration from now. A time without a zone is in UTC. The result is in UTC. A Unix timestamp can
+// count seconds, milliseconds, microseconds or nanoseconds.
 func Time(text string, now time.Time, direction Direction) (time.Time, error) {
 	clean := Clean(text)
 	if offset, ok := relative(clean, direction); ok {

@@ -8,7 +8,8 @@ import (
 	"github.com/postrider/postrider/internal/text/input"
 )
 
-// UnquotedName warns that a flag or a variable may have meant other tables than those in use.
+// UnquotedName warns that a flag or a variable may have meant other tables than those in use. The
+// libraries remove no quotes, and use the name of a table or a schema exactly as it is.
 func UnquotedName(from string) Note {
 	return Note{Warning: true, Text: "the quotes or white space around " + from + " are ignored. " +
 		"If an application or an earlier release has used the name with them, its events wait in other tables: " +

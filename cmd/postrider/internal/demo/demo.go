@@ -37,7 +37,8 @@ type Config struct {
 	Page time.Duration
 }
 
-// Account is what became of every event.
+// Account is what became of every event. Invented counts the events that no transaction has committed, and
+// each further time that an event was applied.
 type Account struct {
 	Committed, RolledBack, Delivered, Duplicates, Applied int
 	Lost, Invented, OutOfOrder                            int

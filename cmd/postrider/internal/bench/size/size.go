@@ -41,7 +41,8 @@ type Load struct {
 type Estimate struct {
 	// Interval is a poller that takes one batch in each interval.
 	Interval Pace `json:"fixed_interval"`
-	// Continuous is one that fetches again as soon as a batch is through.
+	// Continuous is one that fetches again as soon as a batch is through. The interval delays only its
+	// first event after a quiet time, and only if the database does not wake it.
 	Continuous Pace `json:"continuous"`
 	// SpacingSeconds is the least time between the fetches of one relay without a backlog.
 	SpacingSeconds float64 `json:"fetch_spacing_seconds"`
@@ -54,7 +55,8 @@ type Estimate struct {
 	OutageEvents      float64 `json:"outage_events"`
 	OutageBytes       float64 `json:"outage_bytes"`
 	// PeakBytes is the most that outbox and history take together. While a backlog moves
-	// into the history the outbox has not given its space back, so it counts twice.
+	// into the history the outbox has not given its space back, so it counts twice. With a retention of 0,
+	// there is no history, and the backlog counts once.
 	PeakBytes float64 `json:"peak_bytes"`
 
 	WAL WAL `json:"wal,omitzero"`
