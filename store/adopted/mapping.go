@@ -69,8 +69,7 @@ type Mapping struct {
 	// Default: likewise.
 	Attempts string
 	// LastError is a text column into which the relay writes why an event failed. It is
-	// cleared when the event is sent. Default none. A cause that is too long is cut to the column's
-	// length.
+	// cleared when the event is sent. A cause is cut to the column's length. Default none.
 	LastError string
 	// SentAt is a column into which the relay writes when the event was sent, beside a
 	// flag or a status. The relay does not decide by it. Default none.
@@ -80,8 +79,8 @@ type Mapping struct {
 	UpdatedAt string
 	// TimeZone is the zone of the times that the table stores without one: a name such as
 	// "Europe/Berlin", or an offset such as "+02:00". It applies to reading and writing.
-	// A name needs the system's zone database or package time/tzdata. Default UTC. The times without a
-	// zone are PostgreSQL's timestamp and date, MySQL's DATETIME and DATE, and a text that has no offset.
+	// A name needs the system's zone database or package time/tzdata. The times without a zone are
+	// PostgreSQL's timestamp and date, MySQL's DATETIME and DATE, and a text that has no offset. Default UTC.
 	TimeZone string
 	// Order is what rows are ordered by. Default OrderID for integer ids,
 	// OrderCreated for other ids if CreatedAt is given.

@@ -22,8 +22,7 @@ import (
 const (
 	// lifetime is how long the result of a check is trusted.
 	lifetime = time.Minute
-	// The checks of a batch may take checkTime, but only a part of the time that the batch has. That part
-	// is a third.
+	// The checks of a batch may take checkTime, but only a third of the time that the batch has.
 	checkTime  = 2 * time.Second
 	checkShare = 3
 	// checksAtOnce keeps a destination for each key from making the batches slow, and therefore small.

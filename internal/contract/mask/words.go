@@ -22,8 +22,8 @@ var (
 )
 
 // isOrdinary reports whether a value is likely to be in an error message by chance. That is a common word,
-// or a value of up to two letters or three digits. So "eu" stays in "no server in eu", but not in "header:
-// eu".
+// or a value of up to two letters or three digits. So "eu" stays in "no server in eu", but is masked
+// in "header: eu".
 func isOrdinary(value string) bool {
 	if len(value) >= commonBytes { // longer than every common word
 		return false

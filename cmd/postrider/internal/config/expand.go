@@ -85,8 +85,8 @@ func expandText(text, path string, lookup func(string) (string, bool), problems 
 }
 
 // isPartOfSQL reports whether a variable stands inside a SQL condition, where its quotes make a literal.
-// It loses them only if it is the whole condition, or if the condition has quotes around it, as in state =
-// '${STATE}'.
+// The variable loses them only if it is the whole condition, or if the condition has quotes around it,
+// as in state = '${STATE}'.
 func isPartOfSQL(path, text, variable string) bool {
 	return strings.HasSuffix(path, ".where") && text != "${"+variable+"}"
 }

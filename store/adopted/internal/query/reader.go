@@ -158,8 +158,8 @@ func (rd *Reader) estimateSuffices(p Expr) bool {
 
 // measure returns SQL for the length of value, which is the content of p. Where the database
 // runs in this process, a huge document is not parsed: its size counts as the length. On SQLite, a path
-// loads its whole document, so an event is held if that exceeds both 64 MiB and the limit of a row. The
-// paths of the topic and the key have no such bound.
+// loads its whole document, so an event is held if the document exceeds both 64 MiB and the limit of a row.
+// The paths of the topic and the key have no such bound.
 func (rd *Reader) measure(p Expr, value string, limit int64) string {
 	length := rd.table.Dialect.Length.Of(value)
 	if !rd.table.Dialect.InProcess {

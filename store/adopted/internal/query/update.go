@@ -79,8 +79,7 @@ func (u *Update) assign(values map[string]string) {
 	}
 }
 
-// undo takes back the times and flags that assign wrote. It leaves a column that got any other value as it
-// is.
+// undo takes back the times and flags that assign wrote. A column with any other value keeps it.
 func (u *Update) undo(values map[string]string) {
 	for _, name := range mapping.SortedKeys(values) {
 		switch value := values[name]; {
