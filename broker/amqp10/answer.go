@@ -13,7 +13,8 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// throttleDelay is the wait that Service Bus asks for when it throttles a namespace.
+// throttleDelay is the wait that Service Bus asks for when it throttles a namespace. The relay
+// tries again after these two seconds at the earliest.
 const throttleDelay = 2 * time.Second
 
 // outcomeError returns the result of a message that the server has settled.

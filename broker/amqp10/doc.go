@@ -27,4 +27,8 @@
 // credit delays no other. A link is used again only if all its messages got an outcome.
 // Otherwise its session is ended, and if the server does not answer that, the connection is
 // replaced.
+//
+// A server can end a whole link because of one bad message. The call then resends the
+// unacknowledged events one at a time to find that message, so those that the server had
+// already stored arrive twice.
 package amqp10

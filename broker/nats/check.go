@@ -16,7 +16,8 @@ import (
 )
 
 // Check implements [relay.Checker]. It looks at the configured stream, at the streams that
-// have acknowledged events, and at those that CheckDestination has found.
+// have acknowledged events, and at those that CheckDestination has found. It reports the
+// settings with which such a stream loses events, and "postrider doctor" prints those findings.
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 	l, err := b.connect(ctx)
 	if err != nil {

@@ -3,7 +3,8 @@
 // An event counts as accepted when the server has confirmed the message and has not
 // returned it. At least one queue then has the message, and so does every queue that it
 // was routed to. RabbitMQ also confirms a message that matches no queue. Every message is
-// therefore mandatory, and a returned message is a failure.
+// therefore mandatory, and a returned message is a failure. Every message is also persistent,
+// so that a durable queue keeps it across a restart of the server.
 //
 // # Addresses
 //

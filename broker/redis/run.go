@@ -26,6 +26,7 @@ return {stored, id}`
 const (
 	// With more than runKeys keys in a turn, a pipeline costs the server less than scripts do.
 	// A distant server would be idle meanwhile, so it gets runs for one key in each runWait of the round trip.
+	// That is 50 keys for each millisecond, such as 100 keys at 2 ms.
 	runKeys = 16
 	runWait = 20 * time.Microsecond
 	// A script blocks the server, so runEvents and a key's share of maxPipeline keep it to about a millisecond.

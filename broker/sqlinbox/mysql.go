@@ -50,7 +50,7 @@ var sessionMySQL = mysqlurl.Session{
 	// What does not fit a parameter of the function is refused, and not cut.
 	Strict: true,
 	// A request that was given up goes on waiting for its lock, on a connection of the
-	// server's, and each further try would add one.
+	// server's, and each further try would add one. So a wait for a lock ends after 10 s.
 	TableLockWait: 10 * time.Second, RowLockWait: 10 * time.Second,
 	// A failed transaction keeps its locks until our ROLLBACK comes, or for this long.
 	Idle: time.Minute,
@@ -290,6 +290,7 @@ func contended(my *mysql.MySQLError) bool {
 }
 
 // exceedsPacket: the driver says ErrSkip where the values make a request too large.
+// The values are part of the request's text, so it is the escaped event that must fit max_allowed_packet.
 func exceedsPacket(err error) bool {
 	return errors.Is(err, driver.ErrSkip) || errors.Is(err, mysql.ErrPktTooLarge)
 }

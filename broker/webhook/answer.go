@@ -219,7 +219,8 @@ func retryAfter(h http.Header, now time.Time) time.Duration {
 // plainHeaders describe a request, and say nothing of its event or its sender's secrets.
 var plainHeaders = []string{"Content-Type", "User-Agent", "Expect", "Ce-Specversion"}
 
-// quote returns the start of a response body, without the words of its request.
+// quote returns the start of a response body, without the words of its request. Values from
+// the payload, words from the request's headers and URL, and long tokens are masked.
 func quote(body []byte, r *http.Request, e *relay.Event) string {
 	user, password, _ := r.BasicAuth()
 	_, credentials, _ := strings.Cut(r.Header.Get("Authorization"), " ")

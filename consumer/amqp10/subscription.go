@@ -129,6 +129,7 @@ func (s *subscription) prepare() (err error) {
 	return s.assumeLimit(redelivery.Limit{Remedy: "make sure that the server has no delivery limit"})
 }
 
+// serviceBusLimit is the default of Service Bus, which the client assumes because it cannot read the limit there.
 var serviceBusLimit = redelivery.Limit{Default: 10, Remedy: "set the MaxDeliveryCount of the queue or subscription to 2147483647"}
 
 // assumeLimit makes the links take care of a delivery limit that cannot be read.

@@ -17,7 +17,8 @@ import (
 )
 
 // Check implements [relay.Checker]. It looks at the buses that events went to;
-// before the first one it asks only whether EventBridge answers.
+// before the first one it asks only whether EventBridge answers. To check a bus's rules,
+// "postrider doctor" needs events:ListRules, which publishing does not.
 func (b *Broker) Check(ctx context.Context) ([]relay.Finding, error) {
 	return b.session.Check(ctx, b.session.Used(), b.checkBus, func(c *eventbridge.Client) (any, error) {
 		return c.ListEventBuses(ctx, &eventbridge.ListEventBusesInput{Limit: sdk.Int32(1)})
