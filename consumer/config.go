@@ -34,7 +34,8 @@ type Config struct {
 	// IDsPerSource makes every Event.ID "<source> <id>". Without it, only those ids of other
 	// producers that are no UUIDs have their source. After a change of this or of a source,
 	// repeats of earlier events are applied again. It also applies to the events that Decode
-	// returns. Default false.
+	// returns. An id that is no UUID needs its source because it is unique only within that
+	// source, and another producer could use it too. Default false.
 	IDsPerSource bool
 	// Decode reads a message of another format. It must give every copy of a message the same
 	// ID. After an error, the message is a dead letter. Default: CloudEvents, in binary or

@@ -37,6 +37,7 @@ func lockedRows(relays []Relay) (all []Concern) {
 }
 
 // CheckLocks is the doctor's check for locked rows. Only the relays know which locks are in their way.
+// Under the name "rows", it also reports the keys whose events wait for disk space.
 func (o Outbox) CheckLocks(ctx context.Context) (found doctor.Findings, _ error) {
 	o.Lease = cmp.Or(o.Lease, time.Second) // each relay's own lease counts if it is longer
 	relays, _, err := o.Relays(ctx)

@@ -11,7 +11,8 @@ import (
 )
 
 // CheckRelays is the doctor's check that repeats the relays' current errors. Doctor writes nothing, so
-// only a relay can tell that writes fail.
+// only a relay can tell that writes fail. The errors include a history that cannot be written. A relay that
+// has stopped reporting is only a note.
 func (o Outbox) CheckRelays(ctx context.Context) (doctor.Findings, error) {
 	o.Lease = cmp.Or(o.Lease, time.Second) // each relay's own lease counts if it is longer
 	relays, _, err := o.Relays(ctx)

@@ -15,6 +15,7 @@ var spaceChecks = []check{{name: "space", run: func(e *exam, ctx context.Context
 const leastSpace = 1 << 20
 
 // sqliteSpace asks the file system, because on a full disk no relay can record its error.
+// It reports less than 1 MiB of free space under a SQLite file, on Linux and macOS only.
 func sqliteSpace(ctx context.Context, e *exam) error {
 	var file string
 	if err := e.DB.QueryRowContext(ctx, sqliteFile).Scan(&file); err != nil {

@@ -62,7 +62,12 @@ const longestWait = 5000;
 // A webhook receiver passes no Delivery. This has a relay's default timeout.
 const webhookDelivery = (): Delivery => ({ signal: new AbortController().signal, timeout: 5000 });
 
-/** Returns a handler for `startRelay`, or for a webhook receiver, that adds each job to its queue. */
+/**
+ * Returns a handler for `startRelay`, or for a webhook receiver, that adds each job to its queue.
+ *
+ * A relay that cannot record a delivery, as after a crash, adds the job again. BullMQ ignores that repeat
+ * while it has a job with the same id, and for `deduplicateFor`. A later repeat runs the job a second time.
+ */
 export function forward<Result = true, Event extends ReceivedEvent = ReceivedEvent>(
   queues: readonly Queue[],
   { otherwise, deduplicateFor = 600_000 }: ForwardOptions<Result, Event> = {},

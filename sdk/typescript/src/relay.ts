@@ -195,6 +195,7 @@ function environmentOf(options: RelayOptions): NodeJS.ProcessEnv {
 
 // A relay lets no destination delay another, so each queue of BullMQ is one. The fragment is not sent, so the
 // handler sees the plain topic. The route's header stands in for that of a job from an earlier release.
+// With a configuration file, the library sets up no routes, so the file must have this one itself.
 function routesOf({ handler, maxAttempts: attempts, onFailure }: RelayOptions): Record<string, string | number | undefined> {
   const policy = onFailure ?? (handler && "dead_letter");
   if (!handler || !hasForwarder()) return { ROUTES__0__MAX_ATTEMPTS: attempts, ROUTES__0__ON_FAILURE: policy };

@@ -72,7 +72,8 @@ func (t Topic) Subject() string {
 	return fmt.Sprintf("topic %q, branch %q", escape.OneLine(t.Topic), t.Branch)
 }
 
-// Finding is something that needs action.
+// Finding is something that needs action. Unlike a database's finding, it has no severity, and always makes
+// doctor exit with 1.
 type Finding struct {
 	Problem string `json:"problem"`
 	Hint    string `json:"hint,omitempty"`

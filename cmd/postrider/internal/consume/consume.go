@@ -6,6 +6,11 @@
 // acknowledges them. Retries, dead letters and the operator commands are the relay's. The sources
 // are listed in plugins.sourcePlugins.
 //
+// Messages are stored because a broker is a poor place for a failing one. Few brokers let it stay
+// unacknowledged for a day, and it can hold up unrelated messages behind it. In the table, it holds up only
+// its key, its count of attempts survives a restart, and the same commands work for every broker. The
+// consumer's tables are separate from the outbox to which the application writes.
+//
 // A key stays in order when the broker moves it to another process. That process receives the
 // unacknowledged events again, and its inbox claim waits for any transaction that still stores
 // one of them. So an event draws its row number only after its predecessor has committed.

@@ -27,6 +27,8 @@ import (
 // A relay that starts on a full disk thus delivers too, as long as the server accepts its connections. An
 // event whose type has no handler in this relay still waits, because without a lease the relay cannot learn
 // whether another has one.
+//
+// The store of an adopted table has no spare lease, so a relay that starts on one waits for space.
 
 // borrow follows a statement about the lease that has failed for lack of space.
 func (m *Membership) borrow(refusal error) {

@@ -89,6 +89,7 @@ class Inbox(BaseInbox):
 
         Commit afterwards, and only then acknowledge the message. If the handler raises, its
         changes and the inbox's row are both undone, so the redelivered event is applied.
+        The handler runs in a savepoint for that purpose.
         """
         driver = adapt(tx)
         with exclusive(driver.tx):

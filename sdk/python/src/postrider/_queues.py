@@ -3,6 +3,8 @@
 All tasks share a topic, because routes and pauses name it. A header tells a task's queue, and a
 route for that topic puts the header into its destination. The route also gives the header a
 default, for the events that lack it.
+
+The library sets up that route only for a relay without a configuration file. A file must have it itself.
 """
 
 from urllib.parse import quote

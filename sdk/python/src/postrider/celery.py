@@ -2,6 +2,9 @@
 
 After `install(app)`, calls such as `delay()` write their messages to the outbox, and a Relay with the
 handler `forward(app)` publishes them. The workers stay as they are. A task can run twice, under the same id.
+
+The forwarder publishes a task or a workflow again if it has crashed before it could record the delivery.
+Tasks keep no order, so even those of one transaction can reach their queue in any order.
 """
 
 import asyncio
@@ -168,6 +171,9 @@ def forward(app: Any, *others: Any, otherwise: Handler | None = None) -> Handler
     The application needs the settings of the broker and the result backend, but no tasks. `others`
     are applications with other brokers that write to the same outbox. Events that are not tasks go
     to the handler `otherwise`, and fail if there is none. On RabbitMQ, this turns on `confirm_publish`.
+
+    Applications that differ only in a key prefix belong in `others` too. Give each application a different
+    name, by which the forwarder tells whose task an event is.
 
     A task that cannot be forwarded waits, and uses no attempt, as during an outage of the broker or while
     this library is too old to read it. It uses an attempt only if the error shows that the task is at fault,

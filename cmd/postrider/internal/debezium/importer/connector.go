@@ -4,6 +4,9 @@
 // the database through the connector's transforms. Whatever would change the records and has no
 // equivalent is refused by name. So is whatever withholds some of a table's rows. Options that only
 // concern how the log is read are ignored.
+//
+// Examples of what is refused are custom partitioners and interceptors, masked columns, and regular
+// expressions with lookaround.
 package importer
 
 import (

@@ -56,6 +56,8 @@ func (c *Connector) keepPatterns(plan *Plan, s selection) {
 }
 
 // patternEntry returns the connector's lists as an entry without columns, unless they only name tables.
+// Without table.include.list, a later table must have the name of an imported one, as outboxevent does in
+// a new tenant's schema, and the connector's other lists must not exclude it.
 func (c *Connector) patternEntry(s selection, plan *Plan) (config.Capture, bool) {
 	tables, exceptTables := c.lists("table")
 	schemas, exceptSchemas := c.lists(c.schemaFilter)
