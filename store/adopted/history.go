@@ -123,7 +123,7 @@ const (
 	historyBytes = 1 << 20
 )
 
-// keepHistory copies delivered rows before they are deleted. If the history cannot be
+// keepHistory copies delivered rows in the transaction that deletes them. If the history cannot be
 // written they are deleted all the same: else they would be sent again for ever.
 func (w *settlement) keepHistory(ctx context.Context, rows []*settledRow) error {
 	retention, whole := w.history.policy()

@@ -100,7 +100,7 @@ func (o *operated) addNamed(st *dialect.Stmt, f operate.Filter, texts []string) 
 	st.Add(")")
 }
 
-// sortable is what pages are ordered by, and sortKey its value in a row. A column of
+// sortable is what pages are ordered by, which is the table's id, and sortKey its value in a row. A column of
 // SQLite's may hold an id as bytes or as a number in one row, and as a text in the next.
 func (o *operated) sortable() string { return strings.Join(o.sortColumns(), ", ") }
 

@@ -18,6 +18,9 @@
 // server replicates from the new one do not count. A store's tracker takes the witness from the
 // store's pool, see [Pooled]. Other trackers keep their last probe open, unless the server is short
 // of connections, because delivery may need its place.
+//
+// Behind PgBouncer, a process reaches the new server when the pooler does. In transaction mode, no
+// connection then leads to the old server, so the events that are left there cannot be counted.
 package switchover
 
 import (

@@ -44,6 +44,8 @@ func (f *exclusionFinder) isDue(r Row) bool {
 }
 
 // excludes reports whether rows in which the column is set must not be sent. It may ask.
+// A column such as dead or blocked excludes its rows, unless the status already does. One such as deleted_at
+// excludes them if a partial index uses the column, or if it is set in no sent row.
 func (f *exclusionFinder) excludes(c *Column) bool {
 	if f.table.isTime(c) && !c.Nullable && !f.table.usesZero(c) {
 		return false

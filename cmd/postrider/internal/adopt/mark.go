@@ -128,7 +128,8 @@ func (f *markFinder) oneOf(columns []*Column) *Column {
 	return nil
 }
 
-// flagAndTime writes both marks and decides by the one that the old relay decided by.
+// flagAndTime writes both marks and decides by the one that the old relay decided by. So a flag
+// such as is_sent and a time such as ProcessedOnUtc that are set in the same rows are both kept up to date.
 func (f *markFinder) flagAndTime(flag, at *Column) *Column {
 	timeOnly := f.table.Sample.any(func(r Row) bool { return isSet(at)(r) && !isSet(flag)(r) })
 	flagOnly := f.table.Sample.any(func(r Row) bool { return isSet(flag)(r) && !isSet(at)(r) })

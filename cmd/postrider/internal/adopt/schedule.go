@@ -133,7 +133,8 @@ func (s *scheduleCheck) hasFailed(r Row) bool {
 	return slices.ContainsFunc(s.Columns, func(c Column) bool { return s.plays(roleAttempts, roleError)(&c) && isSet(&c)(r) })
 }
 
-// unmapped asks about a time that has no part in the mapping, and may be a schedule.
+// unmapped asks about a time that has no part in the mapping, and may be a schedule. It takes a column
+// for one if unsent rows of the sample have a future time there, or if the column is named like a delay.
 func (s *scheduleCheck) unmapped() *Question {
 	for i := range s.Columns {
 		c := &s.Columns[i]

@@ -123,6 +123,7 @@ func (c Consumer) relayed(secret string) (brokers []Broker, route Route, err err
 }
 
 // broker returns the broker that gets a consumer's events, with the defaults that suit a handler.
+// Unless the handler sets allow_private, consume calls only localhost and public addresses.
 func (h Handler) broker(consumer, secret string) (Broker, error) {
 	b := h.To.Broker()
 	given, err := b.AllOptions()

@@ -137,6 +137,7 @@ func (j *Job) newRun() *run {
 }
 
 // acquire takes the lease, or returns the record of a rebuild that needs the command no more.
+// A second command waits here for one that still runs, and then continues the same rebuild.
 func (r *run) acquire(ctx context.Context) (applying rebuilding.Record, _ error) {
 	announce := sync.OnceFunc(func() { r.OnStep(waitingForCommand) })
 	for {

@@ -27,7 +27,8 @@ func KeepTopicFlag(cmd *cobra.Command, patterns *[]string) {
 	cmd.Flags().StringArrayVar(patterns, "keep-topic", nil, "the erased keys mean something else in this `topic` of a consumer; * matches any text; may be repeated")
 }
 
-// ActorFlags returns who acts, once the flags are read.
+// ActorFlags returns who acts, once the flags are read. Postrider's container image has no user accounts,
+// so a command there needs --by to record a name.
 func ActorFlags(cmd *cobra.Command) func() operate.Actor {
 	var by operate.Actor
 	cmd.Flags().StringVar(&by.Name, "by", "", "your name, for the audit log (default: the operating system user)")

@@ -16,7 +16,10 @@ from .plain import Asyncpg, AsyncPsycopg, Psycopg, Psycopg2, PyMySQL, SQLite
 
 
 class Transaction(Protocol):
-    """A connection or a session. Pools and engines do not have this type, because they cannot commit."""
+    """A connection or a session. Pools and engines do not have this type, because they cannot commit.
+
+    With SQLAlchemy or SQLModel, it is a Session, a scoped_session or a Connection.
+    """
 
     def commit(self) -> None: ...
 

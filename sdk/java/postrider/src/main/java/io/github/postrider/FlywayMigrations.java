@@ -28,7 +28,8 @@ public final class FlywayMigrations {
 
   /**
    * Applies Postrider's migrations, and records those that another tool has applied. They have their own
-   * history table. Call this after the application's migrations.
+   * history table, so their version numbers cannot collide with the application's. Call this after the
+   * application's migrations.
    */
   public static void migrate(DataSource source) throws SQLException {
     migrate(source, Names.DEFAULT);
