@@ -30,7 +30,8 @@ type actions struct {
 	jobs chan func(context.Context) // taken by Server.Run
 }
 
-// pageActions leave prune to the command line.
+// pageActions leave prune to the command line. The page offers a skip only for selected events, and not
+// for all that match a filter.
 var pageActions = []operate.Action{operate.Retry, operate.Skip, operate.Cancel, operate.RetryDead, operate.Discard, operate.Replay}
 
 var errAction = failure{http.StatusBadRequest, "not an action of the page", "use retry, skip, cancel, dead retry, dead discard or replay; the command line has the other actions"}

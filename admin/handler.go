@@ -107,6 +107,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // each minute, and works off the operations that were confirmed. When ctx is done it
 // aborts them, each with an exact account, and returns. Without Run the charts cover
 // only the time in which the page was open, and no operation starts.
+//
+// Each relay thus counts the events once a minute, even if nobody has the page open. The audit log says
+// that a shutdown has aborted an operation. Continued from the Activity view, the operation keeps its
+// earlier rate, unless the operator enters another.
 func (s *Server) Run(ctx context.Context) {
 	var working sync.WaitGroup
 	defer working.Wait()

@@ -9,7 +9,8 @@ import (
 	"github.com/postrider/postrider/internal/contract/naming"
 )
 
-// Cause is the events that have failed alike.
+// Cause is the events that have failed alike: they have the same topic, branch and class, and exactly
+// the same error. The class says in one word why they were given up, such as "rejected" or "expired".
 type Cause struct {
 	// Topic and Branch are empty in a [Plan], which counts those by themselves.
 	Topic  string `json:"topic,omitempty"`

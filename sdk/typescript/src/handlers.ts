@@ -26,6 +26,10 @@ const ignored = () => true; // which a webhook takes for done
 /**
  * Returns a handler for a relay or a webhook that chooses a function by the event's type, and fails for other types. In a type,
  * `*` matches any text. An exact type wins over patterns, a longer pattern over a shorter one, and otherwise the first.
+ *
+ * Failing keeps an old instance from losing an event of a type that only the new code knows, as during a deploy.
+ * A type in `ignore` bypasses the inbox, like a webhook's function that returns true without calling `process`. That saves a
+ * transaction, but a rebuild leaves such events out.
  */
 export function byType<E extends ReceivedEvent = RelayedEvent, R = unknown>(
   handlers: Readonly<Record<string, Handles<FromUse<E>, FromUse<R>>>>,

@@ -19,7 +19,7 @@ type failureLog struct {
 // failuresPerMinute bounds the lines, because an outage behind a handler fails each event of a backlog.
 const failuresPerMinute = 20
 
-// first is told of an event's first failure.
+// first logs an event's first failure with the event's id, for up to failuresPerMinute events a minute.
 func (l *failureLog) first(it *buffer.Item, cause string) {
 	if time.Since(l.since) >= time.Minute {
 		l.since, l.logged = time.Now(), 0

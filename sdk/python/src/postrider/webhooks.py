@@ -236,6 +236,7 @@ def _failure_response(error: Exception) -> tuple[int, dict[str, str]]:
         return 413, {"Postrider-Retry": "never"}  # the header tells it from a proxy's size limit
     if isinstance(found, NotForwardedError):
         log.warning("%s", found, exc_info=found.__cause__)
+        # A task or a job gets 503, so that it waits for an instance that forwards it.
         return 503, {"Postrider-Retry": "unforwarded"}
     if cause := forwarders_cause(found):  # the forwarder logs its outages
         return 503, {"Postrider-Cause": cause}

@@ -27,6 +27,11 @@ import (
 //   - If that row is gone, the watermark returns to the highest row that has an entry.
 //   - If another row has also taken the place of the first, the cursor returns to the beginning.
 //
+// Without created_at or event_id, a changed row may be a new event under a reused id, or an old event
+// that was updated. If both the first and the last row have changed, the relay stops, and prints a
+// statement for each case. If only the last rows were replaced between two polls, the new rows are not
+// sent. The relay warns of that, unless they have the same content as the old ones.
+//
 // A table that is ordered by time has a nil *rewinder, whose methods do nothing.
 type rewinder struct{ *Cursor }
 

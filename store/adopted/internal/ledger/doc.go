@@ -12,4 +12,7 @@
 // are replaced by one range. A fetch changes the ledger by compare-and-swap. A settlement changes
 // it in the transaction that ends the rows. Both changes together cost two to five statements for each
 // batch.
+//
+// The pages are rows of the table PREFIX_progress. If the ids are consecutive, they take 10 to 25 bytes
+// for each event.
 package ledger
