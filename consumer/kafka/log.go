@@ -55,6 +55,9 @@ func (l *topicLog) Close() {
 }
 
 // Partitions leaves out those that are unavailable, so that they do not hold up the others.
+//
+// A partition's epoch comes from its topic's id, by which a consumer recognizes a topic that was created
+// again. Kafka before 2.8 has no topic ids, so a new topic looks like the old one there.
 func (l *topicLog) Partitions(ctx context.Context) ([]sourcelog.Partition, error) {
 	all, err := l.describe(ctx)
 	if err != nil || len(all) == 0 {

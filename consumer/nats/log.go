@@ -43,6 +43,9 @@ func (l *streamLog) Client() any { return l.client }
 // Close leaves the connection to the client.
 func (*streamLog) Close() {}
 
+// Partitions fails for a durable consumer that delivers only the last message of each subject, so no
+// position is kept for it. A stream with work-queue or interest retention deletes the acknowledged
+// messages, which therefore cannot be read again after a restore.
 func (l *streamLog) Partitions(ctx context.Context) ([]sourcelog.Partition, error) {
 	if err := l.open(ctx); err != nil {
 		return nil, fmt.Errorf("stream %q: %w", l.client.given.Stream, err)

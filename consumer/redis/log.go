@@ -94,6 +94,8 @@ for _, list in ipairs(redis.call('XINFO', 'GROUPS', KEYS[1])) do
 end
 return {}`
 
+// Partitions fails for a stream whose entry ids are not in Redis's default form, a time with a sequence
+// number. A consumer keeps no position for such a stream, and cannot read it again after a restore.
 func (l *streamLog) Partitions(ctx context.Context) ([]sourcelog.Partition, error) {
 	state, err := l.eval(ctx, stateSource, l.cfg.Group)
 	if len(state) == 0 {

@@ -121,6 +121,9 @@ func unquote(text string) string { return strings.Trim(text, `"`) }
 // positionID derives an id from the message's place. The time and the content tell it from a
 // message at the same place in a recreated topic. Without a position, a redelivery cannot be told
 // from an identical message, and the id is random.
+//
+// An event that its producer sends twice has two positions, and is therefore applied twice. That can
+// happen with a relay's format raw on Kafka, whose messages carry no id.
 func (dec Decoder) positionID(d consumer.Delivery) string {
 	if d.Position == "" {
 		return dec.randomID

@@ -69,6 +69,8 @@ type evidence struct {
 }
 
 // newEvidence returns the names for a message that [readPlain] has read as r.
+// Two messages have the same content if their keys, payloads, headers, message ids and properties are
+// equal, apart from the trace context, the delivery counts and the other values that a broker changes.
 func newEvidence(d consumer.Delivery, r wire.Received, placeID string) *evidence {
 	base := withoutDigest(r.Source)
 	sourceOf := func(parts ...string) string {
