@@ -23,6 +23,9 @@ import (
 //
 // A hold lasts twice the lease or one minute, whichever is shorter, which bounds the time until a killed
 // instance's call is repeated. If a held call asks for a delay above a minute, its event waits only a minute.
+//
+// In a deploy, the old instance thus keeps only the keys of its running calls. That also holds if the
+// deploy adds a handler for a new type.
 type keyHolds struct {
 	*env.Env
 	length    time.Duration
