@@ -54,6 +54,8 @@ func (c *connection) readSQLite(text string) error {
 // threeSlashes decides what sqlite:///PATH means. Postrider and Rails read an absolute path,
 // and SQLAlchemy reads a relative one. The absolute path wins unless there is no such file
 // and the working directory has the file, or has a directory for it that the root lacks.
+// A path that begins with "./" is relative too. So sqlite:///app.db names a file in the root directory if
+// no app.db exists yet.
 func (c *connection) threeSlashes(absolute string) string {
 	relative := absolute[1:]
 	switch {

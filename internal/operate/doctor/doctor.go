@@ -139,6 +139,7 @@ func Examine(ctx context.Context, d Database) Checkup {
 		checks = append(checks, Check{Name: "setup", Run: e.setup})
 	}
 	checks = append(checks, Check{Name: "backlog", Run: e.backlog, OfTables: true})
+	// The report lists "disk" as checked only if the database has a disk_budget.
 	if _, measures := d.Store.(storeapi.Sizer); measures && d.DiskBudget > 0 {
 		checks = append(checks, Check{Name: "disk", Run: e.disk, OfTables: true})
 	}

@@ -24,6 +24,7 @@ import (
 
 const (
 	// Poll is how often a record is read while it exists, and idlePoll while there is none.
+	// A consumer that can be rebuilt thus reads one row of its database each second, even when it is idle.
 	Poll     = 250 * time.Millisecond
 	idlePoll = time.Second
 	// noAccessPoll keeps a consumer that lacks the tables from filling the server's log.

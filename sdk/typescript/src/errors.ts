@@ -9,7 +9,10 @@ export class NoTransactionError extends Error {
   }
 }
 
-/** Thrown for a client that the entry point does not recognize, whether or not it is in a transaction. */
+/**
+ * Thrown for a client that the entry point does not recognize, whether or not it is in a transaction.
+ * The client may belong to another library, or to a newer major version.
+ */
 export class UnsupportedClientError extends NoTransactionError {
   override readonly name = "UnsupportedClientError";
   constructor(hint: string) {

@@ -71,7 +71,10 @@ export class Outbox extends AsyncOutbox<Transaction> {
   }
 }
 
-/** Applies each event once, in a transaction of MikroORM. */
+/**
+ * Applies each event once, in a transaction of MikroORM. It flushes the `EntityManager` both before and
+ * after it calls the function that applies the event, and clears the `EntityManager` after a failure.
+ */
 export class Inbox extends AsyncInbox<Transaction> {
   constructor(options: InboxOptions = {}) {
     super(open, "postgres", options);

@@ -122,7 +122,8 @@ class SQLAlchemy(Driver):
         """Make the flush update each assigned column, also if it seems to have that value already.
 
         Another transaction may have changed the row since it was read. Without an UPDATE, the row
-        would keep that other value, and contradict the event.
+        would keep that other value, and contradict the event. Like any other, that UPDATE runs the
+        columns' `onupdate`, and raises the row's version counter.
         """
         from sqlalchemy.orm.attributes import flag_modified
 
