@@ -20,7 +20,7 @@ func TestErase_FindsAKeyAmongThousandsOfOtherEvents(t *testing.T) {
 	d.Exec(t, "INSERT INTO outbox (topic, key) VALUES ('orders', 'a')")
 	d.Exec(t, others)
 	command := []string{"erase", "--waiting", "--yes"}
-	for _, key := range strings.Fields("a b c d e f g h") {
+	for key := range strings.FieldsSeq("a b c d e f g h") {
 		command = append(command, "orders", key)
 	}
 	clitest.Contains(t, clitest.Must(t, d.Env(), command...), "nothing is left")
