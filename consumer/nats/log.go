@@ -24,8 +24,6 @@ type streamLog struct {
 	// The sequence numbers and the bytes for each message of the last read. Both are 0 before the first.
 	spacing int64
 	size    int
-	// width bounds the stretches of a read. It is set when the stream is first opened.
-	width int
 }
 
 func (c Config) partitionName() string { return "nats/" + c.Stream + "/" + c.Consumer }
@@ -86,8 +84,7 @@ func (l *streamLog) Partitions(ctx context.Context) ([]sourcelog.Partition, erro
 	return []sourcelog.Partition{p}, nil
 }
 
-// open refreshes the stream's state. At first, it also makes sure that the user may get messages,
-// and learns how far away the server is.
+// open refreshes the stream's state. At first, it also makes sure that the user may get messages.
 func (l *streamLog) open(ctx context.Context) error {
 	js, err := l.client.conn.open(l.client.given)
 	if err != nil {
@@ -99,11 +96,9 @@ func (l *streamLog) open(ctx context.Context) error {
 	}
 	stream.CachedInfo().Config.AllowDirect = false // a replica that lags would deny that a message exists
 	if l.stream == nil {
-		asked := time.Now()
 		if _, err := stream.GetMsg(ctx, math.MaxInt64); !errors.Is(err, jetstream.ErrMsgNotFound) && err != nil {
 			return err
 		}
-		l.width = stretchesFor(time.Since(asked))
 	}
 	l.stream = stream
 	return nil

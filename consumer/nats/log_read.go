@@ -5,28 +5,14 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/postrider/postrider/internal/receive/sourcelog"
 )
 
-// Each stretch has one request in flight. A distant server needs more of them for the same rate.
-const (
-	nearStretches, mostStretches = 64, 500
-	// requestTime is about what the server and the client spend on one request.
-	requestTime = 40 * time.Microsecond
-	// wideTimeout bounds a read with more than nearStretches.
-	wideTimeout = 10 * time.Second
-	// leastRoom is how many messages any stretch may have, because short ones differ widely by chance.
-	leastRoom = 12
-)
-
-// stretchesFor returns how many requests fill a round trip.
-func stretchesFor(roundTrip time.Duration) int {
-	return min(max(int(roundTrip/requestTime), nearStretches), mostStretches)
-}
+// mostStretches bounds the requests in flight.
+const mostStretches = 64
 
 type record = sourcelog.Record
 
@@ -37,37 +23,21 @@ type stretch struct {
 	err      error
 }
 
-// Read falls back to nearStretches for good if a wider read fails. A server cuts off a client that has
-// asked for more bytes than it takes in time, which can happen where small messages are followed by large ones.
-func (l *streamLog) Read(ctx context.Context, _ sourcelog.Partition, from, to int64, limit int) (records []record, next int64, _ error) {
-	if l.width > nearStretches {
-		wide, cancel := context.WithTimeout(ctx, wideTimeout)
-		defer cancel()
-		records, next, err := l.read(wide, from, to, limit)
-		if err == nil || ctx.Err() != nil {
-			return records, next, err
-		}
-		l.width = nearStretches
-	}
-	return l.read(ctx, from, to, limit)
-}
-
-// read gets consecutive stretches at the same time, because each message costs a round trip. It cuts
+// Read gets consecutive stretches at the same time, because each message costs a round trip. It cuts
 // them for messages like those of the last read, and ends with the first stretch that had more.
-func (l *streamLog) read(ctx context.Context, from, to int64, limit int) (records []record, next int64, _ error) {
+func (l *streamLog) Read(ctx context.Context, _ sourcelog.Partition, from, to int64, limit int) (records []record, next int64, _ error) {
 	expected := max(min(limit, sourcelog.ReadBytes/cmp.Or(l.size, sourcelog.ReadBytes)), 1)
-	stretches := make([]stretch, min(expected, l.width))
-	bytes := 2 * sourcelog.ReadBytes / min(len(stretches), nearStretches)
+	stretches := make([]stretch, min(expected, mostStretches))
 	each := expected / len(stretches)
 	length := int64(each) * max(l.spacing, 1)
 	var reading sync.WaitGroup
 	for i := range stretches {
-		s, most := &stretches[i], max(2*each, leastRoom)
+		s, most := &stretches[i], 2*each
 		s.from, s.to = min(from+int64(i)*length, to), min(from+int64(i+1)*length, to)
 		if i == len(stretches)-1 { // so that a read passes any number of other messages
 			s.to, most = to, each
 		}
-		reading.Go(func() { s.err = l.fill(ctx, s, most, bytes) })
+		reading.Go(func() { s.err = l.fill(ctx, s, most, sourcelog.ReadBytes/len(stretches)*2) })
 	}
 	reading.Wait()
 

@@ -1,70 +1,20 @@
 package nats_test
 
 import (
-	"context"
 	"crypto/rand"
 	mathrand "math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/postrider/postrider/consumer/nats"
 	"github.com/postrider/postrider/internal/receive/sourcelog"
-	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
-	"github.com/postrider/postrider/internal/test/tier"
 )
 
 func TestLog_ReadsEachMessageOnceWhereDensityAndSizeChange(t *testing.T) {
 	t.Parallel()
-	for name, roundTrip := range map[string]time.Duration{"near": 0, "far": 20 * time.Millisecond} {
-		t.Run(name, func(t *testing.T) {
-			if roundTrip > 0 {
-				tier.Full(t)
-			}
-			t.Parallel()
-			readsEachMessageOnce(t, roundTrip)
-		})
-	}
-}
-
-// The server may cut off a client that has asked for too much at once.
-func TestLog_AsksForLessAfterAWideReadHasFailed(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	const messages = 1500
-	url, name := sharedServer(t), rand.Text()
-	js := connect(t, url)
-	makeStream(t, js, jetstream.StreamConfig{Name: name, Subjects: []string{name}})
-	_, err := js.CreateConsumer(t.Context(), name, jetstream.ConsumerConfig{Durable: "billing"})
-	testutil.Must(t, err)
-	for range messages {
-		_, err := js.Publish(t.Context(), name, nil)
-		testutil.Must(t, err)
-	}
-	proxy := testenv.Proxy(t, strings.TrimPrefix(url, "nats://"))
-	client, err := nats.New(nats.Config{URL: testenv.Distant(t, proxy.URL(t, url), 20*time.Millisecond), Stream: name, Consumer: "billing"})
-	testutil.Must(t, err)
-	defer func() { testutil.Must(t, client.Close(t.Context())) }()
-	log := client.Log()
-	all, err := log.Partitions(t.Context())
-	testutil.Must(t, err)
-	_, from, err := log.Read(t.Context(), all[0], 1, all[0].End, 1000) // it learns the size of a message
-	testutil.Must(t, err)
-
-	wasCut := proxy.CutAt(1)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	records, next, err := log.Read(ctx, all[0], from, all[0].End, 1000)
-	if err != nil || !wasCut() || len(records) < 500 || records[0].Offset != from || next != from+int64(len(records)) {
-		t.Errorf("%d messages in [%d, %d), %v; the connection was cut: %t", len(records), from, next, err, wasCut())
-	}
-}
-
-func readsEachMessageOnce(t *testing.T, roundTrip time.Duration) {
 	url, name, r := sharedServer(t), rand.Text(), mathrand.New(mathrand.NewPCG(1, 2))
 	js := connect(t, url)
 	makeStream(t, js, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"}})
@@ -83,7 +33,7 @@ func readsEachMessageOnce(t *testing.T, roundTrip time.Duration) {
 			}
 		}
 	}
-	client, err := nats.New(nats.Config{URL: testenv.Distant(t, url, roundTrip), Stream: name, Consumer: "billing"})
+	client, err := nats.New(nats.Config{URL: url, Stream: name, Consumer: "billing"})
 	testutil.Must(t, err)
 	defer func() { testutil.Must(t, client.Close(t.Context())) }()
 	log := client.Log()
