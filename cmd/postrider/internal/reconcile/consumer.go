@@ -85,7 +85,16 @@ func (e entries) oldest(ctx context.Context) (time.Time, error) {
 
 // prunedEarly reports whether a prune of these entries has kept less than a day.
 func (e entries) prunedEarly(ctx context.Context) (bool, error) {
-	page, err := entries{reader: e.reader, name: inbox.PrunedEarly}.page(ctx, dbapi.InboxPage{Among: []string{e.name}, Limit: 1})
+	return e.hasPruneMarker(ctx, e.name)
+}
+
+// lostEntries reports whether a prune has removed any of these entries.
+func (e entries) lostEntries(ctx context.Context) (bool, error) {
+	return e.hasPruneMarker(ctx, e.name+inbox.LostEntries)
+}
+
+func (e entries) hasPruneMarker(ctx context.Context, marker string) (bool, error) {
+	page, err := entries{reader: e.reader, name: inbox.PrunedEarly}.page(ctx, dbapi.InboxPage{Among: []string{marker}, Limit: 1})
 	return len(page) > 0, err
 }
 

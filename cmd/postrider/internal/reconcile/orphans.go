@@ -42,6 +42,8 @@ type Orphans struct {
 	Dead    int64 `json:"dead"`
 	// Unknown counts the events that may be orphans, but of which the consumer no longer has a row.
 	Unknown int64 `json:"unknown"`
+	// InboxPruned says that Unknown may be too low, because the inbox may have lost such events too.
+	InboxPruned bool `json:"inbox_pruned"`
 	// Events are all orphans, the waiting ones first.
 	Events []operate.Event `json:"events"`
 	Notes  []Note          `json:"notes"`
@@ -106,7 +108,7 @@ func FindOrphans(ctx context.Context, p Producer, consumer Consumer, o Options, 
 	if err != nil {
 		return nil, err
 	}
-	if found.Unknown, err = records.countUnknown(ctx); err != nil {
+	if found.Unknown, found.InboxPruned, err = records.countUnknown(ctx); err != nil {
 		return nil, err
 	}
 	return found, nil

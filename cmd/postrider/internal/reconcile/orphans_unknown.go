@@ -14,29 +14,44 @@ import (
 // An orphan is recognized by its row at the consumer, which can expire or be pruned. The inbox keeps
 // the arrival for longer, but without a topic or a time of writing. So an event that has arrived
 // since the backup is unknown if neither side has a row of it, and no operator has erased or discarded it.
+// The inbox is pruned too, so that count is exact only if it still has every arrival since the backup.
 
 // countUnknown follows the search, so that it also notices a cleanup during the search.
-func (r *records) countUnknown(ctx context.Context) (int64, error) {
+func (r *records) countUnknown(ctx context.Context) (count int64, inboxPruned bool, _ error) {
 	since := r.byQueueClock(r.check.Since)
 	whole, err := r.hasWholeHistory(ctx, since)
 	if err != nil {
-		return 0, ConsumerError{err}
+		return 0, false, ConsumerError{err}
 	}
 	if whole {
-		return 0, nil
+		return 0, false, nil
 	}
 	// An arrival commits together with its row, so it is read first.
 	unknown, err := r.arrivedSince(ctx, since)
 	if err != nil {
-		return 0, ConsumerError{err}
+		return 0, false, ConsumerError{err}
+	}
+	// This follows the scan, so that it accounts for a prune during the scan.
+	if inboxPruned, err = r.mayLackArrivals(ctx, since); err != nil {
+		return 0, false, ConsumerError{err}
 	}
 	if err := r.check.dropAccounted(ctx, "consumer", r.Queue, since, unknown); err != nil {
-		return 0, ConsumerError{err}
+		return 0, false, ConsumerError{err}
 	}
 	if err := r.check.dropAccounted(ctx, "producer", r.check.producer.Outbox, r.check.Since, unknown); err != nil {
-		return 0, err
+		return 0, false, err
 	}
-	return int64(len(unknown)), nil
+	return int64(len(unknown)), inboxPruned, nil
+}
+
+// mayLackArrivals reports whether a prune has removed arrivals, and has spared none from before a time.
+// "postrider consume" may insert into the inbox, so its prunes leave a marker before they remove anything.
+func (r *records) mayLackArrivals(ctx context.Context, since time.Time) (bool, error) {
+	oldest, err := r.arrivals.oldest(ctx)
+	if err != nil || oldest.Before(since) {
+		return false, err
+	}
+	return r.arrivals.lostEntries(ctx)
 }
 
 // hasWholeHistory reports whether the queue's history is known to have every delivery since a time.

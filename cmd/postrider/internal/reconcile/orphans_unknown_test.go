@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/outbox/inbox"
 )
 
 // handleAt has the consumer receive and apply events at the moment of their writing.
@@ -24,11 +27,88 @@ func (f *fixture) expireAtConsumer(retention time.Duration) {
 	f.exec("DELETE FROM "+ofConsumer+"_delivered WHERE delivered_at < ?", f.ago(retention))
 }
 
+// pruneArrivals does what the inbox_retention of "postrider consume" does.
+func (f *fixture) pruneArrivals(keep time.Duration) {
+	box, err := inbox.New(outbox.SQLite, inbox.Config{})
+	testutil.Must(f, err)
+	_, err = box.Prune(f.Context(), f.db, "consume:billing", inbox.Retention{Keep: keep, Redelivery: keep / 2, Replay: keep / 2})
+	testutil.Must(f, err)
+}
+
 func (f *fixture) expectUnknown(unknown int64, orphans ...int) {
 	f.Helper()
-	if found := f.expectOrphans(false, orphans...); found.Unknown != unknown {
-		f.Fatalf("%d events are unknown, want %d", found.Unknown, unknown)
+	if found := f.expectOrphans(false, orphans...); found.Unknown != unknown || found.InboxPruned {
+		f.Fatalf("got %+v, want exactly %d unknown events", found, unknown)
 	}
+}
+
+func (f *fixture) expectInboxPruned(unknown int64, orphans ...int) {
+	f.Helper()
+	if found := f.expectOrphans(false, orphans...); found.Unknown != unknown || !found.InboxPruned {
+		f.Fatalf("got %+v, want a pruned inbox and %d unknown events", found, unknown)
+	}
+}
+
+// restoredAfterDays returns a fixture whose producer has a backup that is three days old.
+func restoredAfterDays(t *testing.T) *fixture {
+	f := restored(t)
+	f.Since, f.producer.Retention = f.now.Add(-3*day), 7*day
+	f.deliver("orders", 5*day, 1)
+	return f
+}
+
+func TestOrphans_APrunedInboxCannotCountTheUnknown(t *testing.T) {
+	f := restoredAfterDays(t)
+	f.handleAt(5*day, 1)
+	f.handleAt(60*time.Hour, 2)
+	f.handleAt(2*time.Hour, 3)
+	f.expireAtConsumer(day)
+	f.pruneArrivals(2 * day)
+	f.expectInboxPruned(0, 3)
+	f.expireAtConsumer(0)
+	f.expectInboxPruned(1)
+	f.pruneArrivals(time.Hour) // the inbox is now empty
+	f.expectInboxPruned(0)
+}
+
+func TestOrphans_APrunedInboxThatReachesTheBackupIsEnough(t *testing.T) {
+	f := restoredAfterDays(t)
+	f.deliver("orders", 80*time.Hour, 2)
+	f.handleAt(5*day, 1)
+	f.handleAt(80*time.Hour, 2)
+	f.handleAt(2*time.Hour, 3)
+	f.expireAtConsumer(day)
+	f.pruneArrivals(4 * day)
+	f.expectUnknown(0, 3)
+}
+
+func TestOrphans_AWholeHistoryNeedsNoInbox(t *testing.T) {
+	f := restoredAfterDays(t)
+	f.handleAt(5*day, 1)
+	f.handleAt(60*time.Hour, 2)
+	f.pruneArrivals(2 * day)
+	f.expectUnknown(0, 2)
+}
+
+func TestOrphans_AYoungConsumerHasLostNoArrival(t *testing.T) {
+	f := restoredAfterDays(t)
+	f.pruneArrivals(12 * time.Hour) // "postrider consume" prunes when it starts
+	f.deliver("orders", 3*time.Hour, 2)
+	f.handleAt(3*time.Hour, 2)
+	f.handleAt(time.Hour, 3)
+	f.pruneArrivals(12 * time.Hour)
+	f.expectUnknown(0, 3)
+	f.expireAtConsumer(2 * time.Hour) // its first row is gone
+	f.expectUnknown(0, 3)
+}
+
+func TestOrphans_NoticesAPruneOfTheInboxDuringTheSearch(t *testing.T) {
+	f := restoredAfterDays(t)
+	f.handleAt(5*day, 1)
+	f.handleAt(60*time.Hour, 2)
+	f.expireAtConsumer(day)
+	f.before("the consumer's arrivals", func() { f.pruneArrivals(2 * day) })
+	f.expectInboxPruned(0)
 }
 
 func TestOrphans_WhatHasExpiredAtTheConsumerIsUnknown(t *testing.T) {

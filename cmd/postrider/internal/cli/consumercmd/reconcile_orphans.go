@@ -3,7 +3,9 @@ package consumercmd
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
+	"strconv"
 
 	"github.com/dustin/go-humanize/english"
 
@@ -26,10 +28,16 @@ func (c *reconcileCommand) listOrphans(ctx context.Context, s sides) error {
 	if err := c.printOrphans(s, found); err != nil {
 		return err
 	}
+	const findOthers = "the listed events are orphans; to find the others, compare the consumer's own tables with the producer's"
+	if found.InboxPruned {
+		return relay.Hint(
+			errors.New("the list may be incomplete: neither the consumer's history nor its pruned inbox is known to have every event since the backup"),
+			findOthers+`, and raise the retention and the inbox_retention of "postrider consume" so that no more expire`)
+	}
 	if found.Unknown > 0 {
 		return relay.Hint(
 			fmt.Errorf("the list may be incomplete: the consumer's history lacks %s that arrived since the backup", english.Plural(int(found.Unknown), "event", "")),
-			`the listed events are orphans; to find the others, compare the consumer's own tables with the producer's, and raise the retention of "postrider consume" so that no more expire`)
+			findOthers+`, and raise the retention of "postrider consume" so that no more expire`)
 	}
 	return nil
 }
@@ -39,8 +47,12 @@ func (c *reconcileCommand) printOrphans(s sides, found *reconcile.Orphans) error
 		s.session.HideKeys(found.Events)
 		return c.Term.PrintJSONIf(true, map[string]any{"database": s.session.Database.Name, "orphans": found})
 	}
-	fmt.Fprintf(c.Term.Stderr, "consumer %q: checked=%d orphans=%d (waiting=%d applied=%d dead=%d) unknown=%d\n",
-		found.Consumer, found.Checked, len(found.Events), found.Waiting, found.Applied, found.Dead, found.Unknown)
+	unknown := strconv.FormatInt(found.Unknown, 10)
+	if found.InboxPruned {
+		unknown = "?"
+	}
+	fmt.Fprintf(c.Term.Stderr, "consumer %q: checked=%d orphans=%d (waiting=%d applied=%d dead=%d) unknown=%s\n",
+		found.Consumer, found.Checked, len(found.Events), found.Waiting, found.Applied, found.Dead, unknown)
 	for _, note := range found.Notes {
 		fmt.Fprintln(c.Term.Stderr, "note: "+escape.OneLine(note.Text))
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/cmd/postrider/internal/test/clitest"
+	"github.com/postrider/postrider/outbox/inbox"
 )
 
 func TestReconcile_FailsIfOrphansMayHaveExpiredAtTheConsumer(t *testing.T) {
@@ -26,4 +27,13 @@ func TestReconcile_FailsIfOrphansMayHaveExpiredAtTheConsumer(t *testing.T) {
 		t.Errorf("the list is %q, want the waiting orphan", result.Out)
 	}
 	clitest.Contains(t, clitest.Exits(t, 1, d.Env(), append(list, "--json")...).Out, `"unknown": 1`, waiting)
+
+	// A prune removes the arrival, and leaves its marker.
+	d.Exec(t, fmt.Sprintf("UPDATE inbox SET consumer = '%s', identity = 'consume:billing%s'", inbox.PrunedEarly, inbox.LostEntries))
+	result = clitest.Exits(t, 1, d.Env(), list...)
+	clitest.Contains(t, result.Errors, "orphans=1", "unknown=?", "the list may be incomplete", "inbox_retention")
+	if result.Out != waiting+"\n" {
+		t.Errorf("after a prune, the list is %q, want the waiting orphan", result.Out)
+	}
+	clitest.Contains(t, clitest.Exits(t, 1, d.Env(), append(list, "--json")...).Out, `"inbox_pruned": true`, waiting)
 }
