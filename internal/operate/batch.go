@@ -13,7 +13,7 @@ import (
 const (
 	batchRows  = 500
 	bulkRows   = 2000
-	batchBytes = 4 << 20
+	batchBytes = 4 << 20 // of payloads; see [batchFinder.shrink]
 )
 
 // batchSize returns the most events of a batch at a [Pace].Rate.
@@ -49,7 +49,7 @@ func (b *batch) add(ref Ref) bool {
 // exactly the place from which the search began, so a failed batch or another runner makes it search again.
 type batchFinder struct {
 	runner     Runner
-	size       int
+	size, most int // the events of the next search, and their limit
 	readsAhead bool
 	ahead      *earlySearch // nil if there is none
 }
@@ -64,17 +64,19 @@ type earlySearch struct {
 }
 
 func (r Runner) newBatchFinder(rate int) *batchFinder {
-	return &batchFinder{runner: r, size: r.batchSize(rate), readsAhead: rate == 0 && r.bulk}
+	size := r.batchSize(rate)
+	return &batchFinder{runner: r, size: size, most: size, readsAhead: rate == 0 && r.bulk}
 }
 
 // next returns the batch whose turn it is.
 func (f *batchFinder) next(ctx context.Context, op Operation) (b batch, err error) {
 	b, found := f.takeEarly(op)
 	if !found {
-		if b, err = f.search(ctx, op); err != nil {
+		if b, err = f.runner.nextBatch(ctx, op, f.size); err != nil {
 			return b, err
 		}
 	}
+	f.size = min(4*f.size, f.most)
 	if f.readsAhead && !b.last {
 		op.Done += int64(len(b.refs))
 		op.Left -= int64(len(b.refs))
@@ -84,20 +86,23 @@ func (f *batchFinder) next(ctx context.Context, op Operation) (b batch, err erro
 	return b, nil
 }
 
-func (f *batchFinder) search(ctx context.Context, op Operation) (batch, error) {
-	if op.Action == Prune && op.Remainder != "" {
-		return f.runner.nextOfRange(ctx, op, f.size)
-	}
-	return f.runner.nextOfSet(ctx, op, f.size)
+// shrink makes the next batch a quarter as long as one that has failed. Each success undoes one
+// such step, because slower growth would let frequent unrelated failures keep the batches tiny.
+// The size of headers is unknown, so a batch can be more than the database takes in a transaction.
+// A quarter gets from bulkRows to a few events before an operation has used up its tries.
+func (f *batchFinder) shrink(failed batch) {
+	f.close()
+	f.size = max(len(failed.refs)/4, 1)
 }
 
 func (f *batchFinder) searchEarly(ctx context.Context, from Operation) {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &earlySearch{from: from, cancel: cancel, done: make(chan struct{})}
 	f.ahead = s
+	size := f.size
 	go func() {
 		defer close(s.done)
-		s.batch, s.err = f.search(ctx, from)
+		s.batch, s.err = f.runner.nextBatch(ctx, from, size)
 	}()
 }
 
@@ -119,6 +124,13 @@ func (f *batchFinder) close() {
 		<-f.ahead.done
 		f.ahead = nil
 	}
+}
+
+func (r Runner) nextBatch(ctx context.Context, op Operation, size int) (batch, error) {
+	if op.Action == Prune && op.Remainder != "" {
+		return r.nextOfRange(ctx, op, size)
+	}
+	return r.nextOfSet(ctx, op, size)
 }
 
 func (r Runner) nextOfSet(ctx context.Context, op Operation, size int) (b batch, err error) {

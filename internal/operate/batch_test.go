@@ -144,3 +144,61 @@ func (f flakyWriter) Transact(ctx context.Context, do func(context.Context, oper
 	}
 	return errLost
 }
+
+// A batch is bounded by its payloads alone, so large headers can make it more than a database takes.
+func TestRun_ShrinksABatchThatIsTooLarge(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, "memory")
+		names := w.writeMany(2100)
+		w.deliver()
+		var most int
+		small := operate.New(cramped{w.Backend, &most}, false)
+		run := func(a operate.Action, f operate.Filter) {
+			var largest, before int64
+			most = 8
+			op := ok(small.Run(t.Context(), w.start(a, f), ann, operate.Pace{Progress: func(op operate.Operation) {
+				largest, before = max(largest, op.Done-before), op.Done
+				if op.Done > 50 { // the large events have passed
+					most = len(names)
+				}
+			}}))(w)
+			w.equal(string(a), op.Account(), "total=2100 done=2100 missed=0 left=0")
+			if largest < 500 {
+				t.Errorf("the batches of the %s have grown to only %d events", a, largest)
+			}
+		}
+		run(operate.Replay, all)
+		w.expectSent(names)
+		run(operate.Prune, operate.Filter{Until: w.later()})
+	})
+}
+
+// cramped is a backend that refuses to change more than some events in a transaction.
+type (
+	cramped struct {
+		operate.Backend
+		most *int
+	}
+	crampedWriter struct {
+		operate.Writer
+		most *int
+	}
+	crampedTx struct {
+		operate.Tx
+		most *int
+	}
+)
+
+func (c cramped) Writer() operate.Writer { return crampedWriter{c.Backend.Writer(), c.most} }
+
+func (c crampedWriter) Transact(ctx context.Context, do func(context.Context, operate.Tx) error) error {
+	return c.Writer.Transact(ctx, func(ctx context.Context, tx operate.Tx) error { return do(ctx, crampedTx{tx, c.most}) })
+}
+
+func (c crampedTx) Apply(ctx context.Context, op operate.Operation, refs []operate.Ref) ([]operate.Ref, error) {
+	if len(refs) > *c.most {
+		return nil, errors.New("transaction is too large")
+	}
+	return c.Tx.Apply(ctx, op, refs)
+}
