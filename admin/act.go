@@ -134,7 +134,8 @@ func (a actions) work(ctx context.Context, r request, by operate.Actor, usualRat
 	job := func(ctx context.Context) {
 		if started, ok := <-begun; ok {
 			id := started.ID
-			pace := operate.Pace{Rate: cmp.Or(int(r.body.Rate), usualRate), Turn: started.Turn, Persist: true, Waiting: func(err error) {
+			rate := cmp.Or(int(r.body.Rate), usualRate)
+			pace := operate.Pace{Rate: rate, Turn: started.Turn, Persist: true, OneConnection: true, Waiting: func(err error) {
 				a.cfg.Logger.Warn("operation waits", "database", r.Get("database"), "operation", id,
 					"error", a.cfg.Scrub(err.Error()), "hint", "it resumes by itself; abort it if the error lasts")
 			}}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/admin"
 	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -113,6 +114,30 @@ func TestAPI_AnOperationThatIsStoppedCanGoOn(t *testing.T) {
 	w.post("abort?operation=1", `{"by":"bob"}`).has("state", "aborted")
 	w.post("continue?operation=1", `{"by":"bob","rate":60000}`).has("state", "running")
 	w.await("operation?operation=1", "state done", "finished 3600")
+}
+
+// The page's pool is small, and its requests need the other connections.
+func TestAPI_AnOperationWithoutARateTakesOneConnection(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, "postgres")
+	stop := w.serve(admin.Config{Actions: true})
+	w.buryMany(2100)
+	w.post("start?action=dead+discard", confirmed(w.post("preview?action=dead+discard", "{}"), 1)).has("state", "running")
+	stop()
+	w.exec("UPDATE outbox_operation SET rate = 0") // as a command with --rate 0 leaves it
+
+	w.outbox.DB = w.connect()
+	w.serve(admin.Config{Actions: true})
+	w.outbox.DB.SetMaxOpenConns(1)
+	w.post("continue?operation=1", `{"by":"bob"}`).has("state", "running")
+	testutil.Eventually(t, "the operation finishes", func() bool {
+		var state string
+		testutil.Must(t, w.owner.QueryRowContext(t.Context(), "SELECT state FROM outbox_operation").Scan(&state))
+		return state == "finished"
+	})
+	if waits := w.outbox.DB.Stats().WaitCount; waits > 0 {
+		t.Errorf("the operation asked for a second connection %d times", waits)
+	}
 }
 
 // buryMany makes dead letters in PostgreSQL, each with another cause.

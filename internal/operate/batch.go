@@ -63,9 +63,10 @@ type earlySearch struct {
 	err    error
 }
 
-func (r Runner) newBatchFinder(rate int) *batchFinder {
-	size := r.batchSize(rate)
-	return &batchFinder{runner: r, size: size, most: size, readsAhead: rate == 0 && r.bulk}
+func (r Runner) newBatchFinder(pace Pace) *batchFinder {
+	size := r.batchSize(pace.Rate)
+	readsAhead := pace.Rate == 0 && r.bulk && !pace.OneConnection
+	return &batchFinder{runner: r, size: size, most: size, readsAhead: readsAhead}
 }
 
 // next returns the batch whose turn it is.
