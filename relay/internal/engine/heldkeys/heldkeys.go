@@ -19,9 +19,9 @@
 // The read stops before the lowest row of the key that is not held. That row is in flight or
 // about to be marked, so the key is read again a moment later.
 //
-// Order does not rest on leases. A relay can freeze, lose its lease and resume sending, so two
-// relays can briefly serve one lane. That causes duplicates, but three rules keep each key in
-// order without a clock:
+// Order does not rest on leases, with one exception below. A relay can freeze, lose its lease and
+// resume sending, so two relays can briefly serve one lane. That causes duplicates, but three
+// rules keep each key in order without a clock:
 //
 //  1. A failure is recorded in the table. Every fetch reads rows and marks from one snapshot,
 //     and skips keys that have a held row.
@@ -31,6 +31,10 @@
 //
 // Package modeltest checks these rules with three relays that each believe that they own every
 // lane, under crashes and lost acknowledgements.
+//
+// The exception is a topic that gets its first branches. A read of a key does not show the copies
+// of its earlier events, so a relay with a plain route that has not seen the topic's record must
+// stop sending before another relay takes its lane and splits. See [branches.ReadCheck].
 package heldkeys
 
 import (
