@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/postrider/postrider/internal/operate"
@@ -45,6 +46,29 @@ func TestLog_GetsWhatItHasForgottenInOrder(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		w.check()
 	})
+}
+
+// An idle relay is not on record as a sender. Its first batch must put it there, also during a slow audit.
+func TestLog_GetsWhatARelayHasSentDuringASlowAudit(t *testing.T) {
+	t.Parallel()
+	for idle := 20 * time.Second; idle < 25*time.Second; idle += time.Second { // one of these meets an audit
+		synctest.Test(t, func(t *testing.T) {
+			w := &logWorld{t: t, Rand: rand.New(rand.NewPCG(1, 0)), db: memory.New(memory.Config{})}
+			w.server.slowTo = time.Now().Add(idle + time.Second)
+			w.kills = append(w.kills, w.startRelay())
+			w.db.Insert(w.event(relay.Key{Topic: "earlier", Key: "a"}))
+			time.Sleep(idle + 100*time.Millisecond)
+
+			began := time.Now()
+			w.db.Insert(w.event(relay.Key{Topic: "later", Key: "a"}))
+			w.awaitDelivery()
+			w.killRelay()
+			time.Sleep(19 * time.Second)
+			w.server.locked(func() { w.server.crash(time.Since(began)+time.Millisecond, 0) })
+			time.Sleep(2 * time.Minute)
+			w.check()
+		})
+	}
 }
 
 type logWorld struct {

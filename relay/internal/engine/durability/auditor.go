@@ -30,6 +30,8 @@ type auditor struct {
 	watch watch
 	// unsaved are receipts that only the copy of the record in memory has. Batches go by the verdicts in that copy.
 	unsaved receipts
+	// unannounced says that a batch has been accepted while this relay was not on record as a sender.
+	unannounced chan struct{}
 
 	sender  checkpoint.Sender // this relay, as it is on record
 	hosts   string
@@ -60,7 +62,7 @@ const (
 
 func newAuditor(k *keeper) *auditor {
 	return &auditor{
-		keeper: k, sender: checkpoint.Sender{ID: rand.Text()[:8]}, inherits: true,
+		keeper: k, sender: checkpoint.Sender{ID: rand.Text()[:8]}, inherits: true, unannounced: make(chan struct{}, 1),
 		watch: watch{doubts: map[string]doubt{}, news: make(chan struct{})},
 	}
 }
@@ -128,8 +130,30 @@ func (a *auditor) save(ctx context.Context, reread, periodic bool) {
 		record.SetSender(sender)
 	})
 	a.sender = sender
+	a.tellAnnounced()
 	if err != nil {
 		a.unsaved.add(periods...)
+	}
+}
+
+// tellAnnounced lets the batches know whether this relay is on record as a sender. If it is not, the next
+// batch asks for a round at once, because nobody would know of its events if the relay died.
+func (a *auditor) tellAnnounced() {
+	announced := !a.sender.Until.IsZero()
+	a.watch.mu.Lock()
+	a.watch.announced = announced
+	a.watch.mu.Unlock()
+	if !announced && a.watch.receipts.any() { // a batch has ended while the relay left the record
+		a.askToAnnounce()
+	}
+}
+
+// askToAnnounce has the receipts saved at once, by a new round or by one that waits for an audit.
+func (a *auditor) askToAnnounce() {
+	a.gate.nudge()
+	select {
+	case a.unannounced <- struct{}{}:
+	default:
 	}
 }
 
@@ -238,7 +262,7 @@ func (a *auditor) clock() time.Time {
 
 // ask audits periods in one epoch, which becomes that of the gate.
 func (a *auditor) ask(ctx context.Context, broker brokerapi.Auditable, periods []checkpoint.Period, timeout time.Duration) []checkpoint.Audited {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	asking, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var verdicts []brokerapi.Verdict
 	for range 2 { // the first audit may connect
@@ -246,8 +270,8 @@ func (a *auditor) ask(ctx context.Context, broker brokerapi.Auditable, periods [
 			a.gate.shut()
 			a.epoch, a.repeated, a.restsTo = epoch, nil, time.Time{}
 		}
-		verdicts = broker.Audit(ctx, receiptsOf(periods))
-		if broker.Epoch() == a.epoch || ctx.Err() != nil {
+		a.announceDuring(ctx, func() { verdicts = broker.Audit(asking, receiptsOf(periods)) })
+		if broker.Epoch() == a.epoch || asking.Err() != nil {
 			break
 		}
 	}
@@ -256,6 +280,26 @@ func (a *auditor) ask(ctx context.Context, broker brokerapi.Auditable, periods [
 		audited[i] = checkpoint.Audited{Period: p, Verdict: verdicts[i]}
 	}
 	return audited
+}
+
+// announceDuring waits for work that can take seconds, such as the audit of a slow server. Batches pass
+// meanwhile, and the first of them must not stay off the record for that long.
+func (a *auditor) announceDuring(ctx context.Context, work func()) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		work()
+	}()
+	for {
+		select {
+		case <-done:
+			return
+		case <-a.unannounced:
+			if a.sender.Until.IsZero() {
+				a.save(ctx, false, false)
+			}
+		}
+	}
 }
 
 // last records the receipts of the relay's last batches. A Drain also sends again what the broker has

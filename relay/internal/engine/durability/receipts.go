@@ -52,6 +52,12 @@ func (c *receipts) take() []checkpoint.Period {
 	return slices.Collect(maps.Values(c.periods))
 }
 
+func (c *receipts) any() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.periods) > 0
+}
+
 func (c *receipts) of(topic string) (found []checkpoint.Period) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -70,7 +70,7 @@ func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broke
 	}
 	errs := a.gate.send(a.watch.receipts.collect(ctx, rt, topic, lowest), permit, b, events)
 	if announced := a.watch.note(topic, errs); !announced && slices.Contains(errs, nil) {
-		a.gate.nudge()
+		a.askToAnnounce()
 	}
 	return errs
 }
