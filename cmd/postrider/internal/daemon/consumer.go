@@ -44,7 +44,7 @@ type Consumer struct {
 // Serve runs until ctx ends. The configuration has exactly one consumer and one database.
 func (c *Consumer) Serve(ctx context.Context, cfg *config.Config) error {
 	limitMemory(c.Env, cfg)
-	paceCollector(ctx, c.Env)
+	PaceCollector(ctx, c.Env, daemonPace)
 	one, d, log := cfg.Consumers[0], cfg.Databases[0], c.Log
 	table, err := connect.OpenTable(c.Assembler.Conn, d)
 	if err != nil {

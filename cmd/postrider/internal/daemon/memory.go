@@ -28,14 +28,20 @@ func isSet(env []string, name string) bool {
 	return slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, name+"=") })
 }
 
-// leastGarbage is how much a heap may grow between two collections, however little is alive. With
-// small events, a relay would otherwise collect after every few hundred. A fixed higher GOGC would
-// multiply a large heap too.
-const leastGarbage = 16 << 20
+// Pace is how much a heap may grow between two collections.
+type Pace struct {
+	// Percent is that of GOGC, and holds for a large heap.
+	Percent uint64
+	// LeastGarbage holds however little is alive. With small events, a process would otherwise collect
+	// after every few hundred. A higher Percent would multiply a large heap too.
+	LeastGarbage uint64
+}
 
-// paceCollector sets the collector's target, and again after each collection until ctx ends. It leaves
+var daemonPace = Pace{Percent: 100, LeastGarbage: 16 << 20}
+
+// PaceCollector sets the collector's target, and again after each collection until ctx ends. It leaves
 // a collector that the user has tuned. The memory limit still holds.
-func paceCollector(ctx context.Context, env []string) {
+func PaceCollector(ctx context.Context, env []string, pace Pace) {
 	if isSet(env, "GOGC") || isSet(env, "GOMEMLIMIT") || ctx.Err() != nil {
 		return
 	}
@@ -46,11 +52,11 @@ func paceCollector(ctx context.Context, env []string) {
 	for _, s := range samples {
 		alive += s.Value.Uint64()
 	}
-	debug.SetGCPercent(gcPercent(alive))
-	runtime.AddCleanup(new([64]byte), func(struct{}) { paceCollector(ctx, env) }, struct{}{})
+	debug.SetGCPercent(pace.gcPercent(alive))
+	runtime.AddCleanup(new([64]byte), func(struct{}) { PaceCollector(ctx, env, pace) }, struct{}{})
 }
 
 // gcPercent is at most 300, because the percentage also scales Go's smallest heap of 4 MiB.
-func gcPercent(alive uint64) int {
-	return int(min(max(100*leastGarbage/max(alive, 1), 100), 300))
+func (p Pace) gcPercent(alive uint64) int {
+	return int(min(max(100*p.LeastGarbage/max(alive, 1), p.Percent), 300))
 }

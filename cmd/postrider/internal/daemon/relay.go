@@ -24,7 +24,7 @@ type Relay struct {
 // NewRelay assembles a relay. It connects to nothing.
 func (p Process) NewRelay(ctx context.Context, cfg *config.Config, change func(*relay.Config)) (*Relay, error) {
 	limitMemory(p.Env, cfg)
-	paceCollector(ctx, p.Env)
+	PaceCollector(ctx, p.Env, daemonPace)
 	otlp := telemetry.New(p.Env, p.Assembler.Version, p.Log)
 	a, err := p.Assembler.Assemble(cfg, p.Log, func(rc *relay.Config) { rc.Trace = otlp.Trace(ctx) }, change)
 	if err != nil {
