@@ -137,7 +137,7 @@ func isReplay(headers map[string]string) bool { return cmp.Or(headers[headerGene
 
 // formsOf returns a message as each event that it can have become. The reader has told a message from
 // an earlier one with the same id by evidence that may be gone.
-func (o Kept) formsOf(e event, d consumer.Delivery) (forms []rebuilding.Item) {
+func (o Kept) formsOf(e event, d consumer.Delivery) []rebuilding.Item {
 	refused := e.Headers[headerRefused] != ""
 	switch {
 	case o.InLibrary:
@@ -150,9 +150,10 @@ func (o Kept) formsOf(e event, d consumer.Delivery) (forms []rebuilding.Item) {
 		return nil
 	case e.evidence != nil:
 		lacksSource := func(form rebuilding.Item) bool { return form.ID == e.id || form.ID == webhooksig.ID(e.id) }
-		forms = slices.DeleteFunc(rowForms(e.asDistinct().Event), lacksSource) // only its source tells it from the first
+		distinct := slices.DeleteFunc(rowForms(e.asDistinct().Event), lacksSource) // only its source tells it from the first
+		return append(distinct, rowForms(e.Event)...)
 	}
-	return append(forms, rowForms(e.Event)...)
+	return rowForms(e.Event)
 }
 
 // rowForms takes an event as a row holds it.
@@ -168,9 +169,11 @@ func itemOf(e consumer.Event, message consumer.Delivery) rebuilding.Item {
 
 // underEachID returns an item with each id by which handlers know it: with its source or alone, and
 // decoded or as the header webhook-id has it.
-func underEachID(item rebuilding.Item, source, id string) (forms []rebuilding.Item) {
+func underEachID(item rebuilding.Item, source, id string) []rebuilding.Item {
 	qualified := source + " " + id
-	for _, item.ID = range slices.Compact([]string{qualified, webhooksig.ID(qualified), id, webhooksig.ID(id)}) {
+	ids := slices.Compact([]string{qualified, webhooksig.ID(qualified), id, webhooksig.ID(id)})
+	forms := make([]rebuilding.Item, 0, len(ids))
+	for _, item.ID = range ids {
 		forms = append(forms, item)
 	}
 	return forms
