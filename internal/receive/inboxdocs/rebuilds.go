@@ -154,10 +154,10 @@ func (open Rebuilds) Records(ctx context.Context) (all []rebuilding.Record, err 
 }
 
 // Add implements [rebuilding.Tables].
-func (open Rebuilds) Add(ctx context.Context, consumer string, items []rebuilding.Item) error {
+func (open Rebuilds) Add(ctx context.Context, consumer string, items []rebuilding.StoredItem) error {
 	docs := make([]itemDocument, len(items))
 	for i, it := range items {
-		docs[i] = itemDocument{itemID{consumer, it.Place}, it.Envelope(), it.Message.Payload}
+		docs[i] = itemDocument{itemID{consumer, it.Place}, it.Envelope, it.Payload}
 	}
 	return open.use(ctx, func(db *mongobase.DB) error {
 		_, err := db.RebuildItem.InsertMany(ctx, docs)

@@ -37,6 +37,18 @@ func (it *Item) texts() map[string]*string {
 	}
 }
 
+// StoredItem is an item as the tables hold it.
+type StoredItem struct {
+	Place    int64
+	Envelope string
+	Payload  []byte
+}
+
+// Stored encodes an item. [OpenEnvelope] reverses that.
+func (it Item) Stored() StoredItem {
+	return StoredItem{Place: it.Place, Envelope: it.Envelope(), Payload: it.Message.Payload}
+}
+
 // Envelope returns all of an item but its place and its payload. It is a URL's query, which keeps
 // every byte in a text that any database can store.
 func (it Item) Envelope() string {

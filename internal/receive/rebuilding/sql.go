@@ -155,10 +155,10 @@ func (t sqlTables) Records(ctx context.Context) ([]Record, error) {
 	return all, t.explain(err)
 }
 
-func (t sqlTables) Add(ctx context.Context, consumer string, items []Item) error {
+func (t sqlTables) Add(ctx context.Context, consumer string, items []StoredItem) error {
 	var args []any
 	for _, it := range items {
-		args = append(args, consumer, it.Place, it.Envelope(), it.Message.Payload)
+		args = append(args, consumer, it.Place, it.Envelope, it.Payload)
 	}
 	values := t.dialect.ParamLists(0, len(items), "text", "bigint", "text", "bytea")
 	_, err := t.conn.Exec(ctx, t.render("INSERT INTO {{outbox_rebuild_item}} (consumer, place, envelope, payload) VALUES ")+values, args...)

@@ -113,7 +113,7 @@ type Tables interface {
 	// Records returns those of all consumers.
 	Records(ctx context.Context) ([]Record, error)
 	// Add inserts up to [BatchItems] items.
-	Add(ctx context.Context, consumer string, items []Item) error
+	Add(ctx context.Context, consumer string, items []StoredItem) error
 	// AddErasures takes up to [BatchItems].
 	AddErasures(ctx context.Context, erasures []Erasure) error
 	// Erasures returns those with one of up to [BatchItems] hashes, or without a hash all.

@@ -360,7 +360,7 @@ func (r *run) copy(ctx context.Context, p *plan) error {
 	if err := r.Tables.Remove(ctx, r.Consumer, before+1, rebuilding.End); err != nil {
 		return err
 	}
-	var batch []rebuilding.Item
+	var batch []rebuilding.StoredItem
 	var older []rebuilding.Forgotten
 	copied, size := 0, 0
 	flush := func() (err error) {
@@ -382,14 +382,16 @@ func (r *run) copy(ctx context.Context, p *plan) error {
 		if e.older { // the handler has applied it once, so it belongs in the inbox if the rebuild is given up
 			older = append(older, rebuilding.Forgotten{ID: item.ID, At: time.Unix(0, e.at).UnixMicro()})
 		}
-		bytes := len(item.Message.Payload) + len(item.Envelope())
+		item.Place = before + e.place
+		stored := item.Stored()
+		bytes := len(stored.Payload) + len(stored.Envelope)
 		if len(batch) == rebuilding.BatchItems || size+bytes > batchBytes {
 			if err := flush(); err != nil {
 				return err
 			}
 		}
-		e.copied, item.Place = true, before+e.place
-		batch, size = append(batch, item), size+bytes
+		e.copied = true
+		batch, size = append(batch, stored), size+bytes
 		if copied++; copied == p.Listed {
 			return errFound // which usually saves reading the history
 		}

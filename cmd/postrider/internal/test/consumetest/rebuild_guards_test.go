@@ -160,7 +160,7 @@ func TestRebuild_RejoinFailsIfTheInboxHasGotNothing(t *testing.T) {
 	t.Parallel()
 	tables := rebuilding.NewSQLTables(clitest.NewFileDB(t).Migrated(t).Connect(t), sqldialect.SQLite, outbox.Names{})
 	w := newModelWorld(t, 0, tables)
-	testutil.Must(t, tables.Add(t.Context(), w.name, []rebuilding.Item{{Place: 1, ID: "listed"}}))
+	testutil.Must(t, tables.Add(t.Context(), w.name, []rebuilding.StoredItem{rebuilding.Item{Place: 1, ID: "listed"}.Stored()}))
 	job := rebuild.Job{Consumer: w.name, Handler: "billing", Tables: tables, Inbox: w.newProcess(t.Context(), false, 1), OnStep: func(string) {}}
 	ended := rebuilding.Record{Phase: rebuilding.Applying, Started: time.Now().UnixMicro(), Total: 1}
 	w.inbox["erased"] = time.Unix(1, 0)
@@ -239,7 +239,7 @@ func TestErase_FailsIfARunningRebuildMayHaveTheKey(t *testing.T) {
 	testutil.Must(t, err)
 	item := rebuilding.Item{Place: 1, StoredKey: "k"}
 	item.Message.Topic = "shop.orders"
-	testutil.Must(t, tables.Add(t.Context(), "billing", []rebuilding.Item{item}))
+	testutil.Must(t, tables.Add(t.Context(), "billing", []rebuilding.StoredItem{item.Stored()}))
 	clitest.Contains(t, clitest.Fails(t, d.Env(), "erase", "orders", "k", "--yes"), "a rebuild is running", `"shop.orders"`)
 	clitest.Contains(t, clitest.Must(t, d.Env(), "erase", "shop.orders", "k", "--yes"), "nothing is left")
 }

@@ -360,7 +360,7 @@ func (p *modelProcess) Remove(_ context.Context, consumer string, from, to int64
 }
 
 // Add inserts a few items at a time, so that a kill leaves a part of the list.
-func (p *modelProcess) Add(_ context.Context, consumer string, items []rebuilding.Item) (err error) {
+func (p *modelProcess) Add(_ context.Context, consumer string, items []rebuilding.StoredItem) (err error) {
 	for some := range slices.Chunk(items, 8) {
 		err = errors.Join(err, p.do(func(ctx context.Context) error { return p.Tables.Add(ctx, consumer, some) }))
 	}
