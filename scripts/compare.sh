@@ -4,8 +4,8 @@
 # or later. The first run installs Debezium's jars into the cache.
 # cmd/postrider/internal/test/compare describes the method. Arguments go to its test:
 #
-#   -rounds 3 -samples 10000 -warm 5s -highest 10s
-#   -events N           in a backlog; by default 100000 on PostgreSQL, and 50000 elsewhere
+#   -rounds 3 -samples 10000 -warm 3s -highest 8s
+#   -events N           in a backlog; by default 100000 on PostgreSQL, and 30000 elsewhere
 #   -rate N             transactions a second; by default 500, and 300 on MongoDB
 #   -databases postgres,mysql,mongodb
 #   -phases drain,steady,highest,snapshot,standby,distance

@@ -33,11 +33,11 @@ var (
 	phasesFlag    = flag.String("phases", "", "comma-separated `names` out of drain, steady, highest, snapshot, standby and distance (default: all)")
 	outFlag       = flag.String("out", "", "`folder` for results.json, tables.md and chart.svg; the runs that it has are not repeated")
 	roundsFlag    = flag.Int("rounds", report.LeastRounds, "number of rounds")
-	eventsFlag    = flag.Int("events", 0, "number of events in a backlog (default: 100,000 on PostgreSQL, and 50,000 elsewhere)")
+	eventsFlag    = flag.Int("events", 0, "number of events in a backlog (default: 100,000 on PostgreSQL, and 30,000 elsewhere)")
 	samplesFlag   = flag.Int("samples", report.LeastSamples, "number of events whose latency is measured in a steady load")
 	rateFlag      = flag.Int("rate", 0, "mean number of transactions a second in a steady load (default: 500, and 300 on MongoDB)")
-	warmFlag      = flag.Duration("warm", 5*time.Second, "how long a steady load runs before its latency is measured")
-	highestFlag   = flag.Duration("highest", 10*time.Second, "how long each highest rate is sustained")
+	warmFlag      = flag.Duration("warm", 3*time.Second, "how long a steady load runs before its latency is measured")
+	highestFlag   = flag.Duration("highest", 8*time.Second, "how long each highest rate is sustained")
 )
 
 // sizes are the amounts of work in a run.
@@ -50,8 +50,8 @@ type sizes struct {
 func (s sizes) on(d report.Database) sizes {
 	usual := map[report.Database]sizes{
 		report.Postgres: {events: 100_000, rate: 500},
-		report.MySQL:    {events: 50_000, rate: 500},
-		report.MongoDB:  {events: 50_000, rate: 300},
+		report.MySQL:    {events: 30_000, rate: 500},
+		report.MongoDB:  {events: 30_000, rate: 300},
 	}[d]
 	s.events = cmp.Or(s.events, usual.events)
 	s.rate = cmp.Or(s.rate, usual.rate)
