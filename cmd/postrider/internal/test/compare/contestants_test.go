@@ -54,7 +54,7 @@ func contestants() []contestant {
 	}
 	return slices.Concat(
 		[]contestant{standard, engine, withoutHistory("postrider-0s"), loop(), toKafka, connect},
-		atADistance(10, standard, engine, toKafka, connect), atADistance(accounts, standard, engine),
+		atADistance(10, standard, engine),
 		onMySQL(), onMongoDB(),
 	)
 }

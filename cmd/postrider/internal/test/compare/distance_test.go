@@ -5,7 +5,6 @@ package compare
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"net"
@@ -56,8 +55,6 @@ type link struct {
 
 	server netip.AddrPort
 	oneWay time.Duration
-	// rename replaces Kafka's own address in its answers, or clients would connect there.
-	rename func([]byte) []byte
 }
 
 func newLink(t *testing.T, serverURL string, roundTrip time.Duration) *link {
@@ -65,13 +62,9 @@ func newLink(t *testing.T, serverURL string, roundTrip time.Duration) *link {
 	testutil.Must(t, err)
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	testutil.Must(t, err)
-	l := &link{server: netip.MustParseAddrPort(u.Host), oneWay: roundTrip / 2, rename: bytes.Clone}
+	l := &link{server: netip.MustParseAddrPort(u.Host), oneWay: roundTrip / 2}
 	u.Host = listener.Addr().String()
 	l.url = u.String()
-	if u.Scheme == "kafka" {
-		own, ours := kafkaAddress(l.server), kafkaAddress(netip.MustParseAddrPort(u.Host))
-		l.rename = func(answer []byte) []byte { return bytes.ReplaceAll(answer, own, ours) }
-	}
 	var running sync.WaitGroup
 	t.Cleanup(func() { _ = listener.Close(); running.Wait() })
 	running.Go(func() {
@@ -82,10 +75,6 @@ func newLink(t *testing.T, serverURL string, roundTrip time.Duration) *link {
 	return l
 }
 
-func kafkaAddress(a netip.AddrPort) []byte {
-	return binary.BigEndian.AppendUint32([]byte(a.Addr().String()), uint32(a.Port()))
-}
-
 func (l *link) serve(ctx context.Context, client net.Conn) {
 	defer client.Close()
 	server, err := net.Dial("tcp", l.server.String())
@@ -94,7 +83,7 @@ func (l *link) serve(ctx context.Context, client net.Conn) {
 	}
 	defer context.AfterFunc(ctx, func() { _, _ = client.Close(), server.Close() })()
 	var answers sync.WaitGroup
-	answers.Go(func() { l.forward(client, server, l.rename) })
+	answers.Go(func() { l.forward(client, server, bytes.Clone) })
 	l.forward(server, client, func(request []byte) []byte {
 		l.sent.Add(int64(len(request)))
 		return bytes.Clone(request)

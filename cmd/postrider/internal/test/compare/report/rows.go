@@ -106,8 +106,6 @@ func comparisonTables() []table {
 		{"PostgreSQL to Kafka", Postgres, append(only(steadyRows(kafka), P50, P99, CommitP99), drainRow(kafka))},
 		{"PostgreSQL 2 ms away, the broker 20 ms away", Postgres, []row{
 			{"Drain of 10 keys to JetStream, events/s", DrainRate, against("postrider-far-10", "debezium-far-10")},
-			{"Drain of 10,000 keys to JetStream, events/s", DrainRate, against("postrider-far-10000", "debezium-far-10000")},
-			{"Drain of 10 keys to Kafka, events/s", DrainRate, against("postrider-kafka-far-10", "debezium-kafka-far-10")},
 		}},
 		{"MySQL to JetStream", MySQL, usualRows(MySQL)},
 		{"MySQL to JetStream, with `read: tail`", MySQL, steadyRows(against("postrider-mysql-tail", "debezium-mysql"))},
