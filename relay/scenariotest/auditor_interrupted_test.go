@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -58,6 +60,60 @@ func TestAuditor_AHistoryThatCannotBeReadIsReadAgain(t *testing.T) {
 		w.want("orders", 0)
 		if gaps := w.gaps(); len(gaps) > 0 {
 			t.Errorf("afterwards: gaps %+v", gaps)
+		}
+	})
+}
+
+func TestAuditor_AnIdleRelayGoesOnRecordAlthoughItsFirstSaveFails(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var failsOnce atomic.Bool
+		w := newLogWorld(t, memory.Config{Hook: func(_ context.Context, method string, _ bool) error {
+			if method == "Update" && failsOnce.Swap(false) {
+				return errors.New("deadlock")
+			}
+			return nil
+		}})
+		crash := w.run()
+		w.write("orders", 1, 31*time.Second) // the next round is due in four seconds
+		failsOnce.Store(true)
+		w.write("mails", 1, 2*time.Second)
+		crash()
+		w.run()
+		time.Sleep(time.Minute)
+		w.server.restart(10)
+		time.Sleep(time.Minute)
+		w.want("mails", 0)
+	})
+}
+
+// If the relay died, its successor would look for events without a receipt only from that time on.
+func TestAuditor_ALongRepetitionClaimsNoReceiptsOfOtherTopics(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		read := make(chan struct{})
+		defer close(read)
+		w := newLogWorld(t, memory.Config{Hook: func(_ context.Context, method string, _ bool) error {
+			if method == "Recall" {
+				<-read
+			}
+			return nil
+		}})
+		w.run()
+		w.write("orders", 1, time.Second)
+		w.server.restart(0)
+		time.Sleep(20 * time.Second)
+		written := time.Now()
+		w.write("mails", 1, 20*time.Second)
+		w.want("mails", 0)
+
+		var record checkpoint.Record
+		testutil.Must(t, w.db.Connect().Archive().Update(t.Context(), "default", func(text string, _ time.Time) string {
+			record = checkpoint.Decode(text)
+			return text
+		}))
+		if s := record.Senders; len(s) != 1 || !s[0].Repeating || s[0].Since.After(written) {
+			t.Errorf("senders %+v, want one that repeats and has saved no receipt after %v", s, written)
 		}
 	})
 }

@@ -30,6 +30,8 @@ type auditor struct {
 	watch watch
 	// unsaved are receipts that only the copy of the record in memory has. Batches go by the verdicts in that copy.
 	unsaved receipts
+	// saveFailed says that the last save has not reached the database.
+	saveFailed bool
 	// unannounced says that a batch has been accepted while this relay was not on record as a sender.
 	unannounced chan struct{}
 
@@ -134,6 +136,10 @@ func (a *auditor) save(ctx context.Context, reread, periodic bool) {
 	if err != nil {
 		a.unsaved.add(periods...)
 	}
+	if err != nil && !a.saveFailed { // a database that fails for longer records no outcomes either
+		time.AfterFunc(waitStep, a.askToAnnounce)
+	}
+	a.saveFailed = err != nil
 }
 
 // tellAnnounced lets the batches know whether this relay is on record as a sender. If it is not, the next
@@ -142,6 +148,7 @@ func (a *auditor) tellAnnounced() {
 	announced := !a.sender.Until.IsZero()
 	a.watch.mu.Lock()
 	a.watch.announced = announced
+	a.watch.newest = newest(a.record.Periods, a.hosts, 1) // the batches no longer find the saved receipts
 	a.watch.mu.Unlock()
 	if !announced && a.watch.receipts.any() { // a batch has ended while the relay left the record
 		a.askToAnnounce()
@@ -295,8 +302,10 @@ func (a *auditor) announceDuring(ctx context.Context, work func()) {
 		case <-done:
 			return
 		case <-a.unannounced:
-			if a.sender.Until.IsZero() {
-				a.save(ctx, false, false)
+			if a.sender.Until.IsZero() || a.saveFailed {
+				saving, cancel := context.WithTimeout(ctx, patience) // the gate may be closed
+				a.save(saving, false, false)
+				cancel()
 			}
 		}
 	}

@@ -24,7 +24,9 @@ import (
 // topics and writes its outcomes, so that one reading of the history has all that the server lacks.
 func (a *auditor) sendForgotten(ctx context.Context, routes []*routing.Route) {
 	if !a.holding {
-		a.holding = a.gate.drain(func() error { return a.settled(ctx, a.name) }) == nil
+		var err error
+		a.announceDuring(ctx, func() { err = a.gate.drain(func() error { return a.settled(ctx, a.name) }) })
+		a.holding = err == nil
 		a.behind = true // the last receipts need an audit
 		a.openGate(a.epoch)
 		a.gate.nudge()
@@ -89,9 +91,10 @@ func (a *auditor) claim(ctx context.Context) (claimed bool) {
 	return claimed && err == nil
 }
 
+// extendClaim leaves Since alone, because it saves no receipts of the topics that flow meanwhile.
 func (a *auditor) extendClaim(record *checkpoint.Record, now time.Time, sent int64) {
 	record.SetSender(checkpoint.Sender{
-		ID: a.sender.ID, Since: now, Until: now.Add(a.spanLength()), Lowest: a.sender.Lowest, Holding: true, Repeating: true, Repeated: sent,
+		ID: a.sender.ID, Since: a.sender.Since, Until: now.Add(a.spanLength()), Lowest: a.sender.Lowest, Holding: true, Repeating: true, Repeated: sent,
 	})
 }
 
