@@ -27,5 +27,5 @@ for dir in "$@"; do
 done
 sync_workspace
 # Go adds to go.work.sum whenever it resolves an import for the first time. Resolve all of them now,
-# so that no other target changes that file.
-GOWORK= go list -e -deps -test work github.com/nats-io/nats-server/v2 >/dev/null
+# so that no other target changes that file. Stamping the command would leave its version in the module cache.
+GOWORK= go list -buildvcs=false -e -deps -test work github.com/nats-io/nats-server/v2 >/dev/null
