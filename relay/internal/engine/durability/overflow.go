@@ -38,9 +38,10 @@ func newOverflowWatch(k *keeper) *overflowWatch {
 }
 
 func (o *overflowWatch) publish(ctx context.Context, _ *routing.Route, b driver.Broker, rows []*storeapi.Row, events []driver.Event) []error {
-	sent, topic := time.Now(), periodTopic(o.cfg.Outbox.Topic(rows[0].Topic, nil)) // a batch has one topic
+	sent := time.Now()
 	errs := adapter.Publish(ctx, b, events)
 	for i, row := range rows {
+		topic := periodTopic(o.cfg.Outbox.Topic(row.Topic, nil)) // topics that share a destination share batches
 		if errs[i] == nil && o.sendings.add(topic, instant.Later(row.Queued, row.Available), sent) {
 			o.gate.nudge()
 		}
