@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
 	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
 
@@ -115,5 +116,35 @@ func TestAuditor_ALongRepetitionClaimsNoReceiptsOfOtherTopics(t *testing.T) {
 		if s := record.Senders; len(s) != 1 || !s[0].Repeating || s[0].Since.After(written) {
 			t.Errorf("senders %+v, want one that repeats and has saved no receipt after %v", s, written)
 		}
+	})
+}
+
+// oneStream sends all topics to one destination, so that they share batches.
+type oneStream struct{ *logClient }
+
+func (oneStream) Destination(relay.Event) string { return "all" }
+
+func TestAuditor_RepeatsEveryTopicOfABatch(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{})
+		w.start(w.relay(func(c *relay.Config) {
+			c.Databases[0].Store, c.Brokers["default"] = w.db.Connect(), oneStream{&logClient{logServer: &w.server}}
+		}))
+		w.write("earlier", 100, 0) // so that the batches are long
+		time.Sleep(time.Minute)
+		tx := w.db.Begin()
+		for _, topic := range []string{"orders", "mails"} {
+			for _, key := range keys(10) {
+				tx.Insert(relay.Row{Key: relay.Key{Topic: topic, Key: key}, Payload: []byte("0")})
+			}
+			w.written[topic]++
+		}
+		testutil.Must(t, tx.Commit())
+		time.Sleep(time.Minute)
+		w.server.restart(1000)
+		time.Sleep(time.Minute)
+		w.want("orders", 0)
+		w.want("mails", 0)
 	})
 }

@@ -70,12 +70,14 @@ func (c *receipts) of(topic string) (found []checkpoint.Period) {
 }
 
 // collect returns the context for a batch that begins now.
-func (c *receipts) collect(ctx context.Context, rt *routing.Route, topic string, lowest int64) context.Context {
+func (c *receipts) collect(ctx context.Context, rt *routing.Route, lowest int64, topics ...string) context.Context {
 	began := time.Now()
 	call := brokerapi.CallOf(ctx)
 	call.TakeReceipt = func(r brokerapi.Receipt) {
 		r.Transient = !rt.Address.Static()
-		c.add(checkpoint.Period{Receipt: r, Topic: topic, From: began, Until: time.Now(), Lowest: lowest})
+		for _, topic := range topics {
+			c.add(checkpoint.Period{Receipt: r, Topic: topic, From: began, Until: time.Now(), Lowest: lowest})
+		}
 	}
 	return brokerapi.WithCall(ctx, call)
 }

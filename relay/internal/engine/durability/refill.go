@@ -237,7 +237,7 @@ func (b *refill) Wants(e *resend.Event) bool {
 }
 
 func (b *refill) Begin(ctx context.Context, first *resend.Event) context.Context {
-	return b.receipts.collect(ctx, first.Way.Route, topicOf(first), b.query.Lowest)
+	return b.receipts.collect(ctx, first.Way.Route, b.query.Lowest, topicOf(first))
 }
 
 func (b *refill) Sent(e *resend.Event) {

@@ -51,28 +51,49 @@ var errUnaudited = errclass.Unavailable(errclass.Hint(
 
 // publish also keeps the receipts.
 func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broker, rows []*storeapi.Row, events []driver.Event) []error {
-	t, lowest := a.cfg.Outbox.Topic(rows[0].Topic, nil), a.lowest(rows) // a batch has one topic
+	topics, lowest := a.topicsOf(rows), a.lowest(rows)
 	permit, err := a.gate.await(ctx, nil, lowest)
 	if err != nil {
 		return errclass.SameResult(err, len(events))
 	}
-	topic := periodTopic(t)
+	var names []string
+	for _, t := range topics {
+		if err := a.admit(ctx, rt, permit, t); err != nil {
+			return errclass.SameResult(err, len(events))
+		}
+		names = append(names, periodTopic(t))
+	}
+	errs := a.gate.send(a.watch.receipts.collect(ctx, rt, lowest, names...), permit, b, events)
+	for _, name := range names {
+		if announced := a.watch.note(name, errs); !announced && slices.Contains(errs, nil) {
+			a.askToAnnounce()
+		}
+	}
+	return errs
+}
+
+// topicsOf returns the topics of a batch. It has several if they share a destination.
+func (a *auditor) topicsOf(rows []*storeapi.Row) (topics []*routing.Topic) {
+	for _, row := range rows {
+		if !slices.ContainsFunc(topics, func(t *routing.Topic) bool { return t.Name == row.Topic }) {
+			topics = append(topics, a.cfg.Outbox.Topic(row.Topic, nil))
+		}
+	}
+	return topics
+}
+
+// admit says why a batch with events of a topic must not be sent.
+func (a *auditor) admit(ctx context.Context, rt *routing.Route, p permit, t *routing.Topic) error {
 	if err := a.watch.holdOf(t.Written); err != nil {
 		if errors.Is(err, errclass.ErrNotSent) {
 			a.watch.awaitNews(ctx)
 		}
-		return errclass.SameResult(err, len(events))
+		return err
 	}
 	if broker, ok := rt.Adapter.(brokerapi.Auditable); ok {
-		if err := a.recheck(ctx, broker, permit, topic); err != nil {
-			return errclass.SameResult(err, len(events))
-		}
+		return a.recheck(ctx, broker, p, periodTopic(t))
 	}
-	errs := a.gate.send(a.watch.receipts.collect(ctx, rt, topic, lowest), permit, b, events)
-	if announced := a.watch.note(topic, errs); !announced && slices.Contains(errs, nil) {
-		a.askToAnnounce()
-	}
-	return errs
+	return nil
 }
 
 // recheck audits a topic that is in doubt, and says why its batch must not be sent. That finds a loss which
