@@ -209,6 +209,9 @@ func (a *audit) judge(ctx context.Context, addr string, r brokerapi.Receipt) bro
 			continue
 		}
 		fate := n.fateOf(ctx, stream, id, r.Server != "" && n.runID() != "" && r.Server != n.runID())
+		if n.runID() != runIDOf(n.info) { // the client has replaced the connection, which the epoch must show
+			_ = a.broker.meet(ctx, n.link)
+		}
 		if fate == brokerapi.Vanished && (r.Transient || a.broker.cfg.AcceptDrops) { // consumers delete the stream of a key
 			fate = brokerapi.Discarded
 		}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
@@ -146,5 +147,43 @@ func TestAuditor_RepeatsEveryTopicOfABatch(t *testing.T) {
 		time.Sleep(time.Minute)
 		w.want("orders", 0)
 		w.want("mails", 0)
+	})
+}
+
+// hookedAudit lets a test stand between the relay and the server's audit.
+type hookedAudit struct {
+	*logClient
+	hook func(context.Context, []brokerapi.Receipt) []brokerapi.Verdict
+}
+
+func (h hookedAudit) Audit(ctx context.Context, receipts []brokerapi.Receipt) []brokerapi.Verdict {
+	return h.hook(ctx, receipts)
+}
+
+// That the newest entry has survived one restart says nothing about what the next has taken.
+func TestAuditor_DiscardsAnAuditThatSpansARestart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{})
+		client, auditsUntilRestart := &logClient{logServer: &w.server}, atomic.Int32{}
+		broker := hookedAudit{client, func(ctx context.Context, receipts []brokerapi.Receipt) []brokerapi.Verdict {
+			if auditsUntilRestart.Add(-1) != 0 {
+				return client.Audit(ctx, receipts)
+			}
+			newest := client.Audit(ctx, receipts[:1])
+			w.server.restart(0)
+			<-ctx.Done()
+			return append(newest, client.Audit(ctx, receipts[1:])...)
+		}}
+		w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store, c.Brokers["default"] = w.db.Connect(), broker }))
+		w.write("orders", 3, 21*time.Second)
+
+		w.server.restart(w.server.count())
+		auditsUntilRestart.Store(2) // the first only samples
+		time.Sleep(5 * time.Minute)
+		if gaps := w.gaps(); len(gaps) > 0 {
+			t.Errorf("gaps %+v", gaps)
+		}
+		w.want("orders", 0)
 	})
 }

@@ -267,7 +267,8 @@ func (a *auditor) clock() time.Time {
 	return a.now.Add(time.Since(a.read))
 }
 
-// ask audits periods in one epoch, which becomes that of the gate.
+// ask audits periods in one epoch, which becomes that of the gate. An audit during which the epoch
+// changes counts as unanswered, because an entry that survived one restart proves nothing about the next.
 func (a *auditor) ask(ctx context.Context, broker brokerapi.Auditable, periods []checkpoint.Period, timeout time.Duration) []checkpoint.Audited {
 	asking, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -278,7 +279,11 @@ func (a *auditor) ask(ctx context.Context, broker brokerapi.Auditable, periods [
 			a.epoch, a.repeated, a.restsTo = epoch, nil, time.Time{}
 		}
 		a.announceDuring(ctx, func() { verdicts = broker.Audit(asking, receiptsOf(periods)) })
-		if broker.Epoch() == a.epoch || asking.Err() != nil {
+		if broker.Epoch() == a.epoch {
+			break
+		}
+		clear(verdicts)
+		if asking.Err() != nil {
 			break
 		}
 	}
