@@ -18,6 +18,8 @@ import (
 type logServer struct {
 	// reach bounds what a crash takes, unless it is 0.
 	reach time.Duration
+	// oneStream says that all topics have one destination, and so share batches.
+	oneStream bool
 
 	mu      sync.Mutex
 	run     int
@@ -94,9 +96,15 @@ type logClient struct {
 	dead atomic.Bool
 }
 
-func (*logClient) Hosts() []string                  { return []string{"log"} }
-func (*logClient) Close(context.Context) error      { return nil }
-func (*logClient) Destination(e relay.Event) string { return e.Topic }
+func (*logClient) Hosts() []string             { return []string{"log"} }
+func (*logClient) Close(context.Context) error { return nil }
+
+func (c *logClient) Destination(e relay.Event) string {
+	if c.oneStream {
+		return "all"
+	}
+	return e.Topic
+}
 
 func (c *logClient) Epoch() (epoch string) {
 	c.locked(func() { epoch = strconv.Itoa(c.run) })

@@ -20,8 +20,9 @@ import (
 // # A broker that forgets
 //
 // A server crashes beside killed relays, late commits, replays, a consumer that trims, and a second
-// producer. It may restart twice in a row, and answer audits slowly. A key's order is that of its first deliveries. What the consumer has read, followed by
-// what the server has in the end, must meet these rules:
+// producer. It may restart twice in a row, answer audits slowly, and have one stream for all topics.
+// A key's order is that of its first deliveries. What the consumer has read, followed by what the
+// server has in the end, must meet these rules:
 //
 //   - It has every event, and "status" shows neither a gap nor a resend.
 //   - The last arrivals of a key's events are in order, so a consumer without an inbox ends with the newest state.
@@ -34,7 +35,7 @@ func TestLog_GetsWhatItHasForgottenInOrder(t *testing.T) {
 		if w.IntN(2) == 0 {
 			w.server.reach = 20 * time.Second
 		}
-		w.trims = w.IntN(3) > 0
+		w.trims, w.server.oneStream = w.IntN(3) > 0, seed%3 == 1
 		for range 1 + w.IntN(2) {
 			w.kills = append(w.kills, w.startRelay())
 		}
