@@ -297,15 +297,14 @@ func (a *auditor) ask(ctx context.Context, broker brokerapi.Auditable, periods [
 // announceDuring waits for work that can take seconds, such as the audit of a slow server. Batches pass
 // meanwhile, and the first of them must not stay off the record for that long.
 func (a *auditor) announceDuring(ctx context.Context, work func()) {
-	done := make(chan struct{})
+	working, finish := context.WithCancel(context.Background())
 	go func() {
-		defer close(done)
+		defer finish()
 		work()
 	}()
-	for {
+	for working.Err() == nil { // no save begins after the work, because the next round saves with the gate open
 		select {
-		case <-done:
-			return
+		case <-working.Done():
 		case <-a.unannounced:
 			if a.sender.Until.IsZero() || a.saveFailed {
 				saving, cancel := context.WithTimeout(ctx, patience) // the gate may be closed
