@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/brokerapi"
-	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -66,60 +65,6 @@ func TestAuditor_AHistoryThatCannotBeReadIsReadAgain(t *testing.T) {
 	})
 }
 
-func TestAuditor_AnIdleRelayGoesOnRecordAlthoughItsFirstSaveFails(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var failsOnce atomic.Bool
-		w := newLogWorld(t, memory.Config{Hook: func(_ context.Context, method string, _ bool) error {
-			if method == "Update" && failsOnce.Swap(false) {
-				return errors.New("deadlock")
-			}
-			return nil
-		}})
-		crash := w.run()
-		w.write("orders", 1, 31*time.Second) // the next round is due in four seconds
-		failsOnce.Store(true)
-		w.write("mails", 1, 2*time.Second)
-		crash()
-		w.run()
-		time.Sleep(time.Minute)
-		w.server.restart(10)
-		time.Sleep(time.Minute)
-		w.want("mails", 0)
-	})
-}
-
-// If the relay died, its successor would look for events without a receipt only from that time on.
-func TestAuditor_ALongRepetitionClaimsNoReceiptsOfOtherTopics(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		read := make(chan struct{})
-		defer close(read)
-		w := newLogWorld(t, memory.Config{Hook: func(_ context.Context, method string, _ bool) error {
-			if method == "Recall" {
-				<-read
-			}
-			return nil
-		}})
-		w.run()
-		w.write("orders", 1, time.Second)
-		w.server.restart(0)
-		time.Sleep(20 * time.Second)
-		written := time.Now()
-		w.write("mails", 1, 20*time.Second)
-		w.want("mails", 0)
-
-		var record checkpoint.Record
-		testutil.Must(t, w.db.Connect().Archive().Update(t.Context(), "default", func(text string, _ time.Time) string {
-			record = checkpoint.Decode(text)
-			return text
-		}))
-		if s := record.Senders; len(s) != 1 || !s[0].Repeating || s[0].Since.After(written) {
-			t.Errorf("senders %+v, want one that repeats and has saved no receipt after %v", s, written)
-		}
-	})
-}
-
 // oneStream sends all topics to one destination, so that they share batches.
 type oneStream struct{ *logClient }
 
@@ -129,9 +74,7 @@ func TestAuditor_RepeatsEveryTopicOfABatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		w := newLogWorld(t, memory.Config{})
-		w.start(w.relay(func(c *relay.Config) {
-			c.Databases[0].Store, c.Brokers["default"] = w.db.Connect(), oneStream{&logClient{logServer: &w.server}}
-		}))
+		w.runWith(oneStream{&logClient{logServer: &w.server}})
 		w.write("earlier", 100, 0) // so that the batches are long
 		time.Sleep(time.Minute)
 		tx := w.db.Begin()
@@ -175,7 +118,7 @@ func TestAuditor_DiscardsAnAuditThatSpansARestart(t *testing.T) {
 			<-ctx.Done()
 			return append(newest, client.Audit(ctx, receipts[1:])...)
 		}}
-		w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store, c.Brokers["default"] = w.db.Connect(), broker }))
+		w.runWith(broker)
 		w.write("orders", 3, 21*time.Second)
 
 		w.server.restart(w.server.count())

@@ -123,6 +123,11 @@ func (w *logWorld) run() (crash func()) {
 	}
 }
 
+// runWith starts a relay whose broker is a wrapped [logClient].
+func (w *logWorld) runWith(broker relay.Broker) {
+	w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store, c.Brokers["default"] = w.db.Connect(), broker }))
+}
+
 // write adds ten events of different keys, n times, with a pause after each time.
 func (w *logWorld) write(topic string, n int, pause time.Duration) {
 	for range n {

@@ -1,0 +1,175 @@
+package scenariotest
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+func (w *logWorld) record() (record checkpoint.Record) {
+	testutil.Must(w.t, w.db.Connect().Archive().Update(w.t.Context(), "default", func(text string, _ time.Time) string {
+		record = checkpoint.Decode(text)
+		return text
+	}))
+	return record
+}
+
+func TestAuditor_AnIdleRelayGoesOnRecordAlthoughItsFirstSaveFails(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var failsOnce atomic.Bool
+		w := newLogWorld(t, memory.Config{Hook: func(_ context.Context, method string, _ bool) error {
+			if method == "Update" && failsOnce.Swap(false) {
+				return errors.New("deadlock")
+			}
+			return nil
+		}})
+		crash := w.run()
+		w.write("orders", 1, 31*time.Second) // the next round is due in four seconds
+		failsOnce.Store(true)
+		w.write("mails", 1, 2*time.Second)
+		crash()
+		w.run()
+		time.Sleep(time.Minute)
+		w.server.restart(10)
+		time.Sleep(time.Minute)
+		w.want("mails", 0)
+	})
+}
+
+// If the relay died, its successor would look for events without a receipt only from that time on.
+func TestAuditor_ALongRepetitionClaimsNoReceiptsOfOtherTopics(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		read := make(chan struct{})
+		defer close(read)
+		w := newLogWorld(t, memory.Config{Hook: func(_ context.Context, method string, _ bool) error {
+			if method == "Recall" {
+				<-read
+			}
+			return nil
+		}})
+		w.run()
+		w.write("orders", 1, time.Second)
+		w.server.restart(0)
+		time.Sleep(20 * time.Second)
+		written := time.Now()
+		w.write("mails", 1, 20*time.Second)
+		w.want("mails", 0)
+
+		if s := w.record().Senders; len(s) != 1 || !s[0].Repeating || s[0].Since.After(written) {
+			t.Errorf("senders %+v, want one that repeats and has saved no receipt after %v", s, written)
+		}
+	})
+}
+
+// lateAnswers stores a batch at once, and answers after a time that depends on the topic.
+type lateAnswers struct {
+	*logClient
+	delays map[string]time.Duration
+}
+
+func (l lateAnswers) Publish(ctx context.Context, events []relay.Event) []error {
+	var receipts []brokerapi.Receipt
+	call := brokerapi.CallOf(ctx)
+	take := call.TakeReceipt
+	call.TakeReceipt = func(r brokerapi.Receipt) { receipts = append(receipts, r) }
+	errs := l.logClient.Publish(brokerapi.WithCall(ctx, call), events)
+	time.Sleep(l.delays[events[0].Topic])
+	for _, r := range receipts {
+		take(r)
+	}
+	return errs
+}
+
+// restartDuringBatches lets an idle relay find a loss while some batches wait for their answers.
+func (w *logWorld) restartDuringBatches(delays map[string]time.Duration) {
+	w.runWith(lateAnswers{&logClient{logServer: &w.server}, delays})
+	w.write("orders", 1, 33*time.Second) // the next round is due in two seconds
+	for topic := range delays {
+		w.db.Insert(relay.Row{Key: relay.Key{Topic: topic, Key: "a"}})
+	}
+	time.Sleep(time.Second)
+	w.server.restart(0)
+}
+
+func TestAuditor_AnIdleRelayGoesOnRecordWhileItWaitsForItsBatches(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{})
+		w.restartDuringBatches(map[string]time.Duration{"mails": 3 * time.Second, "invoices": 8 * time.Second})
+		time.Sleep(3 * time.Second)
+		if r := w.record(); len(r.Senders) != 1 || !slices.ContainsFunc(r.Periods, func(p checkpoint.Period) bool { return p.Topic == "mails" }) {
+			t.Errorf("got %+v, want a sender and the receipt of its batch", r)
+		}
+	})
+}
+
+func TestAuditor_ASaveThatHangsHoldsOtherTopicsOnlyBriefly(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var hangs atomic.Bool
+		w := newLogWorld(t, memory.Config{Hook: func(ctx context.Context, method string, _ bool) error {
+			if method == "Update" && hangs.Load() {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}})
+		w.restartDuringBatches(map[string]time.Duration{"mails": 3 * time.Second, "invoices": 4 * time.Second})
+		time.Sleep(1500 * time.Millisecond)
+		hangs.Store(true)
+		w.write("payments", 1, 5*time.Second)
+		w.want("payments", 0)
+		hangs.Store(false)
+	})
+}
+
+// A node of a cluster restarts in the same epoch, so only the topic's own receipt shows the loss.
+func TestAuditor_AFailedBatchAuditsTheReceiptsThatWereSavedDuringAnAudit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{})
+		client, slow := &logClient{logServer: &w.server}, make(chan struct{})
+		w.runWith(hookedAudit{client, func(ctx context.Context, receipts []brokerapi.Receipt) []brokerapi.Verdict {
+			select {
+			case slow <- struct{}{}:
+				<-ctx.Done()
+			default:
+			}
+			verdicts := client.Audit(ctx, receipts)
+			for i := range verdicts {
+				if verdicts[i].Fate == brokerapi.Vanished {
+					verdicts[i].Fate = brokerapi.Forgotten
+				}
+			}
+			return verdicts
+		}})
+		w.write("orders", 1, 31*time.Second)
+		<-slow
+		mail := func(body string) {
+			w.db.Insert(relay.Row{Key: relay.Key{Topic: "mails", Key: "a"}, Payload: []byte(body)})
+			time.Sleep(200 * time.Millisecond)
+		}
+		mail("first")
+		w.server.with(func() { w.server.entries, w.server.down = w.server.entries[:10], "mails" })
+		mail("second")
+		w.server.with(func() { w.server.down = "" })
+		time.Sleep(time.Minute)
+
+		w.server.with(func() {
+			if got := w.server.entries[10:]; len(got) != 2 || got[0].payload != "first" || got[1].payload != "second" {
+				t.Errorf("got %+v, want both mails in order", got)
+			}
+		})
+	})
+}
