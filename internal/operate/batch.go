@@ -177,7 +177,8 @@ func (r Runner) nextOfRange(ctx context.Context, op Operation, size int) (b batc
 		b.last = len(b.refs) < size && b.add(e.Ref)
 		return b.last
 	})
-	if b.last = b.last || int64(len(b.refs)) == op.Left; b.last || err != nil {
+	b.last = b.last || int64(len(b.refs)) == op.Left
+	if b.last || err != nil {
 		return b, err
 	}
 	s.After = &b.refs[len(b.refs)-1]

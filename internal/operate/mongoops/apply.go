@@ -43,7 +43,9 @@ func (t transaction) Apply(ctx context.Context, op operate.Operation, refs []ope
 			named[ref] = true
 		}
 		events = slices.DeleteFunc(events, func(e stored) bool {
-			return !named[op.Action.RefOf(e.Event)] || !op.Takes(e.Event) || op.Action.Sends() && e.malformed()
+			selected := named[op.Action.RefOf(e.Event)] && op.Takes(e.Event)
+			unsendable := op.Action.Sends() && e.malformed()
+			return !selected || unsendable
 		})
 		if len(events) == 0 {
 			continue
