@@ -7,17 +7,35 @@ import (
 	"net"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
 
 // Distant returns a URL by which a server is a round trip away, or its own URL for a round trip of 0.
-// Unlike a [FaultProxy], the link keeps reading while bytes are in flight, as a network does.
 func Distant(t testing.TB, serverURL string, roundTrip time.Duration) string {
 	t.Helper()
 	if roundTrip == 0 {
 		return serverURL
 	}
+	return NewLink(t, serverURL, roundTrip).URL
+}
+
+// Link adds a round trip to the connections to a server. Unlike a [FaultProxy], it keeps reading
+// while bytes are in flight, as a network does.
+type Link struct {
+	// URL is that of the server, with the link's address.
+	URL string
+	// Sent counts the bytes from clients.
+	Sent atomic.Int64
+
+	server string
+	oneWay time.Duration
+}
+
+// NewLink starts a link that ends with the test.
+func NewLink(t testing.TB, serverURL string, roundTrip time.Duration) *Link {
+	t.Helper()
 	u, err := url.Parse(serverURL)
 	if err != nil {
 		t.Fatal(err)
@@ -26,7 +44,7 @@ func Distant(t testing.TB, serverURL string, roundTrip time.Duration) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := u.Host
+	l := &Link{server: u.Host, oneWay: roundTrip / 2}
 	var running sync.WaitGroup
 	t.Cleanup(func() {
 		_ = listener.Close()
@@ -34,16 +52,17 @@ func Distant(t testing.TB, serverURL string, roundTrip time.Duration) string {
 	})
 	running.Go(func() {
 		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			running.Go(func() { serveLink(t.Context(), client, server, roundTrip/2) })
+			running.Go(func() { l.serve(t.Context(), client) })
 		}
 	})
 	u.Host = listener.Addr().String()
-	return u.String()
+	l.URL = u.String()
+	return l
 }
 
-func serveLink(ctx context.Context, client net.Conn, address string, oneWay time.Duration) {
+func (l *Link) serve(ctx context.Context, client net.Conn) {
 	defer client.Close() //nolint:errcheck // nothing to save
-	server, err := net.Dial("tcp", address)
+	server, err := net.Dial("tcp", l.server)
 	if err != nil {
 		return
 	}
@@ -52,13 +71,13 @@ func serveLink(ctx context.Context, client net.Conn, address string, oneWay time
 		_ = server.Close()
 	})()
 	var answers sync.WaitGroup
-	answers.Go(func() { forwardLate(client, server, oneWay) })
-	forwardLate(server, client, oneWay)
+	answers.Go(func() { l.forward(client, server, new(atomic.Int64)) })
+	l.forward(server, client, &l.Sent)
 	answers.Wait()
 }
 
-// forwardLate writes each chunk after a delay, and closes its destination after the last.
-func forwardLate(to io.WriteCloser, from io.Reader, delay time.Duration) {
+// forward writes each chunk after a delay, and closes its destination after the last.
+func (l *Link) forward(to io.WriteCloser, from io.Reader, count *atomic.Int64) {
 	type chunk struct {
 		data []byte
 		due  time.Time
@@ -68,7 +87,8 @@ func forwardLate(to io.WriteCloser, from io.Reader, delay time.Duration) {
 		defer close(inFlight)
 		buffer := make([]byte, 256<<10)
 		for n, err := from.Read(buffer); err == nil; n, err = from.Read(buffer) {
-			inFlight <- chunk{bytes.Clone(buffer[:n]), time.Now().Add(delay)}
+			count.Add(int64(n))
+			inFlight <- chunk{bytes.Clone(buffer[:n]), time.Now().Add(l.oneWay)}
 		}
 	}()
 	defer to.Close() //nolint:errcheck // nothing to save

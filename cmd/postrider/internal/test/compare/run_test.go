@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/cmd/postrider/internal/bench/sqlbench"
 	"github.com/postrider/postrider/cmd/postrider/internal/test/compare/report"
+	"github.com/postrider/postrider/internal/test/testenv"
 	"github.com/postrider/postrider/internal/test/testutil"
 )
 
@@ -33,7 +34,7 @@ type run struct {
 	sink      sink
 	// relayDatabase and relayBroker are the URLs that the relays get.
 	relayDatabase, relayBroker string
-	brokerLink                 *link // nil except at a distance
+	brokerLink                 *testenv.Link // nil except at a distance
 	// keepsHistory leaves Postrider's retention at its default.
 	keepsHistory bool
 
