@@ -148,7 +148,6 @@ func (a *auditor) tellAnnounced() {
 	announced := !a.sender.Until.IsZero()
 	a.watch.mu.Lock()
 	a.watch.announced = announced
-	a.watch.newest = newest(a.record.Periods, a.hosts, 1) // the batches no longer find the saved receipts
 	a.watch.mu.Unlock()
 	if !announced && a.watch.receipts.any() { // a batch has ended while the relay left the record
 		a.askToAnnounce()
@@ -166,7 +165,7 @@ func (a *auditor) askToAnnounce() {
 
 // takePeriods returns those that are not on record yet.
 func (a *auditor) takePeriods() []checkpoint.Period {
-	a.unsaved.add(a.watch.receipts.take()...)
+	a.unsaved.add(a.watch.takeReceipts()...)
 	return a.unsaved.take()
 }
 

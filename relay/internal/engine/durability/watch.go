@@ -24,7 +24,7 @@ type watch struct {
 
 	mu        sync.Mutex
 	announced bool                // the record has this relay as a sender
-	newest    []checkpoint.Period // of each log on record
+	newest    []checkpoint.Period // of each log on record, and those taken since
 	news      chan struct{}       // closed when the record has been read again
 	held      map[string]error    // by the topic as it was written, or "" for all
 	doubts    map[string]doubt    // by the topic of a period, or "" for all
@@ -149,6 +149,16 @@ func (w *watch) holdOf(written string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return cmp.Or(w.held[written], w.held[""])
+}
+
+// takeReceipts hands the receipts over to be saved. Batches still audit them, until [auditor.follow]
+// replaces them together with the holds. So a lost entry is always either audited or held.
+func (w *watch) takeReceipts() []checkpoint.Period {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	taken := w.receipts.take()
+	w.newest = slices.Concat(w.newest, taken)
+	return taken
 }
 
 // doubted returns the doubt about a topic, and the periods to audit for it.
