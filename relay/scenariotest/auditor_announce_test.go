@@ -133,3 +133,35 @@ func TestAuditor_ASaveThatHangsHoldsOtherTopicsOnlyBriefly(t *testing.T) {
 		hangs.Store(false)
 	})
 }
+
+// A claim writes the relay's entry as a sender, but none of its receipts.
+func TestAuditor_AClaimAfterAFailedSaveClaimsNoReceipts(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var failsOnce, hangs atomic.Bool
+		w := newLogWorld(t, memory.Config{Hook: func(ctx context.Context, method string, _ bool) error {
+			if method == "Update" && failsOnce.Swap(false) {
+				return errors.New("deadlock")
+			}
+			if method == "Recall" && hangs.Load() {
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			return nil
+		}})
+		w.run()
+		w.write("orders", 1, time.Second)
+		w.server.with(func() { w.server.down = "orders" }) // each round claims the repetition again
+		w.server.restart(0)
+		w.write("mails", 15, 2*time.Second)
+		written := time.Now()
+		w.write("invoices", 1, time.Second) // the relay is on record, so this waits for the next round
+		failsOnce.Store(true)
+		hangs.Store(true)
+		time.Sleep(10 * time.Second)
+
+		if s := w.record().Senders; len(s) != 1 || !s[0].Repeating || s[0].Since.After(written) {
+			t.Errorf("senders %+v, want one that repeats and has saved no receipt after %v", s, written)
+		}
+	})
+}

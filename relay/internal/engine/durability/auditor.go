@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
 	"github.com/postrider/postrider/internal/contract/stored/place"
 	"github.com/postrider/postrider/internal/contract/xtime"
+	"github.com/postrider/postrider/internal/text/instant"
 )
 
 // auditor is the [protocol] for an [brokerapi.Auditable]. Such a destination does not drop repeated
@@ -134,12 +135,21 @@ func (a *auditor) save(ctx context.Context, reread, periodic bool) {
 	a.sender = sender
 	a.tellAnnounced()
 	if err != nil {
-		a.unsaved.add(periods...)
+		a.keepUnsaved(periods)
 	}
 	if err != nil && !a.saveFailed { // a database that fails for longer records no outcomes either
 		time.AfterFunc(waitStep, a.askToAnnounce)
 	}
 	a.saveFailed = err != nil
+}
+
+// keepUnsaved leaves periods to the next save. Until then, this relay's entry as a sender covers them,
+// because a claim writes that entry without any receipts.
+func (a *auditor) keepUnsaved(periods []checkpoint.Period) {
+	a.unsaved.add(periods...)
+	for _, p := range periods {
+		a.sender.Since = instant.Earlier(a.sender.Since, a.clock().Add(-time.Since(p.From)))
+	}
 }
 
 // tellAnnounced lets the batches know whether this relay is on record as a sender. If it is not, the next
