@@ -72,11 +72,15 @@ func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broke
 	return errs
 }
 
-// topicsOf returns the topics of a batch. It has several if they share a destination.
+// topicsOf returns one topic for each period of a batch. It has several if they share a destination.
 func (a *auditor) topicsOf(rows []*storeapi.Row) (topics []*routing.Topic) {
-	for _, row := range rows {
-		if !slices.ContainsFunc(topics, func(t *routing.Topic) bool { return t.Name == row.Topic }) {
-			topics = append(topics, a.cfg.Outbox.Topic(row.Topic, nil))
+	for i, row := range rows {
+		if i > 0 && row.Topic == rows[i-1].Topic {
+			continue
+		}
+		t := a.cfg.Outbox.Topic(row.Topic, nil)
+		if !slices.ContainsFunc(topics, func(o *routing.Topic) bool { return o.Written == t.Written && o.Branch == t.Branch }) {
+			topics = append(topics, t)
 		}
 	}
 	return topics
