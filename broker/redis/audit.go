@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -133,6 +134,9 @@ func (b *Broker) Audit(ctx context.Context, receipts []brokerapi.Receipt) []brok
 	for i, r := range receipts {
 		verdicts[i] = a.judge(ctx, home.addr, r)
 	}
+	if slices.ContainsFunc(verdicts, func(v brokerapi.Verdict) bool { return v.Fate != brokerapi.Present }) {
+		a.meetAgain(ctx)
+	}
 	return verdicts
 }
 
@@ -155,6 +159,20 @@ func (a *audit) close() {
 			n.release()
 			a.broker.links.give(n.link)
 		}
+	}
+}
+
+// meetAgain makes the epoch show a server that has changed during the audit.
+func (a *audit) meetAgain(ctx context.Context) {
+	for addr := range a.nodes {
+		n := a.node(ctx, addr)
+		if n == nil {
+			continue
+		}
+		if text, err := n.client.Info(ctx, "server").Result(); err == nil {
+			n.server.Store(new(runIDOf(parseInfo(text))))
+		}
+		_ = a.broker.meet(ctx, n.link)
 	}
 }
 
@@ -209,9 +227,6 @@ func (a *audit) judge(ctx context.Context, addr string, r brokerapi.Receipt) bro
 			continue
 		}
 		fate := n.fateOf(ctx, stream, id, r.Server != "" && n.runID() != "" && r.Server != n.runID())
-		if n.runID() != runIDOf(n.info) { // the client has replaced the connection, which the epoch must show
-			_ = a.broker.meet(ctx, n.link)
-		}
 		if fate == brokerapi.Vanished && (r.Transient || a.broker.cfg.AcceptDrops) { // consumers delete the stream of a key
 			fate = brokerapi.Discarded
 		}

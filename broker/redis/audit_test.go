@@ -1,15 +1,21 @@
 package redis_test
 
 import (
+	"bytes"
 	"fmt"
+	"io"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/postrider/postrider/broker/internal/adaptertest"
 	"github.com/postrider/postrider/broker/redis"
+	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/testenv"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -43,6 +49,56 @@ func TestAudit(t *testing.T) {
 			AddForeign: func(payload string) { server.Do(t, "XADD", "orders", "*", "data", payload) },
 		}
 	})
+}
+
+// failoverProxy keeps its clients' connections, and changes to the second server at the first request
+// that contains a word.
+func failoverProxy(t *testing.T, first, second, word string) (url string) {
+	listener, err := net.Listen("tcp4", "127.0.0.1:0")
+	testutil.Must(t, err)
+	t.Cleanup(func() { _ = listener.Close() })
+	var failedOver atomic.Bool
+	serve := func(client net.Conn) {
+		servers := map[bool]net.Conn{}
+		for after, addr := range map[bool]string{false: first, true: second} {
+			server, err := net.Dial("tcp", addr)
+			if err != nil {
+				return
+			}
+			defer server.Close()
+			go func() { _, _ = io.Copy(client, server) }()
+			servers[after] = server
+		}
+		request := make([]byte, 64<<10)
+		for n, err := client.Read(request); err == nil; n, err = client.Read(request) {
+			if bytes.Contains(request[:n], []byte(word)) {
+				failedOver.Store(true)
+			}
+			_, _ = servers[failedOver.Load()].Write(request[:n])
+		}
+	}
+	go func() {
+		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
+			go serve(client)
+		}
+	}()
+	return "redis://" + listener.Addr().String()
+}
+
+// Otherwise the relay would take the entry for deleted, and not send it again.
+func TestAudit_AFailoverDuringItChangesTheEpoch(t *testing.T) {
+	t.Parallel()
+	first, second := testenv.StartRedis(t, testenv.RedisConfig{}), testenv.StartRedis(t, testenv.RedisConfig{})
+	b := newBroker(t, redis.Config{URL: failoverProxy(t, first.Addr(), second.Addr(), "XINFO")})
+	receipts := []brokerapi.Receipt{{Server: b.ServerID(t.Context()), Entry: "1-0 orders"}}
+	before := b.Epoch()
+
+	if b.Audit(t.Context(), receipts); b.Epoch() == before {
+		t.Error("the epoch is the same")
+	}
+	if v := b.Audit(t.Context(), receipts)[0]; v.Fate != brokerapi.Forgotten {
+		t.Errorf("the next audit says %+v, want that the entry is forgotten", v)
+	}
 }
 
 // writeNumbered writes the events "KEY N" with the numbers from one up to another, over ten keys.
