@@ -113,6 +113,7 @@ func (a *auditor) openGate(epoch string) {
 
 // save records this relay's receipts. It leaves the database alone if nothing can have changed.
 func (a *auditor) save(ctx context.Context, reread, periodic bool) {
+	taken := time.Now() // batches pass during the write, and their receipts wait for the next
 	periods := a.takePeriods()
 	announced, open := !a.sender.Until.IsZero(), a.gaps > 0 || len(a.record.Forgotten(a.hosts)) > 0
 	if len(periods) == 0 && !reread && !open && !(announced && periodic) {
@@ -126,7 +127,7 @@ func (a *auditor) save(ctx context.Context, reread, periodic bool) {
 	}
 	err := a.change(ctx, func(record *checkpoint.Record, now time.Time) {
 		record.AddPeriods(a.onRecord(periods, now), now)
-		sender.Since, sender.Until, sender.Holding = now, time.Time{}, a.holding
+		sender.Since, sender.Until, sender.Holding = now.Add(-time.Since(taken)), time.Time{}, a.holding
 		if sends {
 			sender.Until = now.Add(a.spanLength())
 		}
