@@ -75,7 +75,7 @@ func TestAuditor_AFailedBatchAuditsTheReceiptsThatAreBeingSaved(t *testing.T) {
 		}})
 		client := &logClient{logServer: &w.server}
 		w.runWith(hookedAudit{client, client.auditCluster})
-		w.write("orders", 1, 31*time.Second)
+		w.write("orders", 1, 4900*time.Millisecond) // the next save falls between the mails
 		slowOnce.Store(true)
 		w.wantOrderAfterANodeRestarts()
 	})

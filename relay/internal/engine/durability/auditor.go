@@ -1,7 +1,6 @@
 package durability
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -15,7 +14,6 @@ import (
 	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
 	"github.com/postrider/postrider/internal/contract/stored/place"
 	"github.com/postrider/postrider/internal/contract/xtime"
-	"github.com/postrider/postrider/internal/text/instant"
 )
 
 // auditor is the [protocol] for an [brokerapi.Auditable]. Such a destination does not drop repeated
@@ -25,7 +23,7 @@ import (
 //
 // The gate is open for one epoch of the broker. So after a restart or a failover, an audit precedes
 // the first event, and a topic whose audit has no answer waits for one (watch.go). Unlike for a SQL inbox,
-// batches wait for no span, and a checkpoint that cannot be read stops nothing.
+// no event waits for a span (sender.go), and a checkpoint that cannot be read stops nothing.
 type auditor struct {
 	*keeper
 	watch watch
@@ -33,8 +31,8 @@ type auditor struct {
 	unsaved receipts
 	// saveFailed says that the last save has not reached the database.
 	saveFailed bool
-	// unannounced says that a batch has been accepted while this relay was not on record as a sender.
-	unannounced chan struct{}
+	// announcement tells the batches whether this relay is on record as a sender.
+	announcement announcement
 
 	sender  checkpoint.Sender // this relay, as it is on record
 	hosts   string
@@ -65,8 +63,9 @@ const (
 
 func newAuditor(k *keeper) *auditor {
 	return &auditor{
-		keeper: k, sender: checkpoint.Sender{ID: rand.Text()[:8]}, inherits: true, unannounced: make(chan struct{}, 1),
-		watch: watch{doubts: map[string]doubt{}, news: make(chan struct{})},
+		keeper: k, sender: checkpoint.Sender{ID: rand.Text()[:8]}, inherits: true,
+		watch:        watch{doubts: map[string]doubt{}, news: make(chan struct{})},
+		announcement: announcement{asked: make(chan struct{}, 1), pending: make(chan struct{})},
 	}
 }
 
@@ -82,7 +81,10 @@ func (a *auditor) round(ctx context.Context, d demand, periodic bool) error {
 	// A standby's routes could omit events of a period, which would then count as repeated.
 	serves := d.used || a.balancer.InForce()
 	audited := a.epoch
-	early := time.AfterFunc(patience, func() { a.openGate(audited) })
+	early := time.AfterFunc(patience, func() {
+		a.announcement.set(true)
+		a.openGate(audited)
+	})
 	a.save(ctx, serves && (a.behind || broker.Epoch() != a.epoch), periodic)
 	early.Stop()
 	if d.crashed {
@@ -109,87 +111,6 @@ func (a *auditor) round(ctx context.Context, d demand, periodic bool) error {
 
 func (a *auditor) openGate(epoch string) {
 	a.gate.open(permit{site: epoch, until: time.Now().Add(math.MaxInt64), lowest: math.MinInt64})
-}
-
-// save records this relay's receipts. It leaves the database alone if nothing can have changed.
-func (a *auditor) save(ctx context.Context, reread, periodic bool) {
-	taken := time.Now() // batches pass during the write, and their receipts wait for the next
-	periods := a.takePeriods()
-	announced, open := !a.sender.Until.IsZero(), a.gaps > 0 || len(a.record.Forgotten(a.hosts)) > 0
-	if len(periods) == 0 && !reread && !open && !(announced && periodic) {
-		return
-	}
-	// A relay stays a sender until its last outcomes are surely in the history.
-	sends := len(periods) > 0 || announced && (!periodic || open && !a.holding)
-	sender := a.sender
-	if len(periods) > 0 {
-		sender.Lowest = slices.MinFunc(periods, func(a, b checkpoint.Period) int { return cmp.Compare(a.Lowest, b.Lowest) }).Lowest
-	}
-	err := a.change(ctx, func(record *checkpoint.Record, now time.Time) {
-		record.AddPeriods(a.onRecord(periods, now), now)
-		sender.Since, sender.Until, sender.Holding = now.Add(-time.Since(taken)), time.Time{}, a.holding
-		if sends {
-			sender.Until = now.Add(a.spanLength())
-		}
-		record.SetSender(sender)
-	})
-	a.sender = sender
-	a.tellAnnounced()
-	if err != nil {
-		a.keepUnsaved(periods)
-	}
-	if err != nil && !a.saveFailed { // a database that fails for longer records no outcomes either
-		time.AfterFunc(waitStep, a.askToAnnounce)
-	}
-	a.saveFailed = err != nil
-}
-
-// keepUnsaved leaves periods to the next save. Until then, this relay's entry as a sender covers them,
-// because a claim writes that entry without any receipts.
-func (a *auditor) keepUnsaved(periods []checkpoint.Period) {
-	a.unsaved.add(periods...)
-	for _, p := range periods {
-		a.sender.Since = instant.Earlier(a.sender.Since, a.clock().Add(-time.Since(p.From)))
-	}
-}
-
-// tellAnnounced lets the batches know whether this relay is on record as a sender. If it is not, the next
-// batch asks for a round at once, because nobody would know of its events if the relay died.
-func (a *auditor) tellAnnounced() {
-	announced := !a.sender.Until.IsZero()
-	a.watch.mu.Lock()
-	a.watch.announced = announced
-	a.watch.mu.Unlock()
-	if !announced && a.watch.receipts.any() { // a batch has ended while the relay left the record
-		a.askToAnnounce()
-	}
-}
-
-// askToAnnounce has the receipts saved at once, by a new round or by one that waits for an audit.
-func (a *auditor) askToAnnounce() {
-	a.gate.nudge()
-	select {
-	case a.unannounced <- struct{}{}:
-	default:
-	}
-}
-
-// takePeriods returns those that are not on record yet.
-func (a *auditor) takePeriods() []checkpoint.Period {
-	a.unsaved.add(a.watch.takeReceipts()...)
-	return a.unsaved.take()
-}
-
-// onRecord returns this relay's periods with times by the database's clock, and notes them as its own.
-func (a *auditor) onRecord(periods []checkpoint.Period, now time.Time) []checkpoint.Period {
-	periods = slices.Clone(periods)
-	for i := range periods {
-		p := &periods[i]
-		p.From, p.Until = now.Add(-time.Since(p.From)).Truncate(time.Millisecond), now.Add(-time.Since(p.Until)).Truncate(time.Millisecond)
-		p.Hosts = a.hosts
-		a.noteOwn(p.Gap("").Until)
-	}
-	return periods
 }
 
 // change updates the record, and logs the gaps that this makes. After an error, only the copy in memory has changed.
@@ -302,27 +223,6 @@ func (a *auditor) ask(ctx context.Context, broker brokerapi.Auditable, periods [
 		audited[i] = checkpoint.Audited{Period: p, Verdict: verdicts[i]}
 	}
 	return audited
-}
-
-// announceDuring waits for work that can take seconds, such as the audit of a slow server. Batches pass
-// meanwhile, and the first of them must not stay off the record for that long.
-func (a *auditor) announceDuring(ctx context.Context, work func()) {
-	working, finish := context.WithCancel(context.Background())
-	go func() {
-		defer finish()
-		work()
-	}()
-	for working.Err() == nil { // no save begins after the work, because the next round saves with the gate open
-		select {
-		case <-working.Done():
-		case <-a.unannounced:
-			if a.sender.Until.IsZero() || a.saveFailed {
-				saving, cancel := context.WithTimeout(ctx, patience) // the gate may be closed
-				a.save(saving, false, false)
-				cancel()
-			}
-		}
-	}
 }
 
 // last records the receipts of the relay's last batches. A Drain also sends again what the broker has

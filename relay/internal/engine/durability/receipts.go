@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/brokerapi"
@@ -69,17 +70,18 @@ func (c *receipts) of(topic string) (found []checkpoint.Period) {
 	return found
 }
 
-// collect returns the context for a batch that begins now.
-func (c *receipts) collect(ctx context.Context, rt *routing.Route, lowest int64, topics ...string) context.Context {
-	began := time.Now()
+// collect returns the context for a batch that begins now, and a flag that its first receipt sets.
+func (c *receipts) collect(ctx context.Context, rt *routing.Route, lowest int64, topics ...string) (context.Context, *atomic.Bool) {
+	began, hasReceipt := time.Now(), new(atomic.Bool)
 	call := brokerapi.CallOf(ctx)
 	call.TakeReceipt = func(r brokerapi.Receipt) {
+		hasReceipt.Store(true)
 		r.Transient = !rt.Address.Static()
 		for _, topic := range topics {
 			c.add(checkpoint.Period{Receipt: r, Topic: topic, From: began, Until: time.Now(), Lowest: lowest})
 		}
 	}
-	return brokerapi.WithCall(ctx, call)
+	return brokerapi.WithCall(ctx, call), hasReceipt
 }
 
 // periodTopic returns the name under which periods have a topic.

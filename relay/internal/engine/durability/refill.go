@@ -88,7 +88,12 @@ func (a *auditor) claim(ctx context.Context) (claimed bool) {
 			a.extendClaim(record, now, 0)
 		}
 	})
-	return claimed && err == nil
+	if !claimed || err != nil {
+		return false
+	}
+	a.sender.Until = a.now.Add(a.spanLength())
+	a.announcement.set(true) // no save runs during the repetition
+	return true
 }
 
 // extendClaim leaves Since alone, because it saves no receipts of the topics that flow meanwhile.
@@ -237,7 +242,8 @@ func (b *refill) Wants(e *resend.Event) bool {
 }
 
 func (b *refill) Begin(ctx context.Context, first *resend.Event) context.Context {
-	return b.receipts.collect(ctx, first.Way.Route, b.query.Lowest, topicOf(first))
+	ctx, _ = b.receipts.collect(ctx, first.Way.Route, b.query.Lowest, topicOf(first))
+	return ctx
 }
 
 func (b *refill) Sent(e *resend.Event) {

@@ -22,13 +22,12 @@ import (
 type watch struct {
 	receipts receipts
 
-	mu        sync.Mutex
-	announced bool                // the record has this relay as a sender
-	newest    []checkpoint.Period // of each log on record, and those taken since
-	news      chan struct{}       // closed when the record has been read again
-	held      map[string]error    // by the topic as it was written, or "" for all
-	doubts    map[string]doubt    // by the topic of a period, or "" for all
-	raised    int                 // counts the doubts
+	mu     sync.Mutex
+	newest []checkpoint.Period // of each log on record, and those taken since
+	news   chan struct{}       // closed when the record has been read again
+	held   map[string]error    // by the topic as it was written, or "" for all
+	doubts map[string]doubt    // by the topic of a period, or "" for all
+	raised int                 // counts the doubts
 	// unrecorded says that a dead relay may have sent events of any topic, for which no receipt is on record.
 	unrecorded bool
 	horizon    time.Time // older periods are not sent again, so nothing waits for their audit
@@ -63,11 +62,13 @@ func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broke
 		}
 		names = append(names, periodTopic(t))
 	}
-	errs := a.gate.send(a.watch.receipts.collect(ctx, rt, lowest, names...), permit, b, events)
+	collecting, hasReceipt := a.watch.receipts.collect(ctx, rt, lowest, names...)
+	errs := a.gate.send(collecting, permit, b, events)
 	for _, name := range names {
-		if announced := a.watch.note(name, errs); !announced && slices.Contains(errs, nil) {
-			a.askToAnnounce()
-		}
+		a.watch.note(name, errs)
+	}
+	if hasReceipt.Load() {
+		a.awaitAnnouncement(ctx)
 	}
 	return errs
 }
@@ -239,8 +240,8 @@ func (w *watch) resolve(topic string, answered doubt) {
 	}
 }
 
-// note takes the results of a batch, and reports whether the record has this relay as a sender.
-func (w *watch) note(topic string, errs []error) (announced bool) {
+// note takes the results of a batch.
+func (w *watch) note(topic string, errs []error) {
 	outage := slices.ContainsFunc(errs, func(err error) bool {
 		return err != nil && !errclass.Refused(err) && !errors.Is(err, errclass.ErrHeld)
 	})
@@ -252,7 +253,6 @@ func (w *watch) note(topic string, errs []error) (announced bool) {
 	if !outage && !w.doubts[topic].holds {
 		delete(w.doubts, topic)
 	}
-	return w.announced
 }
 
 // follow tells the batches what the record says. It reports whether a topic is held that was not.
@@ -274,7 +274,6 @@ func (a *auditor) follow() (holdsMore bool) {
 	}
 	close(w.news)
 	w.news = make(chan struct{})
-	w.announced = !a.sender.Until.IsZero()
 	w.unrecorded = a.hasUnrecorded()
 	w.newest = newest(record.Periods, hosts, 1)
 	w.held = held
