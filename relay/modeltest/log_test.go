@@ -21,8 +21,8 @@ import (
 //
 // A server crashes beside killed relays, late commits, replays, a consumer that trims, and a second
 // producer. It may restart twice in a row, answer audits slowly, and have one stream for all topics.
-// A key's order is that of its first deliveries. What the consumer has read, followed by what the
-// server has in the end, must meet these rules:
+// The checkpoint may be slow to write. A key's order is that of its first deliveries. What the consumer
+// has read, followed by what the server has in the end, must meet these rules:
 //
 //   - It has every event, and "status" shows neither a gap nor a resend.
 //   - The last arrivals of a key's events are in order, so a consumer without an inbox ends with the newest state.
@@ -31,7 +31,11 @@ import (
 func TestLog_GetsWhatItHasForgottenInOrder(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, 60, func(t *testing.T, seed uint64) {
-		w := &logWorld{t: t, Rand: rand.New(rand.NewPCG(seed, 0)), db: memory.New(memory.Config{})}
+		w := &logWorld{t: t, Rand: rand.New(rand.NewPCG(seed, 0))}
+		if seed%4 == 3 {
+			w.saveTime = 700 * time.Millisecond
+		}
+		w.db = memory.New(memory.Config{Hook: w.delaySave})
 		if w.IntN(2) == 0 {
 			w.server.reach = 20 * time.Second
 		}
@@ -80,6 +84,15 @@ type logWorld struct {
 	trims   bool
 	kills   []func()
 	written []string
+	// saveTime is how long a write of the checkpoint takes.
+	saveTime time.Duration
+}
+
+func (w *logWorld) delaySave(_ context.Context, method string, done bool) error {
+	if method == "Update" && !done {
+		time.Sleep(w.saveTime)
+	}
+	return nil
 }
 
 // within draws one of some bounds, and a time below it.
