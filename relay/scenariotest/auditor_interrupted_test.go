@@ -130,3 +130,23 @@ func TestAuditor_DiscardsAnAuditThatSpansARestart(t *testing.T) {
 		w.want("orders", 0)
 	})
 }
+
+// The history lacks the events of a claim until it commits.
+func TestAuditor_ARepetitionWaitsForAnOpenClaim(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{})
+		w.start(w.relay(func(c *relay.Config) {
+			c.Databases[0].Store, c.Databases[0].Claim, c.Active = w.db.Connect(), relay.ClaimCompeting, 0
+			c.Brokers["default"] = lateAnswers{&logClient{logServer: &w.server}, map[string]time.Duration{"invoices": 4 * time.Second}}
+		}))
+		w.write("orders", 1, 33*time.Second) // the next round is due in two seconds
+		kept := w.server.count()
+		w.write("mails", 1, 0)
+		w.db.Insert(relay.Row{Key: relay.Key{Topic: "invoices", Key: "a"}})
+		time.Sleep(1500 * time.Millisecond)
+		w.server.restart(kept)
+		time.Sleep(2 * time.Minute)
+		w.want("mails", 0)
+	})
+}

@@ -61,6 +61,8 @@ type Events interface {
 	// Flush reports whether a broker's batches from before a time have returned. It then arranges
 	// for done to be called when their outcomes have committed.
 	Flush(broker string, before time.Time, done func()) bool
+	// OpenClaim returns a channel that the end of the present competing claim closes, or nil.
+	OpenClaim() <-chan struct{}
 	// Resending is called during a repetition of a Drain, which must not give up on the events that wait for it.
 	Resending()
 }
@@ -155,11 +157,18 @@ func (g *Group) Publish(ctx context.Context, rt *routing.Route, b driver.Broker,
 	return r.publish(ctx, rt, b, rows, events)
 }
 
-// settled waits until the outcomes of a broker's batches so far have committed. Competing claims
-// keep no order between claims, and need no such wait.
+// settled waits until the outcomes of a broker's batches so far have committed, so that the history has them.
 func (g *Group) settled(ctx context.Context, broker string) error {
 	ctx, cancel := context.WithTimeout(ctx, eventloop.SettleTimeout)
 	defer cancel()
+	if ended := g.events.OpenClaim(); ended != nil {
+		select {
+		case <-ended:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	before, done := time.Now(), make(chan struct{})
 	for asked := false; g.Loop.Serving(); {
 		if !asked {
