@@ -164,15 +164,16 @@ func (a *audit) close() {
 
 // meetAgain makes the epoch show a server that has changed during the audit.
 func (a *audit) meetAgain(ctx context.Context) {
-	for addr := range a.nodes {
-		n := a.node(ctx, addr)
-		if n == nil {
+	for _, n := range a.nodes {
+		if n == nil || n.info["role"] != "master" {
 			continue
 		}
 		if text, err := n.client.Info(ctx, "server").Result(); err == nil {
 			n.server.Store(new(runIDOf(parseInfo(text))))
 		}
-		_ = a.broker.meet(ctx, n.link)
+		if n.runID() != runIDOf(n.info) {
+			_ = a.broker.meet(ctx, n.link)
+		}
 	}
 }
 
