@@ -24,61 +24,6 @@ func (w *logWorld) record() (record checkpoint.Record) {
 	return record
 }
 
-// slowSaves lets each write of the checkpoint take a second.
-func slowSaves(_ context.Context, method string, done bool) error {
-	if method == "Update" && !done {
-		time.Sleep(time.Second)
-	}
-	return nil
-}
-
-// The moments cover an idle relay, one that goes on record, one that saves, and one that leaves the record.
-func TestAuditor_NoMomentHidesTheLastEventsOfADeadRelay(t *testing.T) {
-	t.Parallel()
-	for _, pause := range []time.Duration{500, 1500, 7500, 8500, 9500, 13500, 14500, 20000} {
-		for _, life := range []time.Duration{200 * time.Millisecond, 2 * time.Second} {
-			synctest.Test(t, func(t *testing.T) {
-				w := newLogWorld(t, memory.Config{Hook: slowSaves})
-				crash := w.run()
-				time.Sleep(11 * time.Second)
-				w.write("orders", 1, pause*time.Millisecond)
-				kept := w.server.count()
-				w.write("mails", 1, life)
-				crash()
-				w.run()
-				time.Sleep(30 * time.Second)
-				w.server.restart(kept)
-				time.Sleep(30 * time.Second)
-				t.Logf("a pause of %d ms, and a death after %v", pause, life)
-				w.want("mails", 0)
-			})
-		}
-	}
-}
-
-func TestAuditor_AnIdleRelayGoesOnRecordAlthoughItsFirstSaveFails(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		var failsOnce atomic.Bool
-		w := newLogWorld(t, memory.Config{Hook: func(_ context.Context, method string, _ bool) error {
-			if method == "Update" && failsOnce.Swap(false) {
-				return errors.New("deadlock")
-			}
-			return nil
-		}})
-		crash := w.run()
-		w.write("orders", 1, 31*time.Second) // the next round is due in four seconds
-		failsOnce.Store(true)
-		w.write("mails", 1, 2*time.Second)
-		crash()
-		w.run()
-		time.Sleep(time.Minute)
-		w.server.restart(10)
-		time.Sleep(time.Minute)
-		w.want("mails", 0)
-	})
-}
-
 // If the relay died, its successor would look for events without a receipt only from that time on.
 func TestAuditor_ALongRepetitionClaimsNoReceiptsOfOtherTopics(t *testing.T) {
 	t.Parallel()

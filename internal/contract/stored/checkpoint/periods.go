@@ -76,7 +76,7 @@ func (p Period) Merge(o Period) Period {
 // Sender is a relay that may have receipts which are not on record yet.
 type Sender struct {
 	ID string `json:"id"`
-	// Since is when it last recorded its receipts. After Until, it counts as dead.
+	// Since is the time from which its receipts may be unsaved. After Until, it counts as dead.
 	Since  time.Time `json:"since"`
 	Until  time.Time `json:"until"`
 	Lowest int64     `json:"lowest,omitempty"`

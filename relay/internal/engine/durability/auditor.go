@@ -65,7 +65,7 @@ func newAuditor(k *keeper) *auditor {
 	return &auditor{
 		keeper: k, sender: checkpoint.Sender{ID: rand.Text()[:8]}, inherits: true,
 		watch:        watch{doubts: map[string]doubt{}, news: make(chan struct{})},
-		announcement: announcement{asked: make(chan struct{}, 1), pending: make(chan struct{})},
+		announcement: announcement{limit: min(patience, k.cfg.PublishTimeout/2), asked: make(chan struct{}, 1)},
 	}
 }
 
@@ -81,10 +81,7 @@ func (a *auditor) round(ctx context.Context, d demand, periodic bool) error {
 	// A standby's routes could omit events of a period, which would then count as repeated.
 	serves := d.used || a.balancer.InForce()
 	audited := a.epoch
-	early := time.AfterFunc(patience, func() {
-		a.announcement.set(true)
-		a.openGate(audited)
-	})
+	early := time.AfterFunc(patience, func() { a.openGate(audited) })
 	a.save(ctx, serves && (a.behind || broker.Epoch() != a.epoch), periodic)
 	early.Stop()
 	if d.crashed {

@@ -92,7 +92,7 @@ func (a *auditor) claim(ctx context.Context) (claimed bool) {
 		return false
 	}
 	a.sender.Until = a.now.Add(a.spanLength())
-	a.announcement.set(true) // no save runs during the repetition
+	a.confirmSender() // no save runs during the repetition
 	return true
 }
 
@@ -127,6 +127,7 @@ func (a *auditor) conclude(ctx context.Context, b *refill) {
 			periods[i].From = b.query.Since
 		}
 		record.AddPeriods(periods, now)
+		a.sender.Until = now.Add(a.spanLength())
 		record.SetSender(a.sender)
 	}
 	// Until the record says so, any relay would send the events once more.
@@ -135,6 +136,7 @@ func (a *auditor) conclude(ctx context.Context, b *refill) {
 			return
 		}
 	}
+	a.confirmSender()
 	if sent := b.sent.Load(); sent > 0 {
 		a.logger.Warn("the broker may have forgotten events in a restart or a failover, and they were sent again", "events", sent, "since", b.query.Since,
 			errclass.HintAttr(`"postrider doctor" names the settings with which it keeps them`))
@@ -178,7 +180,10 @@ func (b *refill) repeat(ctx context.Context, routes []*routing.Route) error {
 		a.logger.Warn("the broker may have forgotten events in a restart or a failover: sending them again, while later ones wait", "since", b.query.Since)
 	}
 	defer repeatEvery(a.spanLength()/3, func() { // if this fails, at worst another relay repeats the events too
-		_ = a.change(ctx, func(record *checkpoint.Record, now time.Time) { a.extendClaim(record, now, b.sent.Load()) })
+		a.announcement.beginWrite()
+		if a.change(ctx, func(record *checkpoint.Record, now time.Time) { a.extendClaim(record, now, b.sent.Load()) }) == nil {
+			a.confirmSender()
+		}
 	})()
 	missing, err := a.resend(ctx, a.history(routes, b.wantsTopic), b.query, a.epoch, b)
 	b.missing[""] = missing

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/stored/checkpoint"
@@ -16,69 +15,29 @@ import (
 //
 //	A batch with a receipt returns only while the relay is on record as a sender.
 //
-// Until then its events are not recorded as delivered, and a successor would send them anyway.
-
-// announcement says whether the relay is on record as a sender. It is safe for concurrent use.
-type announcement struct {
-	// asked says that a batch waits for it.
-	asked chan struct{}
-
-	mu      sync.Mutex
-	pending chan struct{} // is closed, and then nil, when the relay is on record
-}
-
-func (n *announcement) set(onRecord bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if onRecord && n.pending != nil {
-		close(n.pending)
-		n.pending = nil
-	} else if !onRecord && n.pending == nil {
-		n.pending = make(chan struct{})
-	}
-}
-
-// awaited returns nil if the relay is on record.
-func (n *announcement) awaited() <-chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.pending
-}
-
-// awaitAnnouncement follows a batch that has got a receipt. If the checkpoint hangs, delivery goes on without it.
-func (a *auditor) awaitAnnouncement(ctx context.Context) {
-	announced := a.announcement.awaited()
-	if announced == nil {
-		return
-	}
-	a.askToAnnounce()
-	deadline, _ := ctx.Deadline() // a batch always has one
-	select {
-	case <-announced:
-	case <-ctx.Done():
-	case <-time.After(min(patience, time.Until(deadline)/2)):
-		a.announcement.set(true)
-	}
-}
+// Until then its events are not recorded as delivered, and a successor would send them anyway. The
+// exception is a checkpoint that has failed or hung for longer than a batch waits: it stops nothing.
 
 // save records this relay's receipts. It leaves the database alone if nothing can have changed.
 func (a *auditor) save(ctx context.Context, reread, periodic bool) {
 	taken := time.Now() // batches pass during the write, and their receipts wait for the next
 	periods := a.takePeriods()
 	announced, open := !a.sender.Until.IsZero(), a.gaps > 0 || len(a.record.Forgotten(a.hosts)) > 0
-	if len(periods) == 0 && !reread && !open && !(announced && periodic) {
+	sends := len(periods) > 0 || a.announcement.isWanted()
+	if !sends && !reread && !open && !(announced && periodic) && !a.saveFailed {
 		return
 	}
 	// A relay stays a sender until its last outcomes are surely in the history.
-	sends := len(periods) > 0 || announced && (!periodic || open && !a.holding)
+	sends = sends || announced && (!periodic || open && !a.holding)
 	if !sends {
-		a.announcement.set(false)
-		sends = announced && a.watch.receipts.any() // a batch has returned just before that
+		a.announcement.withdraw()
+		sends = announced && a.watch.receipts.any() // a batch may have returned before the withdrawal
 	}
 	sender := a.sender
 	if len(periods) > 0 {
 		sender.Lowest = slices.MinFunc(periods, func(a, b checkpoint.Period) int { return cmp.Compare(a.Lowest, b.Lowest) }).Lowest
 	}
+	failingSince := a.announcement.beginWrite()
 	err := a.change(ctx, func(record *checkpoint.Record, now time.Time) {
 		record.AddPeriods(a.onRecord(periods, now), now)
 		sender.Since, sender.Until, sender.Holding = now.Add(-time.Since(taken)), time.Time{}, a.holding
@@ -87,17 +46,25 @@ func (a *auditor) save(ctx context.Context, reread, periodic bool) {
 		}
 		record.SetSender(sender)
 	})
-	a.sender = sender
-	if err != nil {
+	a.sender, a.saveFailed = sender, err != nil
+	switch {
+	case err != nil:
 		a.keepUnsaved(periods)
+		if time.Since(failingSince) < a.announcement.limit { // batches still wait
+			time.AfterFunc(waitStep, a.askToAnnounce)
+		}
+	case sends:
+		a.confirmSender()
+	default:
+		a.announcement.confirm(time.Time{})
+		if a.announcement.isWanted() {
+			a.askToAnnounce()
+		}
 	}
-	if err != nil && !a.saveFailed { // a database that fails for longer records no outcomes either
-		time.AfterFunc(waitStep, a.askToAnnounce)
-	} else {
-		a.announcement.set(sends)
-	}
-	a.saveFailed = err != nil
 }
+
+// confirmSender follows a write that has put this relay on record for the length of a span.
+func (a *auditor) confirmSender() { a.announcement.confirm(a.read.Add(a.spanLength())) }
 
 // keepUnsaved leaves periods to the next save. Until then, this relay's entry as a sender covers them,
 // because a claim writes that entry without any receipts.
@@ -147,7 +114,7 @@ func (a *auditor) announceDuring(ctx context.Context, work func()) {
 		select {
 		case <-working.Done():
 		case <-a.announcement.asked:
-			if a.sender.Until.IsZero() || a.saveFailed {
+			if a.announcement.isWanted() || a.saveFailed {
 				saving, cancel := context.WithTimeout(ctx, patience) // the gate may be closed
 				a.save(saving, false, false)
 				cancel()

@@ -68,7 +68,7 @@ func (a *auditor) publish(ctx context.Context, rt *routing.Route, b driver.Broke
 		a.watch.note(name, errs)
 	}
 	if hasReceipt.Load() {
-		a.awaitAnnouncement(ctx)
+		a.announcement.await(a.askToAnnounce)
 	}
 	return errs
 }

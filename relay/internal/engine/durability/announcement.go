@@ -1,0 +1,83 @@
+package durability
+
+import (
+	"cmp"
+	"sync"
+	"time"
+)
+
+// announcement lets batches wait until their relay is on record as a sender (sender.go). Its times are
+// by this process's clock. It is safe for concurrent use.
+type announcement struct {
+	// limit is the longest wait of a batch. After writes have failed or hung for that long, none waits.
+	limit time.Duration
+	// asked interrupts a round that waits for something else.
+	asked chan struct{}
+
+	mu    sync.Mutex
+	until time.Time // the end of the relay's entry
+	// wanted is nil unless a batch has found no entry. It is closed when there is one.
+	wanted chan struct{}
+	// writingSince is when the first write since the last success began.
+	writingSince time.Time
+}
+
+// await calls ask if the relay is not on record, and waits until it is. It takes no context, because
+// a batch that has run out of time may still have events to record.
+func (n *announcement) await(ask func()) {
+	if wanted, wait := n.want(); wait > 0 {
+		ask()
+		select {
+		case <-wanted:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// want returns what a batch must wait for, and for how long at most.
+func (n *announcement) want() (<-chan struct{}, time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	now := time.Now()
+	if now.Before(n.until) {
+		return nil, 0
+	}
+	if n.wanted == nil {
+		n.wanted = make(chan struct{})
+	}
+	return n.wanted, n.limit - now.Sub(cmp.Or(n.writingSince, now))
+}
+
+func (n *announcement) isWanted() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.wanted != nil
+}
+
+// withdraw precedes a write that removes the entry.
+func (n *announcement) withdraw() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.until = time.Time{}
+}
+
+// beginWrite returns since when no write has succeeded.
+func (n *announcement) beginWrite() time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.writingSince.IsZero() {
+		n.writingSince = time.Now()
+	}
+	return n.writingSince
+}
+
+// confirm follows a write that has succeeded. until is zero if it has left no entry.
+func (n *announcement) confirm(until time.Time) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.until, n.writingSince = until, time.Time{}
+	if n.wanted != nil && !until.IsZero() {
+		close(n.wanted)
+		n.wanted = nil
+	}
+}
