@@ -2,6 +2,7 @@ package scenariotest
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -114,4 +115,35 @@ func TestAuditor_ABatchAuditsAForgottenReceiptUntilItsTopicIsHeld(t *testing.T) 
 		w.write("orders", 1, time.Minute)
 		w.want("orders", 0)
 	})
+}
+
+// The next write reads the record without the verdicts, which must neither end the hold nor begin a repetition.
+func TestAuditor_AuditsAgainIfItsVerdictsAreNotWritten(t *testing.T) {
+	t.Parallel()
+	for failing := range int32(8) {
+		synctest.Test(t, func(t *testing.T) {
+			t.Logf("write %d fails", failing+1)
+			var untilFailure, audits atomic.Int32
+			w := newLogWorld(t, beforeSaves(func(context.Context) error {
+				if untilFailure.Add(-1) == 0 {
+					return errors.New("deadlock")
+				}
+				return nil
+			}))
+			client := &logClient{logServer: &w.server}
+			w.runWith(hookedAudit{client, func(ctx context.Context, receipts []brokerapi.Receipt) []brokerapi.Verdict {
+				verdicts := client.Audit(ctx, receipts)
+				if audits.Add(-1) >= 0 {
+					clear(verdicts[1:]) // a slow server answers only for the newest period
+				}
+				return verdicts
+			}})
+			w.write("orders", 3, 21*time.Second)
+			w.server.restart(0)
+			audits.Store(3)
+			untilFailure.Store(failing + 1)
+			w.write("orders", 1, time.Minute)
+			w.want("orders", 0)
+		})
+	}
 }

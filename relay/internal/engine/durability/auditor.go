@@ -47,6 +47,8 @@ type auditor struct {
 	inherits bool
 	// unanswered are the periods that the last audit has left open.
 	unanswered []checkpoint.Period
+	// unjudged says that its verdicts have not reached the database, so that the next read loses them.
+	unjudged bool
 	// repeated has the events that need not be sent again after a partial repetition in this epoch.
 	repeated map[uint64]struct{}
 }
@@ -93,7 +95,7 @@ func (a *auditor) round(ctx context.Context, d demand, periodic bool) error {
 	if a.behind || periodic {
 		a.audit(ctx, broker, d.missed || len(a.record.Forgotten(a.hosts)) > 0)
 	}
-	a.behind = false
+	a.behind = a.unjudged
 	if a.follow() {
 		a.holding = false
 	}
@@ -141,7 +143,7 @@ func (a *auditor) change(ctx context.Context, change func(*checkpoint.Record, ti
 // audit asks for the newest periods, and for all if those show any change. restarted says that a
 // restart is likely. Topics then wait for the answer, so it gets as long as a publish.
 func (a *auditor) audit(ctx context.Context, broker brokerapi.Auditable, restarted bool) {
-	a.unanswered = nil
+	a.unanswered, a.unjudged = nil, false
 	periods := newest(a.record.Periods, a.hosts, sampled)
 	if len(periods) == 0 && !a.behind {
 		return
@@ -179,12 +181,13 @@ func (a *auditor) audit(ctx context.Context, broker brokerapi.Auditable, restart
 	if !news && !slices.ContainsFunc(a.record.Senders, dead) && !a.record.AwaitsOutlived(audited, now) {
 		return
 	}
-	_ = a.change(ctx, func(record *checkpoint.Record, now time.Time) { // the next audit finds the same
+	err := a.change(ctx, func(record *checkpoint.Record, now time.Time) {
 		record.Judge(a.hosts, audited, now)
 		record.SetSender(a.sender)
 		record.RemoveSenders(a.hosts, func(s checkpoint.Sender) bool { return dead(s) && (answered || s.Doubtful) })
 		record.Expire(a.hosts, now)
 	})
+	a.unjudged = err != nil
 }
 
 // clock estimates the database's time.

@@ -42,7 +42,7 @@ func (a *auditor) sendForgotten(ctx context.Context, routes []*routing.Route) {
 		time.AfterFunc(waitStep, a.gate.nudge)
 		a.Loop.Call(ctx, a.events.Resending)
 	}
-	if a.awaitsEarlier() {
+	if a.unjudged || a.awaitsEarlier() {
 		a.behind = true
 		return
 	}
