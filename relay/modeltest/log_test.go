@@ -2,10 +2,12 @@ package modeltest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,21 +23,20 @@ import (
 //
 // A server crashes beside killed relays, late commits, replays, a consumer that trims, and a second
 // producer. It may restart twice in a row, answer audits slowly, and have one stream for all topics.
-// The checkpoint may be slow to write. A key's order is that of its first deliveries. What the consumer
-// has read, followed by what the server has in the end, must meet these rules:
+// The checkpoint may be slow to write, or fail now and then. A key's order is that of its first deliveries.
+// What the consumer has read, followed by what the server has in the end, must meet these rules:
 //
 //   - It has every event, and "status" shows neither a gap nor a resend.
 //   - The last arrivals of a key's events are in order, so a consumer without an inbox ends with the newest state.
 //   - The first arrivals are too, unless lanes can move between running relays.
 //   - A replay of a key is in order, whatever was replayed before.
+//
+// With competing claims, only the first rule holds.
 func TestLog_GetsWhatItHasForgottenInOrder(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, 60, func(t *testing.T, seed uint64) {
-		w := &logWorld{t: t, Rand: rand.New(rand.NewPCG(seed, 0))}
-		if seed%4 == 3 {
-			w.saveTime = 700 * time.Millisecond
-		}
-		w.db = memory.New(memory.Config{Hook: w.delaySave})
+		w := &logWorld{t: t, Rand: rand.New(rand.NewPCG(seed, 0)), competes: seed%5 == 4}
+		w.db = memory.New(memory.Config{Hook: troubledSaves(seed)})
 		if w.IntN(2) == 0 {
 			w.server.reach = 20 * time.Second
 		}
@@ -84,15 +85,23 @@ type logWorld struct {
 	trims   bool
 	kills   []func()
 	written []string
-	// saveTime is how long a write of the checkpoint takes.
-	saveTime time.Duration
+	// competes says that the relays make competing claims, which keep no order.
+	competes bool
 }
 
-func (w *logWorld) delaySave(_ context.Context, method string, done bool) error {
-	if method == "Update" && !done {
-		time.Sleep(w.saveTime)
+// troubledSaves makes the checkpoint slow to write for a quarter of the seeds. For another, every fifth write fails.
+func troubledSaves(seed uint64) func(context.Context, string, bool) error {
+	var writes atomic.Int64
+	return func(_ context.Context, method string, done bool) error {
+		switch {
+		case method != "Update" || done:
+		case seed%4 == 3:
+			time.Sleep(700 * time.Millisecond)
+		case seed%4 == 2 && writes.Add(1)%5 == 0:
+			return errors.New("deadlock")
+		}
+		return nil
 	}
-	return nil
 }
 
 // within draws one of some bounds, and a time below it.
@@ -106,8 +115,12 @@ func (w *logWorld) note(format string, args ...any) {
 
 func (w *logWorld) startRelay() (kill func()) {
 	client, store := &logClient{logServer: &w.server}, w.db.Connect()
+	db := relay.Database{Name: "db", Store: store}
+	if w.competes {
+		db.Claim = relay.ClaimCompeting
+	}
 	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{{Name: "db", Store: store}}, Brokers: map[string]relay.Broker{"default": client},
+		Databases: []relay.Database{db}, Brokers: map[string]relay.Broker{"default": client},
 		Routes: []relay.Route{{}}, Logger: slog.New(slog.DiscardHandler),
 	})
 	testutil.Must(w.t, err)
@@ -255,6 +268,9 @@ func firstOf(entries []logEntry) (first []logEntry) {
 }
 
 func (w *logWorld) wantOrder(what string, entries []logEntry) {
+	if w.competes {
+		return
+	}
 	order, last := firstOf(w.server.accepted), map[relay.Key]int{}
 	for _, e := range entries {
 		place := slices.IndexFunc(order, func(o logEntry) bool { return o.body == e.body })
