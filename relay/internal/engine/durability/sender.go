@@ -24,23 +24,25 @@ func (a *auditor) save(ctx context.Context, reread, periodic bool) {
 	periods := a.takePeriods()
 	announced, open := !a.sender.Until.IsZero(), a.gaps > 0 || len(a.record.Forgotten(a.hosts)) > 0
 	sends := len(periods) > 0 || a.announcement.isWanted()
-	if !sends && !reread && !open && !(announced && periodic) && !a.saveFailed {
+	outdated := reread || open || a.saveFailed || announced && periodic
+	if !sends && !outdated {
 		return
 	}
-	// A relay stays a sender until its last outcomes are surely in the history.
-	sends = sends || announced && (!periodic || open && !a.holding)
+	outcomesMayWait := !periodic || open && !a.holding // it stays a sender until they are surely in the history
+	sends = sends || announced && outcomesMayWait
 	if !sends {
 		a.announcement.withdraw()
 		sends = announced && a.watch.receipts.any() // a batch may have returned before the withdrawal
 	}
 	sender := a.sender
+	sender.Holding = a.holding
 	if len(periods) > 0 {
 		sender.Lowest = slices.MinFunc(periods, func(a, b checkpoint.Period) int { return cmp.Compare(a.Lowest, b.Lowest) }).Lowest
 	}
 	failingSince := a.announcement.beginWrite()
 	err := a.change(ctx, func(record *checkpoint.Record, now time.Time) {
 		record.AddPeriods(a.onRecord(periods, now), now)
-		sender.Since, sender.Until, sender.Holding = now.Add(-time.Since(taken)), time.Time{}, a.holding
+		sender.Since, sender.Until = now.Add(-time.Since(taken)), time.Time{}
 		if sends {
 			sender.Until = now.Add(a.spanLength())
 		}
