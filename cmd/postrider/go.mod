@@ -22,7 +22,7 @@ require (
 	github.com/magiconair/properties v1.19.0
 	github.com/nats-io/nats-server/v2 v2.15.4
 	github.com/nats-io/nats.go v1.56.0
-	github.com/postrider/postrider v0.0.0-20270110033035-b2716df5d5df
+	github.com/postrider/postrider v0.0.0-20270110053829-a71310ba2923
 	github.com/postrider/postrider/broker/aws v0.0.0-20270110033114-6d721f2f2f32
 	github.com/postrider/postrider/broker/pubsub v0.0.0-20270110033114-6d721f2f2f32
 	github.com/postrider/postrider/outbox v0.0.0-20270109224616-c0d3d951a35a
