@@ -95,7 +95,10 @@ func (s *Schemas) census(ctx context.Context) error {
 		t := s.tenants[schema]
 		if t == nil || t.table != e.table {
 			s.numbers++
-			t = &tenant{schema: schema, prefix: naming.SchemaPrefix(schema), table: e.table, number: s.numbers, unchecked: true}
+			t = &tenant{
+				schema: schema, prefix: naming.SchemaPrefix(schema), table: e.table, number: s.numbers,
+				opening: make(chan struct{}, 1), unchecked: true,
+			}
 			// Due at once, and in another order at each start: a Drain may have time for a few only.
 			t.kept = s.counted.Add(-s.keepRound() - rand.N(time.Hour))
 		}

@@ -40,6 +40,9 @@ type tenant struct {
 	number         uint64 // the high half of its rows' ids
 
 	attached atomic.Bool // it writes notes
+	// opening has room for the one call that looks up or opens its store. Of two conversions,
+	// the second would wait for the lock of the first, and take the schema down.
+	opening chan struct{}
 
 	sight // under Schemas.fetching
 
@@ -113,6 +116,12 @@ func blamesTenant(err error) bool {
 
 // storeOf opens a tenant's store, with all the checks of a single outbox.
 func (s *Schemas) storeOf(ctx context.Context, t *tenant) (*Store, error) {
+	select {
+	case t.opening <- struct{}{}:
+		defer func() { <-t.opening }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	s.mu.Lock()
 	store := t.store
 	s.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -379,4 +380,25 @@ func TestSchemas_ANoteThatAnotherRelayHeldIsTidiedLater(t *testing.T) {
 	if n := e.hub.Count(t, `SELECT count(*) FROM {{outbox_note}}`); n > 0 {
 		t.Errorf("%d notes", n)
 	}
+}
+
+// The first relay of a protocol converts each schema when it first uses it, from any of its goroutines.
+func TestSchemas_ARelayDoesNotLockItselfOutOfASchema(t *testing.T) {
+	e, a, _ := twoTenants(t)
+	s := e.open(t, impatient)
+	must(t, s.Convert(t.Context()))
+	a.put(t, "a1")
+	a.Exec(t, `DELETE FROM {{outbox_release}} WHERE feature LIKE 'protocol %';
+		CREATE FUNCTION {{schema}}.slow_commit() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.3); RETURN NULL; END';
+		CREATE TRIGGER slow_commit AFTER INSERT ON {{outbox_release}} EXECUTE FUNCTION {{schema}}.slow_commit()`)
+	s.hub.db.pool.Settling(1000) // an idle store has only one connection
+	var calls sync.WaitGroup
+	for range 3 {
+		calls.Go(func() {
+			if report, err := s.Report(t.Context()); err != nil || report.PendingEvents != 1 {
+				t.Errorf("%d pending, want 1: %v, %v", report.PendingEvents, err, s.Troubles())
+			}
+		})
+	}
+	calls.Wait()
 }
