@@ -1,14 +1,19 @@
 package scenariotest
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/postrider/postrider/internal/contract/naming"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -22,6 +27,33 @@ type manySchemas struct {
 }
 
 func (m manySchemas) Troubles() []relay.SchemaTrouble { return m.troubles }
+
+func (manySchemas) AnyLocked() bool { return false }
+
+// lockedSchema is a store whose one schema is locked until a time. As in PostgreSQL, only a fetch
+// finds that the lock has ended.
+type lockedSchema struct {
+	*memory.Store
+	until  time.Time
+	served atomic.Bool
+}
+
+func (l *lockedSchema) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
+	l.served.Store(time.Now().After(l.until))
+	if l.AnyLocked() {
+		q.Without = append(slices.Clip(q.Without), schemaRow("x", "").Topic)
+	}
+	return l.Store.Fetch(ctx, q)
+}
+
+func (l *lockedSchema) AnyLocked() bool { return !l.served.Load() }
+
+func (l *lockedSchema) Troubles() []relay.SchemaTrouble {
+	if l.AnyLocked() {
+		return []relay.SchemaTrouble{{Schema: "x", Problem: "locked"}}
+	}
+	return nil
+}
 
 func schemaRow(schema, key string) relay.Row {
 	return relay.Row{Key: relay.Key{Topic: naming.SchemaPrefix(schema) + "a/b", Key: key}, Payload: []byte(schema)}
@@ -59,6 +91,26 @@ func TestSchemas_RoutesAndConsumersTellThem(t *testing.T) {
 			t.Errorf("left %v\n%s", report.Left, log)
 		}
 	})
+}
+
+func TestSchemas_ADrainWaitsForALockAsLongAsForOtherProgress(t *testing.T) {
+	const patience = 20 * time.Second
+	for _, lock := range []time.Duration{time.Millisecond, patience - 5*time.Second, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			s := &lockedSchema{Store: memory.New(memory.Config{}), until: began.Add(lock)}
+			s.Insert(schemaRow("x", "k"), schemaRow("y", "k"))
+			report, log := drainSchemas(t, s, memory.NewBroker(memory.ServerConfig{}), relay.Route{})
+			if took := time.Since(began); took > min(lock, patience)+2*time.Second {
+				t.Errorf("a lock of %s: the drain took %s", lock, took)
+			}
+			complete := report.Delivered == 2 && len(report.Left) == 0
+			givenUp := report.Delivered == 1 && len(report.Left) > 0 && report.Left[0].What == "schema x"
+			if lock < patience && !complete || lock > patience && !givenUp {
+				t.Errorf("a lock of %s: %+v\n%s", lock, report, log)
+			}
+		})
+	}
 }
 
 func TestSchemas_S51_AnEqualKeyInOneCallIsNoFailure(t *testing.T) {

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -95,5 +96,31 @@ func TestSchemas_S37_TwoRelaysKeepTheOrderOfEachSchema(t *testing.T) {
 		if n := one.Count(t, `SELECT count(*) FROM {{relay}}`); n > 0 {
 			t.Errorf("%d leases outside the hub", n)
 		}
+	}
+}
+
+// unlockingSchemas ends a lock once a fetch has left its schema out.
+type unlockingSchemas struct {
+	*Schemas
+	locked *setup
+	unlock func()
+}
+
+func (s unlockingSchemas) Fetch(ctx context.Context, q storeapi.FetchQuery) (storeapi.Fetched, error) {
+	f, err := s.Schemas.Fetch(ctx, q)
+	if troubleOf(s.Schemas, s.locked).Problem != "" {
+		s.unlock()
+	}
+	return f, err
+}
+
+func TestSchemas_ADrainWaitsForALockedOne(t *testing.T) {
+	e, a, _ := twoTenants(t)
+	s, broker := e.open(t, impatient), memory.NewBroker(memory.ServerConfig{})
+	a.put(t, "a1")
+	report, err := relayOver(t, unlockingSchemas{s, a, a.lockOutbox(t)}, broker).Drain(t.Context())
+	must(t, err)
+	if got := firstsOf(broker, a); !slices.Equal(got, []string{"a1"}) || len(report.Left) > 0 {
+		t.Errorf("delivered %v, left %v", got, report.Left)
 	}
 }

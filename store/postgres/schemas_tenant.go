@@ -232,6 +232,11 @@ func (s *Schemas) Troubles() (out []driver.SchemaTrouble) {
 	return out
 }
 
+// AnyLocked implements storeapi.MultiSchema.
+func (s *Schemas) AnyLocked() bool {
+	return len(s.where(func(t *tenant) bool { return t.down && errclass.IsLockTimeout(t.err) })) > 0
+}
+
 // trouble is the worst that is wrong with a tenant.
 func (t *tenant) trouble() driver.Finding {
 	switch {

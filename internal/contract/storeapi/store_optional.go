@@ -148,4 +148,7 @@ type MultiSchema interface {
 	// Troubles returns at most one trouble of each schema, sorted by schema. It does
 	// not ask the database.
 	Troubles() []driver.SchemaTrouble
+	// AnyLocked reports whether a schema is left out because another session held a lock
+	// in it. A later fetch tries it again. It does not ask the database.
+	AnyLocked() bool
 }
