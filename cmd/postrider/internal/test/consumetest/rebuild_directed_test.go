@@ -71,3 +71,16 @@ func TestRebuild_KeepsTheReadModelIfAnEventExpiresAfterThePlan(t *testing.T) {
 		w.checkTablesAreEmpty()
 	})
 }
+
+func TestRebuild_LetsOnlyOtherKeysPassARejectedEvent(t *testing.T) {
+	t.Parallel()
+	withAppliedEvents(t, []string{"a", "a", "b"}, func(t *testing.T, w *modelWorld) {
+		w.mu.Lock()
+		w.events[0].rejections = 10
+		w.mu.Unlock()
+		_, err := w.job(w.immortal()).Run(t.Context())
+		if got := w.appliedIDs(); err != nil || !slices.Equal(got, []string{"e3", "e1", "e2"}) {
+			t.Errorf("the read model has %q after %v", got, err)
+		}
+	})
+}
