@@ -267,6 +267,47 @@ func TestResender_WaitsForOutcomesThatHaveNotCommitted(t *testing.T) {
 	})
 }
 
+// lateInbox applies an event at once, and answers when a channel is closed.
+type lateInbox struct {
+	*inboxClient
+	payload         string
+	applied, answer chan struct{}
+}
+
+func (l lateInbox) Publish(ctx context.Context, events []relay.Event) []error {
+	errs := l.inboxClient.Publish(ctx, events)
+	if string(events[0].Payload) == l.payload && relay.SiteOf(ctx) == "blue" {
+		close(l.applied)
+		<-l.answer
+	}
+	return errs
+}
+
+// The history lacks the events of a claim until it commits, so the next of their key would pass them.
+func TestResender_ACatchUpWaitsForAnOpenClaim(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, keys := newInboxWorld(t, memory.Config{}), []string{"a"}
+		late := lateInbox{payload: "a 1", applied: make(chan struct{}), answer: make(chan struct{})}
+		green := w.blue.promoted("green")
+		n := w.run(w.blue, func(c *relay.Config) {
+			late.inboxClient = c.Brokers["default"].(*inboxClient)
+			c.Databases[0].Claim, c.Brokers["default"] = relay.ClaimCompeting, late
+		})
+		w.deliver(keys, 1)
+		w.add(keys, 1)
+		<-late.applied
+		n.name.Store(green)
+		time.Sleep(6 * time.Second) // a round finds the new server
+		if n.connected.Load() != green {
+			t.Error("no check has found the new server while the claim is open")
+		}
+		close(late.answer)
+		w.deliver(keys, 1)
+		green.want(keys, 3)
+	})
+}
+
 // The second relay repeats the first one's spans while their last events are not in the history.
 func TestResender_CoversOutcomesThatCommitAfterAnotherRelaysRepetition(t *testing.T) {
 	t.Parallel()
