@@ -61,7 +61,12 @@ type Events interface {
 	// Flush reports whether a broker's batches from before a time have returned. It then arranges
 	// for done to be called when their outcomes have committed.
 	Flush(broker string, before time.Time, done func()) bool
-	// OpenClaim returns a channel that the end of the present competing claim closes, or nil.
+	// HasSetAside reports whether deliveries to a broker wait for a locked row, which Flush does
+	// not. SendAgain forgets those deliveries.
+	HasSetAside(broker string) bool
+	SendAgain(broker string)
+	// OpenClaim returns a channel that is closed when the deliveries of the present competing claim
+	// are recorded or forgotten, or nil.
 	OpenClaim() <-chan struct{}
 	// Resending is called during a repetition of a Drain, which must not give up on the events that wait for it.
 	Resending()
@@ -157,10 +162,25 @@ func (g *Group) Publish(ctx context.Context, rt *routing.Route, b driver.Broker,
 	return r.publish(ctx, rt, b, rows, events)
 }
 
-// settled waits until the outcomes of a broker's batches so far have committed, so that the history has them.
+// settled waits until the history has each event that a broker has got so far, or the event will be sent again.
 func (g *Group) settled(ctx context.Context, broker string) error {
 	ctx, cancel := context.WithTimeout(ctx, eventloop.SettleTimeout)
 	defer cancel()
+	return g.afterOutcomes(ctx, broker, func() { g.events.SendAgain(broker) })
+}
+
+// isSettled reports whether the history has each event that a broker has got so far. It waits only briefly.
+func (g *Group) isSettled(ctx context.Context, broker string) bool {
+	ctx, cancel := context.WithTimeout(ctx, waitStep)
+	defer cancel()
+	var setAside bool
+	err := g.afterOutcomes(ctx, broker, func() { setAside = g.events.HasSetAside(broker) })
+	return err == nil && !setAside
+}
+
+// afterOutcomes waits until the outcomes of a broker's batches so far have committed. The loop, if
+// there is one, calls then at that moment, even if the wait has ended before.
+func (g *Group) afterOutcomes(ctx context.Context, broker string, then func()) error {
 	if ended := g.events.OpenClaim(); ended != nil {
 		select {
 		case <-ended:
@@ -170,9 +190,13 @@ func (g *Group) settled(ctx context.Context, broker string) error {
 		}
 	}
 	before, done := time.Now(), make(chan struct{})
+	committed := func() {
+		then()
+		close(done)
+	}
 	for asked := false; g.Loop.Serving(); {
 		if !asked {
-			g.Loop.Call(ctx, func() { asked = g.events.Flush(broker, before, func() { close(done) }) })
+			g.Loop.Call(ctx, func() { asked = g.events.Flush(broker, before, committed) })
 		}
 		select {
 		case <-done:

@@ -17,6 +17,10 @@ import (
 //
 // Until then its events are not recorded as delivered, and a successor would send them anyway. The
 // exception is a checkpoint that has failed or hung for longer than a batch waits: it stops nothing.
+//
+// Another relay's repetition reads the history, and waits only for the senders on record. So:
+//
+//	A relay stays on record until the history has all events that it has delivered.
 
 // save records this relay's receipts. It leaves the database alone if nothing can have changed.
 func (a *auditor) save(ctx context.Context, reread, periodic bool) {
@@ -28,8 +32,10 @@ func (a *auditor) save(ctx context.Context, reread, periodic bool) {
 	if !sends && !outdated {
 		return
 	}
-	outcomesMayWait := !periodic || open && !a.holding // it stays a sender until they are surely in the history
-	sends = sends || announced && outcomesMayWait
+	if announced && !sends {
+		mayLeave := periodic && (!open || a.holding)
+		sends = !mayLeave || !a.isSettled(ctx, a.name)
+	}
 	if !sends {
 		a.announcement.withdraw()
 		sends = announced && a.watch.receipts.any() // a batch may have returned before the withdrawal

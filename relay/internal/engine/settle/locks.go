@@ -57,6 +57,10 @@ type lockWait struct {
 
 func (w *lockWait) lane() uint8 { return storeapi.LaneOf(w.locked.Row.Key.Key, w.locked.Row.EventID) }
 
+func (w *lockWait) hasDelivery(broker string) bool {
+	return slices.ContainsFunc(w.delivered, func(it *buffer.Item) bool { return it.Dest.BrokerName == broker })
+}
+
 // checkEvery is the time between two checks of the locked rows.
 const checkEvery = 500 * time.Millisecond
 
@@ -242,10 +246,20 @@ func (l *LockWaits) forgetDead() {
 // those events, so a resend after a switchover would miss them.
 func (l *LockWaits) SendAgain(broker string) {
 	for _, w := range l.waits {
-		if slices.ContainsFunc(w.delivered, func(it *buffer.Item) bool { return it.Dest.BrokerName == broker }) {
+		if w.hasDelivery(broker) {
 			w.pending = pending{}
 		}
 	}
+}
+
+// HasDelivery reports whether a delivery to a broker is set aside.
+func (l *LockWaits) HasDelivery(broker string) bool {
+	for _, w := range l.waits {
+		if w.hasDelivery(broker) {
+			return true
+		}
+	}
+	return false
 }
 
 // lasting returns the waits that only an operator or another session can end.
