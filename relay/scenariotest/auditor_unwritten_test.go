@@ -2,6 +2,7 @@ package scenariotest
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,6 +49,31 @@ func TestAuditor_ARepetitionWaitsForTheOutcomesOfAnotherRelay(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A claim that the database has no space to commit has ended, but its deliveries are written later.
+func TestAuditor_ARepetitionWaitsForTheUnwrittenDeliveriesOfAClaim(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var full atomic.Bool
+		w := newLogWorld(t, memory.Config{Hook: func(_ context.Context, method string, done bool) error {
+			if (method == "Commit" || method == "Settle") && !done && full.Load() {
+				return lockstore.ErrNoSpace
+			}
+			return nil
+		}})
+		w.start(w.relay(func(c *relay.Config) {
+			c.Databases[0].Store, c.Databases[0].Claim, c.Active = w.db.Connect(), relay.ClaimCompeting, 0
+			c.Brokers["default"] = &logClient{logServer: &w.server}
+		}))
+		full.Store(true)
+		w.write("mails", 1, 2*time.Second)
+		w.server.restart(0)
+		time.Sleep(10 * time.Second)
+		full.Store(false)
+		time.Sleep(2 * time.Minute)
+		w.want("mails", 0)
+	})
 }
 
 // A delivery that waits for a locked row is missing in the history for as long as the lock lasts.
