@@ -2,6 +2,7 @@ package scenariotest
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,31 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
+
+// The entry expires while the relay tries again and again to record the end of its repetition.
+func TestAuditor_ARepetitionThatCannotBeConcludedDelaysNoOtherTopic(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var fails atomic.Bool
+		w := newLogWorld(t, memory.Config{Hook: func(_ context.Context, method string, _ bool) error {
+			if method == "Recall" {
+				fails.Store(true)
+			}
+			if method == "Update" && fails.Load() {
+				return errors.New("lock timeout")
+			}
+			return nil
+		}})
+		w.run()
+		w.write("orders", 1, time.Second)
+		w.server.restart(0)
+		time.Sleep(time.Minute)
+		w.write("mails", 20, time.Second)
+		if pending := w.db.Pending(); len(pending) > 0 {
+			t.Errorf("%d events still wait, although writes of the checkpoint have failed for a minute", len(pending))
+		}
+	})
+}
 
 // The first relay has saved its receipts and has nothing new to save, but the history still lacks its events.
 func TestAuditor_ARepetitionWaitsForTheOutcomesOfAnotherRelay(t *testing.T) {

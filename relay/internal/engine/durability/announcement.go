@@ -61,21 +61,34 @@ func (n *announcement) withdraw() {
 	n.until = time.Time{}
 }
 
-// beginWrite returns since when no write has succeeded.
-func (n *announcement) beginWrite() time.Time {
+// beginWrite precedes each write of the checkpoint.
+func (n *announcement) beginWrite() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.writingSince.IsZero() {
 		n.writingSince = time.Now()
 	}
-	return n.writingSince
 }
 
-// confirm follows a write that has succeeded. until is zero if it has left no entry.
+// written follows each write that has succeeded.
+func (n *announcement) written() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.writingSince = time.Time{}
+}
+
+// delaysBatches reports after a failed write whether batches still wait for the next.
+func (n *announcement) delaysBatches() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return time.Since(n.writingSince) < n.limit
+}
+
+// confirm follows a write that has set the entry. until is zero if it has left none.
 func (n *announcement) confirm(until time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.until, n.writingSince = until, time.Time{}
+	n.until = until
 	if n.wanted != nil && !until.IsZero() {
 		close(n.wanted)
 		n.wanted = nil

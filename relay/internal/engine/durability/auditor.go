@@ -126,11 +126,13 @@ func (a *auditor) change(ctx context.Context, change func(*checkpoint.Record, ti
 		record.Database, before = database, slices.Clone(record.Lost)
 		change(record, now)
 	}
+	a.announcement.beginWrite()
 	err := a.update(ctx, apply)
 	if err != nil {
 		apply(&a.record, a.clock())
 		return err
 	}
+	a.announcement.written()
 	a.inherits = false
 	for _, gap := range a.record.Lost {
 		if !slices.ContainsFunc(before, func(g checkpoint.Gap) bool { return g.From.Equal(gap.From) }) {

@@ -180,7 +180,6 @@ func (b *refill) repeat(ctx context.Context, routes []*routing.Route) error {
 		a.logger.Warn("the broker may have forgotten events in a restart or a failover: sending them again, while later ones wait", "since", b.query.Since)
 	}
 	defer repeatEvery(a.spanLength()/3, func() { // if this fails, at worst another relay repeats the events too
-		a.announcement.beginWrite()
 		if a.change(ctx, func(record *checkpoint.Record, now time.Time) { a.extendClaim(record, now, b.sent.Load()) }) == nil {
 			a.confirmSender()
 		}

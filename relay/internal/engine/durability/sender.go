@@ -45,7 +45,6 @@ func (a *auditor) save(ctx context.Context, reread, periodic bool) {
 	if len(periods) > 0 {
 		sender.Lowest = slices.MinFunc(periods, func(a, b checkpoint.Period) int { return cmp.Compare(a.Lowest, b.Lowest) }).Lowest
 	}
-	failingSince := a.announcement.beginWrite()
 	err := a.change(ctx, func(record *checkpoint.Record, now time.Time) {
 		record.AddPeriods(a.onRecord(periods, now), now)
 		sender.Since, sender.Until = now.Add(-time.Since(taken)), time.Time{}
@@ -58,7 +57,7 @@ func (a *auditor) save(ctx context.Context, reread, periodic bool) {
 	switch {
 	case err != nil:
 		a.keepUnsaved(periods)
-		if time.Since(failingSince) < a.announcement.limit { // batches still wait
+		if a.announcement.delaysBatches() {
 			time.AfterFunc(waitStep, a.askToAnnounce)
 		}
 	case sends:
