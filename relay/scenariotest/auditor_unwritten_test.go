@@ -3,15 +3,94 @@ package scenariotest
 import (
 	"context"
 	"errors"
+	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/postrider/postrider/internal/contract/brokerapi"
 	"github.com/postrider/postrider/internal/test/lockstore"
+	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
 )
+
+// A failed write changes only the copy of the record in memory, and the next that succeeds replaces that copy.
+func TestAuditor_KeepsTheOrderWhicheverWritesFailAfterARestart(t *testing.T) {
+	t.Parallel()
+	unreliableWrites := 3
+	if tier.InFull() {
+		unreliableWrites = 5
+	}
+	for _, c := range []struct {
+		name          string
+		age, auditing time.Duration
+	}{
+		{"saved receipts", 21 * time.Second, 0},
+		{"saved receipts and slow audits", 21 * time.Second, 400 * time.Millisecond},
+		{"unsaved receipts", time.Second, 0},
+		{"unsaved receipts and slow audits", time.Second, 400 * time.Millisecond},
+	} {
+		for failures := range 1 << unreliableWrites { // one bit for each write
+			t.Run(fmt.Sprintf("%s/%05b", c.name, failures), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					var restarted atomic.Bool
+					var writes atomic.Int32
+					w := newLogWorld(t, beforeSaves(func(context.Context) error {
+						if restarted.Load() && failures>>(writes.Add(1)-1)&1 == 1 {
+							return errors.New("deadlock")
+						}
+						return nil
+					}))
+					client := &logClient{logServer: &w.server}
+					w.runWith(hookedAudit{client, func(ctx context.Context, receipts []brokerapi.Receipt) []brokerapi.Verdict {
+						time.Sleep(c.auditing)
+						return client.Audit(ctx, receipts)
+					}})
+					w.write("mails", 1, 2*time.Second) // puts the relay on record
+					kept := w.server.count()
+					w.write("orders", 1, c.age)
+					w.server.restart(kept)
+					restarted.Store(true)
+					time.Sleep(5 * time.Second) // a round finds the restart, so no batch has put the topic in doubt
+					w.write("orders", 1, 40*time.Second)
+					w.want("orders", 0)
+				})
+			})
+		}
+	}
+}
+
+// The write that takes the relay off the record reads it without the verdicts.
+func TestAuditor_ADrainWhoseVerdictsAreNotWrittenDoesNotHideTheLoss(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var failsOnce atomic.Bool
+		w := newLogWorld(t, beforeSaves(func(context.Context) error {
+			if failsOnce.Swap(false) {
+				return errors.New("deadlock")
+			}
+			return nil
+		}))
+		client, audits := &logClient{logServer: &w.server}, 0
+		restart := sync.OnceFunc(func() { w.server.restart(0) })
+		broker := hookedAudit{client, func(ctx context.Context, receipts []brokerapi.Receipt) []brokerapi.Verdict {
+			if len(receipts) > 0 && len(w.db.Pending()) == 0 {
+				restart()
+				audits++
+				failsOnce.Store(audits == 3) // one spans the restart, one samples, and one asks for all periods
+			}
+			return client.Audit(ctx, receipts)
+		}}
+		w.write("orders", 1, 0)
+		r := w.relay(func(c *relay.Config) { c.Databases[0].Store, c.Brokers["default"] = w.db.Connect(), broker })
+		if _, err := r.Drain(t.Context()); err == nil {
+			w.want("orders", 0)
+		}
+	})
+}
 
 // The entry expires while the relay tries again and again to record the end of its repetition.
 func TestAuditor_ARepetitionThatCannotBeConcludedDelaysNoOtherTopic(t *testing.T) {

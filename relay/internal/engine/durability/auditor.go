@@ -47,7 +47,7 @@ type auditor struct {
 	inherits bool
 	// unanswered are the periods that the last audit has left open.
 	unanswered []checkpoint.Period
-	// unjudged says that its verdicts have not reached the database, so that the next read loses them.
+	// unjudged says that verdicts have not reached the database, so that the next read loses them.
 	unjudged bool
 	// repeated has the events that need not be sent again after a partial repetition in this epoch.
 	repeated map[uint64]struct{}
@@ -145,7 +145,8 @@ func (a *auditor) change(ctx context.Context, change func(*checkpoint.Record, ti
 // audit asks for the newest periods, and for all if those show any change. restarted says that a
 // restart is likely. Topics then wait for the answer, so it gets as long as a publish.
 func (a *auditor) audit(ctx context.Context, broker brokerapi.Auditable, restarted bool) {
-	a.unanswered, a.unjudged = nil, false
+	fromMemory := a.saveFailed // the periods are those of the copy in memory, which may have verdicts already
+	a.unanswered, a.unjudged = nil, a.unjudged && fromMemory
 	periods := newest(a.record.Periods, a.hosts, sampled)
 	if len(periods) == 0 && !a.behind {
 		return
@@ -155,41 +156,59 @@ func (a *auditor) audit(ctx context.Context, broker brokerapi.Auditable, restart
 		timeout = max(auditTime, a.cfg.PublishTimeout)
 	}
 	audited := a.ask(ctx, broker, periods, timeout)
-	news := slices.ContainsFunc(audited, func(p checkpoint.Audited) bool { return p.Inherited || p.Known() && p.Fate != brokerapi.Present })
-	if news {
+	if slices.ContainsFunc(audited, isNews) {
 		audited = a.ask(ctx, broker, newest(a.record.Periods, a.hosts, math.MaxInt), max(auditTime, a.cfg.PublishTimeout))
 	}
-	answered := true
 	for _, p := range audited {
-		answered = answered && p.Known()
 		if !a.watch.awaitsAnswer(p.Period, p.Verdict) {
 			continue
 		}
 		a.unanswered = append(a.unanswered, p.Period)
 		if a.behind || a.epoch != before {
-			a.watch.raise(p.Topic, true)
-			a.watch.raise("", true)
+			a.watch.suspectRestart(p.Topic)
 		}
 	}
 	if slices.ContainsFunc(audited, func(p checkpoint.Audited) bool { return p.Fate == brokerapi.Unverifiable }) {
 		a.logger.Warn("cannot check whether the broker has kept its events through a restart or a failover",
 			errclass.HintAttr("give the relay's user the permissions that the broker's page in the manual lists"))
 	}
+	a.judge(ctx, audited, fromMemory || a.saveFailed)
+}
+
+func isNews(p checkpoint.Audited) bool { return p.Inherited || p.Known() && p.Fate != brokerapi.Present }
+
+// judge records the verdicts of an audit, and removes the dead senders. After a failed save, it must change
+// only the copy in memory, because a write would read the record without the unsaved periods.
+//
+// Any read of the record drops the verdicts that are not written. Their topics are therefore in doubt,
+// so that a batch which is no longer held audits first.
+func (a *auditor) judge(ctx context.Context, audited []checkpoint.Audited, inMemory bool) {
 	now := a.clock()
+	answered := !slices.ContainsFunc(audited, func(p checkpoint.Audited) bool { return !p.Known() })
 	dead := func(s checkpoint.Sender) bool {
 		mayHaveCrashed := s.Since.Before(a.sawCrash) && !s.Repeating
 		return s.ID != a.sender.ID && (s.Until.Before(now) || s.Doubtful && mayHaveCrashed)
 	}
-	if !news && !slices.ContainsFunc(a.record.Senders, dead) && !a.record.AwaitsOutlived(audited, now) {
+	if !slices.ContainsFunc(audited, isNews) && !slices.ContainsFunc(a.record.Senders, dead) && !a.record.AwaitsOutlived(audited, now) {
 		return
 	}
-	err := a.change(ctx, func(record *checkpoint.Record, now time.Time) {
+	judge := func(record *checkpoint.Record, now time.Time) {
 		record.Judge(a.hosts, audited, now)
 		record.SetSender(a.sender)
 		record.RemoveSenders(a.hosts, func(s checkpoint.Sender) bool { return dead(s) && (answered || s.Doubtful) })
 		record.Expire(a.hosts, now)
-	})
-	a.unjudged = err != nil
+	}
+	if inMemory {
+		judge(&a.record, now)
+	} else if a.change(ctx, judge) == nil {
+		return
+	}
+	a.unjudged = true
+	for _, p := range audited {
+		if p.Restarted() {
+			a.watch.suspectRestart(p.Topic)
+		}
+	}
 }
 
 // clock estimates the database's time.
@@ -230,13 +249,20 @@ func (a *auditor) ask(ctx context.Context, broker brokerapi.Auditable, periods [
 // last records the receipts of the relay's last batches. A Drain also sends again what the broker has
 // forgotten, and returns an error if the broker lacks events that this run has sent or has yet to send again.
 func (a *auditor) last(ctx context.Context) error {
+	began := time.Now()
 	for d := (demand{gained: a.inherits}); a.Loop.IsDrain(); d = (demand{}) {
 		_ = a.round(ctx, d, true)
 		forgotten := a.record.Forgotten(a.hosts)
 		waits := a.admission.KnowsPauses() && slices.ContainsFunc(forgotten, func(p checkpoint.Period) bool { return !p.Refused })
-		if !waits || a.record.MayRepeat(a.sender.ID, a.now) || !xtime.Sleep(ctx, waitStep) {
+		awaitsOthers := waits && !a.record.MayRepeat(a.sender.ID, a.now)
+		awaitsWrite := a.unjudged && time.Since(began) < patience
+		if !awaitsOthers && !awaitsWrite || !xtime.Sleep(ctx, waitStep) {
 			break
 		}
+	}
+	err := a.ownGapError() // before the write, which would drop the verdicts that only the copy in memory has
+	if err == nil && len(a.record.Forgotten(a.hosts)) > 0 {
+		err = fmt.Errorf("broker %q: %w", a.name, errNotRefilled)
 	}
 	if periods := a.takePeriods(); len(periods) > 0 || !a.sender.Until.IsZero() {
 		_ = a.change(ctx, func(record *checkpoint.Record, now time.Time) { // the entry of a sender expires
@@ -244,13 +270,7 @@ func (a *auditor) last(ctx context.Context) error {
 			record.SetSender(checkpoint.Sender{ID: a.sender.ID})
 		})
 	}
-	if err := a.ownGapError(); err != nil {
-		return err
-	}
-	if len(a.record.Forgotten(a.hosts)) > 0 {
-		return fmt.Errorf("broker %q: %w", a.name, errNotRefilled)
-	}
-	return nil
+	return err
 }
 
 var errNotRefilled = errclass.Hint(errors.New("it has forgotten events, which are not sent again yet"), "run the relay again")

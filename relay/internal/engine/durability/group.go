@@ -173,9 +173,9 @@ func (g *Group) settled(ctx context.Context, broker string) error {
 func (g *Group) isSettled(ctx context.Context, broker string) bool {
 	ctx, cancel := context.WithTimeout(ctx, waitStep)
 	defer cancel()
-	var setAside bool
-	err := g.afterOutcomes(ctx, broker, func() { setAside = g.events.HasSetAside(broker) })
-	return err == nil && !setAside
+	var setAside atomic.Bool
+	err := g.afterOutcomes(ctx, broker, func() { setAside.Store(g.events.HasSetAside(broker)) })
+	return err == nil && !setAside.Load()
 }
 
 // afterOutcomes waits until the outcomes of a broker's batches so far have committed. The loop, if

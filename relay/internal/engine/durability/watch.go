@@ -229,6 +229,12 @@ func (w *watch) raise(topic string, holds bool) {
 	w.doubts[topic] = doubt{number: w.raised, holds: holds || w.doubts[topic].holds}
 }
 
+// suspectRestart makes the next batch of a topic audit first, and that of any topic which a dead relay may have sent.
+func (w *watch) suspectRestart(topic string) {
+	w.raise(topic, true)
+	w.raise("", true)
+}
+
 // resolve ends the doubt that an audit has answered, but no later one.
 func (w *watch) resolve(topic string, answered doubt) {
 	w.mu.Lock()
