@@ -142,8 +142,8 @@ func (h history) shrink(t *testing.T, kind string) (history, []string) {
 
 func (h history) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "relays %d, leases %v, policy %q, max attempts %d, batch %d, %v per call, %v per event, destination per topic %v, mixes %v, lag %v, resolves %v, tails %v, floors %v, branches %d, one active %v\n",
-		h.relays, h.leases, h.policy, h.maxAttempts, h.batch, h.perCall, h.perEvent, h.perTopic, h.mixes, h.lag, h.resolves, h.tails, h.floors, h.branches, h.oneActive)
+	fmt.Fprintf(&b, "relays %d, leases %v, policy %q, max attempts %d, batch %d, %v per call, %v per event, destination per topic %v, mixes %v, lag %v, resolves %v, tails %v, floors %v, branches %d, one active %v, competing claims %v, checkpoint %+v\n",
+		h.relays, h.leases, h.policy, h.maxAttempts, h.batch, h.perCall, h.perEvent, h.perTopic, h.mixes, h.lag, h.resolves, h.tails, h.floors, h.branches, h.oneActive, h.competes, h.checkpoint)
 	for _, s := range h.steps {
 		fmt.Fprintf(&b, "  +%v %s %d %s/%s", s.wait, s.op, s.slot, s.topic, s.key)
 		if s.op == "write" || s.op == "insert" {

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/postrider/postrider/internal/operate"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 )
@@ -18,7 +19,8 @@ import (
 //
 // In a switchover, the inbox's name moves to a clone of its server. A relay's connections stay with
 // the old server until it looks. All other rules hold, and in the end the server behind the name has
-// every event that any server has accepted, in the order of each key.
+// every event that any server has accepted, in the order of each key, and "status" shows no gap.
+// The checkpoint has one of the [troubles]. Relays without branches may make competing claims, which keep no order.
 func TestModel_AnInboxGetsItsEventsAgainAfterASwitchover(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
@@ -35,6 +37,8 @@ func TestModel_AnInboxGetsItsEventsAgainAfterASwitchover(t *testing.T) {
 			h.branches, h.rollouts = rapid.Uint64Min(1).Draw(rt, "routes"), true
 		}
 		h.leases, h.inbox, h.maxAttempts, h.resolves, h.perEvent = true, true, 0, false, 0
+		h.checkpoint = rapid.SampledFrom(troubles).Draw(rt, "checkpoint")
+		h.competes = h.branches == 0 && rapid.Bool().Draw(rt, "competes")
 		h.steps = append(withTrickle(rt, h.steps), step{op: "hang up", wait: time.Minute})
 		h.must(t, rt)
 	})
@@ -53,20 +57,24 @@ func (x *inbox) switchOver() {
 	x.servers = append(x.servers, slices.Clone(x.servers[len(x.servers)-1]))
 }
 
-func (x *inbox) check(events []*written) (breaches []string) {
+func (w *world) checkInbox(ctx context.Context) (breaches []string) {
+	if gaps, err := operate.Gaps(ctx, w.db.(inMemory).Connect().OperatorBackend()); err != nil || len(gaps) > 0 {
+		breaches = append(breaches, fmt.Sprintf("gaps: %+v, %v", gaps, err))
+	}
+	x := &w.inbox
 	last, byBody := x.servers[len(x.servers)-1], map[string]*written{}
 	for at := range x.accepted {
 		if !slices.Contains(last, at) {
 			breaches = append(breaches, fmt.Sprintf("lost in a switchover: %v", at))
 		}
 	}
-	for _, e := range events {
+	for _, e := range w.model.events {
 		byBody[e.body()] = e
 	}
 	for i, early := range last {
 		for _, late := range last[i+1:] {
 			a, b := byBody[late.body], byBody[early.body]
-			if early.place == late.place && !scheduled(a) && !scheduled(b) && a.precedes(b) {
+			if early.place == late.place && !scheduled(a) && !scheduled(b) && w.model.orders(a, b) {
 				breaches = append(breaches, fmt.Sprintf("out of order in the inbox: %v after %v", late, early))
 			}
 		}

@@ -2,12 +2,10 @@ package modeltest
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,7 +34,7 @@ func TestLog_GetsWhatItHasForgottenInOrder(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, 60, func(t *testing.T, seed uint64) {
 		w := &logWorld{t: t, Rand: rand.New(rand.NewPCG(seed, 0)), competes: seed%5 == 4}
-		w.db = memory.New(memory.Config{Hook: troubledSaves(seed)})
+		w.db = memory.New(memory.Config{Hook: []trouble{{}, {}, failedSaves, slowSaves}[seed%4].hook(seed)})
 		if w.IntN(2) == 0 {
 			w.server.reach = 20 * time.Second
 		}
@@ -87,21 +85,6 @@ type logWorld struct {
 	written []string
 	// competes says that the relays make competing claims, which keep no order.
 	competes bool
-}
-
-// troubledSaves makes the checkpoint slow to write for a quarter of the seeds. For another, every fifth write fails.
-func troubledSaves(seed uint64) func(context.Context, string, bool) error {
-	var writes atomic.Int64
-	return func(_ context.Context, method string, done bool) error {
-		switch {
-		case method != "Update" || done:
-		case seed%4 == 3:
-			time.Sleep(700 * time.Millisecond)
-		case seed%4 == 2 && writes.Add(1)%5 == 0:
-			return errors.New("deadlock")
-		}
-		return nil
-	}
 }
 
 // within draws one of some bounds, and a time below it.

@@ -22,7 +22,7 @@ import (
 //     first deliveries are in order if the second took its place after the first
 //     was committed in its own, or both stand in one transaction in that order.
 //     A scheduled event takes its place when it is promoted. An event that left
-//     its key for the dead letters has no order.
+//     its key for the dead letters has no order, and with competing claims none has.
 //  4. Without a fault (a crash, a pause, a lost reply) nothing is accepted twice,
 //     a dead letter was never accepted, and only refusals of the very event count
 //     as attempts.
@@ -34,6 +34,8 @@ type model struct {
 	faulty  bool // the run had a crash, a pause or a lost reply
 	policy  string
 	refusal map[string]int // counted refusals by payload
+	// unordered says that the relays make competing claims.
+	unordered bool
 }
 
 // written is an event as its writer knows it.
@@ -126,7 +128,7 @@ func (m *model) check(db database, broker *memory.Server) (breaches []string) {
 	for _, a := range m.events {
 		for _, b := range m.events {
 			if times[a.body()] > 0 && times[b.body()] > 0 && !dead[a.body()] && !dead[b.body()] &&
-				a.precedes(b) && first[a.body()] > first[b.body()] {
+				m.orders(a, b) && first[a.body()] > first[b.body()] {
 				breach("out of order: %s after %s", a.body(), b.body())
 			}
 		}
@@ -147,6 +149,9 @@ func (m *model) endsIn(e *written, state string) bool {
 	}
 	return (e.row.Key.Key == "") == (state == relay.OnFailureDeadLetter)
 }
+
+// orders reports whether the guarantees put a before b.
+func (m *model) orders(a, b *written) bool { return !m.unordered && a.precedes(b) }
 
 // precedes reports whether e must be delivered before later.
 func (e *written) precedes(later *written) bool {

@@ -138,7 +138,10 @@ func (w *world) start(ctx context.Context) {
 		}
 		cfg.Brokers["default"] = w.toCustomers(cfg.Brokers["default"])
 	}
-	if w.h.oneActive {
+	if w.h.competes {
+		cfg.Databases[0].Claim = relay.ClaimCompeting
+	}
+	if w.h.oneActive || w.h.competes {
 		cfg.Active = 0
 	}
 	if w.routes != nil {

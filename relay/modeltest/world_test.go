@@ -1,6 +1,7 @@
 package modeltest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -56,9 +57,11 @@ type history struct {
 	rollouts    bool   // a deployer changes those routes
 	oneActive   bool   // the relays decide how many of them deliver
 	inbox       bool   // the broker is a SQL inbox that can move
+	competes    bool   // the relays make competing claims
 	locks       bool   // other sessions lock rows
 	hiddenLocks bool   // the store cannot find those locks
 	customers   bool   // the broker posts to a customer for each topic and key
+	checkpoint  trouble
 	steps       []step
 	open        func(*testing.T) database // nil: in memory
 }
@@ -126,13 +129,17 @@ func (h history) run(t *testing.T) []string {
 		answers: map[string]int{}, fates: map[string]fate{}, down: map[string]time.Time{},
 		txs: map[int]*openTx{}, inbox: inbox{servers: [][]arrival{nil}, accepted: map[arrival]bool{}},
 	}
-	w.db = inMemory{memory.New(memory.Config{Name: "model", Resolve: w.resolve, Hook: w.admin.hook, CheckCopy: w.checkCopy}).Database}
+	checkpoint := h.checkpoint.hook(uint64(len(h.steps)))
+	hook := func(ctx context.Context, method string, done bool) error {
+		return cmp.Or(w.admin.hook(ctx, method, done), checkpoint(ctx, method, done))
+	}
+	w.db = inMemory{memory.New(memory.Config{Name: "model", Resolve: w.resolve, Hook: hook, CheckCopy: w.checkCopy}).Database}
 	w.admin.world = w
 	w.locks.Hidden = h.hiddenLocks
 	if h.open != nil {
 		w.db = h.open(t)
 	}
-	w.model = model{policy: h.policy, refusal: map[string]int{}}
+	w.model = model{policy: h.policy, unordered: h.competes, refusal: map[string]int{}}
 	cfg := memory.ServerConfig{Verdict: w.verdict, PerCall: h.perCall, PerEvent: h.perEvent, Mixes: h.mixes}
 	if h.perTopic {
 		cfg.Destination = func(e relay.Event) string { return e.Topic }
@@ -213,7 +220,9 @@ func (w *world) settleDown(ctx context.Context) (breaches []string) {
 	} else {
 		breaches = append(breaches, w.model.check(w.db, w.server)...)
 	}
-	breaches = append(breaches, w.inbox.check(w.model.events)...)
+	if w.h.inbox {
+		breaches = append(breaches, w.checkInbox(ctx)...)
+	}
 	if len(breaches) > 0 {
 		breaches = append(breaches, "the last lines of the relays' logs:\n"+w.log.last(40))
 	}

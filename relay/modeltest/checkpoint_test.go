@@ -1,0 +1,51 @@
+package modeltest
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"time"
+)
+
+// trouble is what goes wrong with the checkpoint throughout a history. A relay reads and writes the
+// checkpoint with the same call, so both suffer. The zero value is a checkpoint that works.
+type trouble struct {
+	delay   time.Duration
+	failing int  // one of so many calls fails, on average
+	replies bool // the call has had its effect by then
+}
+
+var (
+	slowSaves   = trouble{delay: 700 * time.Millisecond}
+	failedSaves = trouble{failing: 5}
+
+	troubles = []trouble{
+		{},
+		slowSaves,
+		failedSaves,
+		{delay: 3 * time.Second},
+		{delay: 700 * time.Millisecond, replies: true},
+		{failing: 3, replies: true},
+		{delay: 700 * time.Millisecond, failing: 3},
+	}
+)
+
+// hook returns the Hook for one database in memory. It draws the failures, because at fixed
+// intervals they could hit each try of a catch-up, which needs several calls in a row.
+func (tr trouble) hook(seed uint64) func(context.Context, string, bool) error {
+	var mu sync.Mutex
+	random := rand.New(rand.NewPCG(seed, 1))
+	return func(_ context.Context, method string, done bool) error {
+		if method != "Update" || done != tr.replies {
+			return nil
+		}
+		time.Sleep(tr.delay)
+		mu.Lock()
+		defer mu.Unlock()
+		if tr.failing > 0 && random.IntN(tr.failing) == 0 {
+			return errors.New("deadlock")
+		}
+		return nil
+	}
+}
