@@ -67,7 +67,7 @@ func newAuditor(k *keeper) *auditor {
 	return &auditor{
 		keeper: k, sender: checkpoint.Sender{ID: rand.Text()[:8]}, inherits: true,
 		watch:        watch{doubts: map[string]doubt{}, news: make(chan struct{})},
-		announcement: announcement{limit: min(patience, k.cfg.PublishTimeout/2), asked: make(chan struct{}, 1)},
+		announcement: announcement{limit: k.announcementLimit(), asked: make(chan struct{}, 1)},
 	}
 }
 
@@ -109,7 +109,7 @@ func (a *auditor) round(ctx context.Context, d demand, periodic bool) error {
 }
 
 func (a *auditor) openGate(epoch string) {
-	a.gate.open(permit{site: epoch, until: time.Now().Add(math.MaxInt64), lowest: math.MinInt64})
+	a.gate.open(permit{site: epoch, until: forever(), lowest: math.MinInt64})
 }
 
 // change updates the record, and logs the gaps that this makes. After an error, only the copy in memory has changed.

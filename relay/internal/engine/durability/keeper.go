@@ -61,6 +61,11 @@ const gapHint = `"postrider status" has the period, and what to do`
 // spanLength outlasts the pause between two rounds, so that a busy relay never waits for a span.
 func (k *keeper) spanLength() time.Duration { return max(k.cfg.Lease, 10*time.Second) }
 
+// announcementLimit leaves a batch that waits for an [announcement] half of its time.
+func (k *keeper) announcementLimit() time.Duration { return min(patience, k.cfg.PublishTimeout/2) }
+
+func forever() time.Time { return time.Now().Add(math.MaxInt64) }
+
 func (k *keeper) run(ctx context.Context, p protocol) {
 	tick := time.NewTicker(k.cfg.Lease / 2)
 	defer tick.Stop()

@@ -3,6 +3,7 @@ package durability
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/brokerapi"
@@ -20,9 +21,13 @@ import (
 // of drops, and records the time in which this relay has sent since the last. Package checkpoint has the rule
 // that makes a gap of it. The count does not say whose messages were dropped, so nothing is sent again
 // unasked, and batches never wait at the gate.
+//
+// The last events of a relay that dies are judged by an earlier count on record. So, as with a sender
+// (sender.go), a run's batches return only when the record has a count, or a round has got none after them.
 type overflowWatch struct {
 	*keeper
-	sendings sendings
+	sendings     sendings
+	announcement announcement
 	// count is the last one that the server has told.
 	count int64
 	// unsaved are the periods that the database has not taken yet.
@@ -34,7 +39,7 @@ type overflowWatch struct {
 }
 
 func newOverflowWatch(k *keeper) *overflowWatch {
-	return &overflowWatch{keeper: k, count: checkpoint.NoCount}
+	return &overflowWatch{keeper: k, count: checkpoint.NoCount, announcement: announcement{limit: k.announcementLimit()}}
 }
 
 func (o *overflowWatch) publish(ctx context.Context, _ *routing.Route, b driver.Broker, rows []*storeapi.Row, events []driver.Event) []error {
@@ -45,6 +50,9 @@ func (o *overflowWatch) publish(ctx context.Context, _ *routing.Route, b driver.
 		if errs[i] == nil && o.sendings.add(topic, instant.Later(row.Queued, row.Available), sent) {
 			o.gate.nudge()
 		}
+	}
+	if slices.Contains(errs, nil) {
+		o.announcement.await(o.gate.nudge)
 	}
 	return errs
 }
@@ -91,6 +99,7 @@ func (o *overflowWatch) judge(ctx context.Context, count int64, asked, reconnect
 	var gaps []checkpoint.Gap
 	var isNew bool
 	var ahead time.Duration // the database's clock, of ours
+	o.announcement.beginWrite()
 	err := o.update(ctx, func(record *checkpoint.Record, now time.Time) {
 		ahead = time.Until(now)
 		for _, sent := range o.unsaved.Counted {
@@ -110,7 +119,14 @@ func (o *overflowWatch) judge(ctx context.Context, count int64, asked, reconnect
 		isNew = len(record.Lost) > known
 	})
 	if err != nil {
+		if o.announcement.isWanted() && o.announcement.delaysBatches() {
+			time.AfterFunc(waitStep, o.gate.nudge)
+		}
 		return err
+	}
+	o.announcement.written()
+	if accepted || len(o.record.Tallies)+len(o.unsaved.Counted) > 0 {
+		o.announcement.confirm(forever())
 	}
 	o.sendings.setClock(ahead)
 	for _, sent := range o.unsaved.Counted {
