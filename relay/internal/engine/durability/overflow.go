@@ -142,10 +142,24 @@ func (o *overflowWatch) judge(ctx context.Context, count int64, asked, reconnect
 // last records the last events, for the next run to judge. After a backlog, a Drain waits for the count itself.
 func (o *overflowWatch) last(ctx context.Context) error {
 	for {
-		err := o.round(ctx, demand{}, false)
+		err := o.saveLast(ctx)
 		awaitsCount := o.hadBacklog && len(o.record.Counted) > 0 && o.gaps == 0
 		if err != nil || !awaitsCount || !o.Loop.IsDrain() || !xtime.Sleep(ctx, time.Second) {
 			return o.ownGapError()
+		}
+	}
+}
+
+// saveLast repeats a round that fails, because a relay that stops leaves no sign of its unsaved events.
+func (o *overflowWatch) saveLast(ctx context.Context) error {
+	for began := time.Now(); ; {
+		err := o.round(ctx, demand{}, false)
+		if err == nil || len(o.unsaved.Counted) == 0 {
+			return err
+		}
+		if time.Since(began) >= patience || !xtime.Sleep(ctx, waitStep) {
+			o.logger.Warn("cannot check whether the broker has dropped the last events of this run", "error", errclass.SafeError(err))
+			return err
 		}
 	}
 }
