@@ -144,7 +144,7 @@ func (g *Group) of(rt *routing.Route) *guard {
 	return r
 }
 
-// Gain is told that the relay has got lanes, whose last events may be on another server.
+// Gain is told that the relay has taken over from another, whose last events may be on another server.
 func (g *Group) Gain(afterCrash bool) {
 	for _, rt := range g.plans.Latest().Routes {
 		if r := g.of(rt); r != nil {
