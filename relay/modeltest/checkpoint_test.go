@@ -19,12 +19,14 @@ type trouble struct {
 var (
 	slowSaves   = trouble{delay: 700 * time.Millisecond}
 	failedSaves = trouble{failing: 5}
+	// verySlowSaves take longer than a batch waits for one.
+	verySlowSaves = trouble{delay: 3 * time.Second}
 
 	troubles = []trouble{
 		{},
 		slowSaves,
 		failedSaves,
-		{delay: 3 * time.Second},
+		verySlowSaves,
 		{delay: 700 * time.Millisecond, replies: true},
 		{failing: 3, replies: true},
 		{delay: 700 * time.Millisecond, failing: 3},

@@ -125,7 +125,9 @@ func (c *logClient) Publish(ctx context.Context, events []relay.Event) []error {
 	for _, e := range events {
 		c.append(logEntry{key: relay.Key{Topic: e.Topic, Key: e.Key}, body: string(e.Payload)})
 	}
-	call.TakeReceipt(brokerapi.Receipt{Server: run, Seq: c.seq})
+	if call.TakeReceipt != nil {
+		call.TakeReceipt(brokerapi.Receipt{Server: run, Seq: c.seq})
+	}
 	return make([]error, len(events))
 }
 

@@ -40,7 +40,7 @@ func TestLog_GetsWhatItHasForgottenInOrder(t *testing.T) {
 		}
 		w.trims, w.server.oneStream = w.IntN(3) > 0, seed%3 == 1
 		for range 1 + w.IntN(2) {
-			w.kills = append(w.kills, w.startRelay())
+			w.relays = append(w.relays, w.startRelay())
 		}
 		steps := []func(){w.write, w.write, w.write, w.commitLate, w.replayTwice, w.crash, w.crash, w.crashTwice, w.killRelay, w.killBeforeCrash, w.shareStream}
 		for range 25 {
@@ -59,7 +59,7 @@ func TestLog_GetsWhatARelayHasSentDuringASlowAudit(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := &logWorld{t: t, Rand: rand.New(rand.NewPCG(1, 0)), db: memory.New(memory.Config{})}
 			w.server.slowTo = time.Now().Add(idle + time.Second)
-			w.kills = append(w.kills, w.startRelay())
+			w.relays = append(w.relays, w.startRelay())
 			w.db.Insert(w.event(relay.Key{Topic: "earlier", Key: "a"}))
 			time.Sleep(idle + 100*time.Millisecond)
 
@@ -81,10 +81,12 @@ type logWorld struct {
 	db      *memory.Store
 	server  logServer
 	trims   bool
-	kills   []func()
+	relays  []replica
 	written []string
 	// competes says that the relays make competing claims, which keep no order.
 	competes bool
+	// wrap, if set, makes another kind of broker of each relay's client.
+	wrap func(relay.Broker) relay.Broker
 }
 
 // within draws one of some bounds, and a time below it.
@@ -96,33 +98,38 @@ func (w *logWorld) note(format string, args ...any) {
 	w.t.Logf(time.Now().Format("04:05.000 ")+format, args...)
 }
 
-func (w *logWorld) startRelay() (kill func()) {
+func (w *logWorld) startRelay() replica {
 	client, store := &logClient{logServer: &w.server}, w.db.Connect()
 	db := relay.Database{Name: "db", Store: store}
 	if w.competes {
 		db.Claim = relay.ClaimCompeting
 	}
+	var broker relay.Broker = client
+	if w.wrap != nil {
+		broker = w.wrap(client)
+	}
 	r, err := relay.New(relay.Config{
-		Databases: []relay.Database{db}, Brokers: map[string]relay.Broker{"default": client},
+		Databases: []relay.Database{db}, Brokers: map[string]relay.Broker{"default": broker},
 		Routes: []relay.Route{{}}, Logger: slog.New(slog.DiscardHandler),
 	})
 	testutil.Must(w.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() { defer close(ended); _ = r.Run(ctx) }()
-	w.t.Cleanup(func() { cancel(); <-ended })
-	return func() {
+	stop := func() { cancel(); <-ended }
+	w.t.Cleanup(stop)
+	return replica{Relay: r, stop: stop, kill: func() {
 		client.dead.Store(true)
 		_ = store.Close()
 		cancel()
-	}
+	}}
 }
 
 func (w *logWorld) killRelay() {
-	i := w.IntN(len(w.kills))
+	i := w.IntN(len(w.relays))
 	w.note("kill relay %d", i)
-	w.kills[i]()
-	w.kills[i] = w.startRelay()
+	w.relays[i].kill()
+	w.relays[i] = w.startRelay()
 }
 
 func (w *logWorld) drawKey() relay.Key {
@@ -264,6 +271,14 @@ func (w *logWorld) wantOrder(what string, entries []logEntry) {
 	}
 }
 
+func (w *logWorld) wantAll(got []logEntry) {
+	for _, body := range w.written {
+		if !slices.ContainsFunc(got, func(e logEntry) bool { return e.body == body }) {
+			w.t.Errorf("event %s is lost", body)
+		}
+	}
+}
+
 func (w *logWorld) check() {
 	gaps, resends, err := operate.GapsAndResends(w.t.Context(), w.db.OperatorBackend())
 	if err != nil || len(gaps)+len(resends) > 0 {
@@ -272,12 +287,8 @@ func (w *logWorld) check() {
 	w.server.mu.Lock()
 	defer w.server.mu.Unlock()
 	got := slices.Concat(w.server.read, w.server.entries)
-	for _, body := range w.written {
-		if !slices.ContainsFunc(got, func(e logEntry) bool { return e.body == body }) {
-			w.t.Errorf("event %s is lost", body)
-		}
-	}
-	if len(w.kills) == 1 {
+	w.wantAll(got)
+	if len(w.relays) == 1 {
 		w.wantOrder("the first arrivals", firstOf(got))
 	}
 	slices.Reverse(got)
