@@ -181,7 +181,7 @@ const (
 // AddPeriods adds periods, and merges old ones so that the record stays small. A merged period is
 // sent again as a whole, so young periods stay short.
 func (r *Record) AddPeriods(periods []Period, now time.Time) {
-	r.Periods = append(r.Periods, periods...)
+	r.Periods = distinct(slices.Concat(r.Periods, periods))
 	for _, added := range periods {
 		ofTopic := func(p Period) bool { return p.Topic == added.Topic && p.Log == added.Log }
 		count := 0
@@ -201,6 +201,19 @@ func (r *Record) AddPeriods(periods []Period, now time.Time) {
 			r.Periods = slices.Delete(r.Periods, oldest, oldest+1)
 		}
 	}
+}
+
+// distinct merges the periods that are the same, and keeps the verdict of the first. A write whose reply
+// was lost is repeated, and no verdict would reach the second copy of its periods.
+func distinct(periods []Period) (all []Period) {
+	for _, p := range periods {
+		if i := slices.IndexFunc(all, p.Same); i >= 0 {
+			all[i] = all[i].Merge(p)
+		} else {
+			all = append(all, p)
+		}
+	}
+	return all
 }
 
 func (r *Record) periodBytes() (n int) {

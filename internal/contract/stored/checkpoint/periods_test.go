@@ -36,3 +36,16 @@ func TestAddPeriods_KeepsTheRecordSmallAndEveryEventCovered(t *testing.T) {
 		}
 	}
 }
+
+// A relay repeats a write whose reply it has not got. Another may have judged the period in between.
+func TestAddPeriods_AddsAPeriodOnce(t *testing.T) {
+	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	p := Period{Receipt: brokerapi.Receipt{Server: "a", Seq: 1}, Topic: "t", From: now, Until: now, Hosts: "host"}
+	var r Record
+	r.AddPeriods([]Period{p}, now)
+	r.Judge("host", []Audited{{p, brokerapi.Verdict{Fate: brokerapi.Survived, Server: "b"}}}, now)
+	r.AddPeriods([]Period{p}, now)
+	if len(r.Periods) != 1 || r.Periods[0].Server != "b" {
+		t.Errorf("%+v", r.Periods)
+	}
+}
