@@ -204,3 +204,25 @@ func TestAuditor_ARepetitionCoversTheLockedRowsOfAnotherRelay(t *testing.T) {
 		}
 	})
 }
+
+// An idle relay writes only now and then, so its last failure says nothing about the next write.
+func TestAuditor_FailuresBeforeABatchDoNotEndItsWaitForTheRecord(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var fails atomic.Bool
+		fails.Store(true)
+		w := newLogWorld(t, beforeSaves(func(context.Context) error {
+			if fails.Load() {
+				return errors.New("deadlock")
+			}
+			return nil
+		}))
+		w.run()
+		time.Sleep(31 * time.Second) // the next round is due in four seconds
+		fails.Store(false)
+		w.write("orders", 1, time.Second)
+		if record := w.record(); len(record.Senders) == 0 {
+			t.Errorf("%d events are recorded as delivered, and no sender", len(w.db.Delivered()))
+		}
+	})
+}

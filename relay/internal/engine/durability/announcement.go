@@ -9,7 +9,7 @@ import (
 // announcement lets batches wait until their relay is on record as a sender (sender.go). Its times are
 // by this process's clock. It is safe for concurrent use.
 type announcement struct {
-	// limit is the longest wait of a batch. After writes have failed or hung for that long, none waits.
+	// limit is the longest wait of a batch. After the writes for which it waits have failed or hung for that long, none waits.
 	limit time.Duration
 	// asked interrupts a round that waits for something else.
 	asked chan struct{}
@@ -18,8 +18,8 @@ type announcement struct {
 	until time.Time // the end of the relay's entry
 	// wanted is nil unless a batch has found no entry. It is closed when there is one.
 	wanted chan struct{}
-	// writingSince is when the first write since the last success began.
-	writingSince time.Time
+	// writingSince is when the first write since the last success began, and running when the present one did.
+	writingSince, running time.Time
 }
 
 // await calls ask if the relay is not on record, and waits until it is. It takes no context, because
@@ -44,6 +44,7 @@ func (n *announcement) want() (<-chan struct{}, time.Duration) {
 	}
 	if n.wanted == nil {
 		n.wanted = make(chan struct{})
+		n.writingSince = n.running // an earlier failure says nothing about the next write
 	}
 	return n.wanted, n.limit - now.Sub(cmp.Or(n.writingSince, now))
 }
@@ -65,16 +66,18 @@ func (n *announcement) withdraw() {
 func (n *announcement) beginWrite() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.writingSince.IsZero() {
-		n.writingSince = time.Now()
-	}
+	n.running = time.Now()
+	n.writingSince = cmp.Or(n.writingSince, n.running)
 }
 
-// written follows each write that has succeeded.
-func (n *announcement) written() {
+// endWrite takes its result.
+func (n *announcement) endWrite(err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.writingSince = time.Time{}
+	n.running = time.Time{}
+	if err == nil {
+		n.writingSince = time.Time{}
+	}
 }
 
 // delaysBatches reports after a failed write whether batches still wait for the next.

@@ -128,11 +128,11 @@ func (a *auditor) change(ctx context.Context, change func(*checkpoint.Record, ti
 	}
 	a.announcement.beginWrite()
 	err := a.update(ctx, apply)
+	a.announcement.endWrite(err)
 	if err != nil {
 		apply(&a.record, a.clock())
 		return err
 	}
-	a.announcement.written()
 	a.inherits = false
 	for _, gap := range a.record.Lost {
 		if !slices.ContainsFunc(before, func(g checkpoint.Gap) bool { return g.From.Equal(gap.From) }) {

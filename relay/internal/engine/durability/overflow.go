@@ -118,13 +118,13 @@ func (o *overflowWatch) judge(ctx context.Context, count int64, asked, reconnect
 		gaps = record.JudgeCounted(count, asked.Add(ahead), reconnected.Add(ahead))
 		isNew = len(record.Lost) > known
 	})
+	o.announcement.endWrite(err)
 	if err != nil {
 		if o.announcement.isWanted() && o.announcement.delaysBatches() {
 			time.AfterFunc(waitStep, o.gate.nudge)
 		}
 		return err
 	}
-	o.announcement.written()
 	if accepted || len(o.record.Tallies)+len(o.unsaved.Counted) > 0 {
 		o.announcement.confirm(forever())
 	}
