@@ -14,6 +14,8 @@ type trouble struct {
 	delay   time.Duration
 	failing int  // one of so many calls fails, on average
 	replies bool // the call has had its effect by then
+	// lateOutcomes makes one of so many commits of outcomes take up to two rounds.
+	lateOutcomes int
 }
 
 var (
@@ -38,14 +40,21 @@ var (
 func (tr trouble) hook(seed uint64) func(context.Context, string, bool) error {
 	var mu sync.Mutex
 	random := rand.New(rand.NewPCG(seed, 1))
+	draw := func(n int) int {
+		mu.Lock()
+		defer mu.Unlock()
+		return random.IntN(n)
+	}
 	return func(_ context.Context, method string, done bool) error {
+		recordsOutcomes := (method == "Settle" || method == "Commit") && !done
+		if recordsOutcomes && tr.lateOutcomes > 0 && draw(tr.lateOutcomes) == 0 {
+			time.Sleep(time.Duration(draw(10_000)) * time.Millisecond)
+		}
 		if method != "Update" || done != tr.replies {
 			return nil
 		}
 		time.Sleep(tr.delay)
-		mu.Lock()
-		defer mu.Unlock()
-		if tr.failing > 0 && random.IntN(tr.failing) == 0 {
+		if tr.failing > 0 && draw(tr.failing) == 0 {
 			return errors.New("deadlock")
 		}
 		return nil

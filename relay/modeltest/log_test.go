@@ -21,7 +21,7 @@ import (
 //
 // A server crashes beside killed relays, late commits, replays, a consumer that trims, and a second
 // producer. It may restart twice in a row, answer audits slowly, and have one stream for all topics.
-// The checkpoint may be slow to write, or fail now and then. A key's order is that of its first deliveries.
+// The database may have one of the [logTroubles]. A key's order is that of its first deliveries.
 // What the consumer has read, followed by what the server has in the end, must meet these rules:
 //
 //   - It has every event, and "status" shows neither a gap nor a resend.
@@ -34,7 +34,9 @@ func TestLog_GetsWhatItHasForgottenInOrder(t *testing.T) {
 	t.Parallel()
 	eachSeed(t, 60, func(t *testing.T, seed uint64) {
 		w := &logWorld{t: t, Rand: rand.New(rand.NewPCG(seed, 0)), competes: seed%5 == 4}
-		w.db = memory.New(memory.Config{Hook: []trouble{{}, {}, failedSaves, slowSaves}[seed%4].hook(seed)})
+		tr := logTroubles[seed%uint64(len(logTroubles))]
+		w.note("checkpoint %+v, competing claims %t", tr, w.competes)
+		w.db = memory.New(memory.Config{Hook: tr.hook(seed)})
 		if w.IntN(2) == 0 {
 			w.server.reach = 20 * time.Second
 		}
@@ -50,6 +52,17 @@ func TestLog_GetsWhatItHasForgottenInOrder(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		w.check()
 	})
+}
+
+// logTroubles keep no save from succeeding for longer than a batch waits.
+var logTroubles = []trouble{
+	{},
+	{lateOutcomes: 4},
+	failedSaves,
+	slowSaves,
+	{failing: 3},
+	{failing: 3, replies: true},
+	{delay: 700 * time.Millisecond, replies: true},
 }
 
 // An idle relay is not on record as a sender. Its first batch must put it there, also during a slow audit.
