@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// announcement lets batches wait until their relay is on record as a sender (sender.go). Its times are
-// by this process's clock. It is safe for concurrent use.
+// announcement lets batches wait until the record has an entry that covers them if their relay dies. That is
+// a sender (sender.go), or a count of drops (overflow.go). Its times are by this process's clock. It is safe
+// for concurrent use.
 type announcement struct {
-	// limit is the longest wait of a batch. After the writes for which it waits have failed or hung for that long, none waits.
+	// limit is the longest wait of a batch. No batch waits once writes have failed or hung for that long.
 	limit time.Duration
 	// asked interrupts a round that waits for something else.
 	asked chan struct{}

@@ -22,8 +22,9 @@ import (
 // that makes a gap of it. The count does not say whose messages were dropped, so nothing is sent again
 // unasked, and batches never wait at the gate.
 //
-// The last events of a relay that dies are judged by an earlier count on record. So, as with a sender
-// (sender.go), a run's batches return only when the record has a count, or a round has got none after them.
+// The last events of a relay that dies are judged by an earlier count on record. So the first batches of a
+// run wait until the record has a count, or has their period if the server tells none. They wait only as long
+// as for a sender (sender.go), and not for a server that is slow to tell its count.
 type overflowWatch struct {
 	*keeper
 	sendings     sendings
@@ -37,6 +38,9 @@ type overflowWatch struct {
 	// sawCrash says that the last events of a dead relay are not on record yet.
 	sawCrash bool
 }
+
+// promptCount is how long batches wait for the count. A server that has none takes its whole timeout.
+const promptCount = 500 * time.Millisecond
 
 func newOverflowWatch(k *keeper) *overflowWatch {
 	return &overflowWatch{keeper: k, count: checkpoint.NoCount, announcement: announcement{limit: k.announcementLimit()}}
@@ -57,6 +61,8 @@ func (o *overflowWatch) publish(ctx context.Context, _ *routing.Route, b driver.
 	return errs
 }
 
+func (o *overflowWatch) stopDelayingBatches() { o.announcement.confirm(forever()) }
+
 func (o *overflowWatch) round(ctx context.Context, d demand, periodic bool) error {
 	broker, found := adapterOf[brokerapi.DropCounter](o.plans.Latest().Routes, o.name)
 	if !found { // a reload has removed it
@@ -64,8 +70,13 @@ func (o *overflowWatch) round(ctx context.Context, d demand, periodic bool) erro
 		return nil
 	}
 	asked := time.Now()
+	slow := time.AfterFunc(promptCount, o.stopDelayingBatches)
 	count, err := broker.Dropped(ctx)
+	slow.Stop()
 	accepted := errors.Is(err, errors.ErrUnsupported)
+	if accepted {
+		o.stopDelayingBatches()
+	}
 	if err != nil {
 		count = checkpoint.NoCount
 	}
@@ -125,8 +136,8 @@ func (o *overflowWatch) judge(ctx context.Context, count int64, asked, reconnect
 		}
 		return err
 	}
-	if accepted || len(o.record.Tallies)+len(o.unsaved.Counted) > 0 {
-		o.announcement.confirm(forever())
+	if len(o.record.Tallies)+len(o.unsaved.Counted) > 0 {
+		o.stopDelayingBatches()
 	}
 	o.sendings.setClock(ahead)
 	for _, sent := range o.unsaved.Counted {

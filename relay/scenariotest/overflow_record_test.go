@@ -1,0 +1,74 @@
+package scenariotest
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/postrider/postrider/internal/contract/xtime"
+	"github.com/postrider/postrider/internal/test/testutil"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/memory"
+)
+
+// The relay has neither a count nor a period on record, and with accept_overflow it gets none.
+func TestOverflow_AReloadThatAcceptsOverflowDelaysNoBatch(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{})
+		var cfg relay.Config
+		r := w.relay(func(c *relay.Config) {
+			c.Brokers["default"] = &uncountedServer{err: errors.New("no count")}
+			cfg = *c
+		})
+		w.start(r)
+		time.Sleep(time.Minute)
+		cfg.Brokers = map[string]relay.Broker{"default": &uncountedServer{err: errors.ErrUnsupported}}
+		_, err := r.Reload(func() (relay.Config, error) { return cfg, nil })
+		testutil.Must(t, err)
+		for range 3 {
+			w.write("orders", 1, 2*time.Second)
+			if pending := w.db.Pending(); len(pending) > 0 {
+				t.Errorf("%d events still wait after two seconds", len(pending))
+			}
+			time.Sleep(time.Hour)
+		}
+	})
+}
+
+// silentCounter grants the subscription to the count and never publishes one. Like the MQTT broker, it
+// then waits for two seconds and rests for ten.
+type silentCounter struct {
+	queueServer
+	mu      sync.Mutex
+	restsTo time.Time
+}
+
+func (s *silentCounter) Dropped(ctx context.Context) (int64, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !time.Now().Before(s.restsTo) {
+		xtime.Sleep(ctx, 2*time.Second)
+		s.restsTo = time.Now().Add(10 * time.Second)
+	}
+	return 0, errors.New("no count")
+}
+
+func TestOverflow_AServerWithoutACountDelaysNoDrain(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, server := newLogWorld(t, memory.Config{}), &silentCounter{}
+		server.room.Store(1000)
+		for run := range 2 {
+			w.write("orders", 1, time.Minute)
+			began := time.Now()
+			_, err := w.relay(func(c *relay.Config) { c.Brokers["default"] = server }).Drain(t.Context())
+			if took := time.Since(began); err != nil || took > time.Second {
+				t.Errorf("run %d took %s: %v", run, took, err)
+			}
+		}
+	})
+}
