@@ -72,3 +72,24 @@ func TestOverflow_AServerWithoutACountDelaysNoDrain(t *testing.T) {
 		}
 	})
 }
+
+// A standby sends nothing, so the drops around its death are those of other publishers.
+func TestOverflow_TheDeathOfAStandbyIsNoGap(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w, server := newLogWorld(t, memory.Config{}), &queueServer{}
+		server.room.Store(1000)
+		w.start(w.relay(func(c *relay.Config) { c.Brokers["default"], c.Active = server, 1 }))
+		w.write("orders", 1, time.Minute)
+		standby := w.db.Connect()
+		stop := w.start(w.relay(func(c *relay.Config) { c.Databases[0].Store, c.Brokers["default"], c.Active = standby, server, 1 }))
+		time.Sleep(time.Hour)
+		server.dropped.Add(5)
+		_ = standby.Close()
+		stop()
+		time.Sleep(2 * time.Minute)
+		if gaps := w.gaps(); len(gaps) > 0 {
+			t.Errorf("nothing was sent for an hour, and the gaps are %+v", gaps)
+		}
+	})
+}
