@@ -3,6 +3,7 @@ package scenariotest
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -71,6 +72,47 @@ func TestOverflow_AServerWithoutACountDelaysNoDrain(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A drain that is interrupted gives up its lease in order, so its successor sees no crash.
+func TestOverflow_AnInterruptedDrainRecordsItsLastEvents(t *testing.T) {
+	t.Parallel()
+	for _, drains := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w, server := newLogWorld(t, memory.Config{}), &queueServer{}
+			server.room.Store(20)
+			newRelay := func() *relay.Relay {
+				return w.relay(func(c *relay.Config) { c.Brokers["default"] = slowQueue{server} })
+			}
+			w.write("orders", 10, 0)
+			time.AfterFunc(2*time.Second, func() { w.db.Insert(relay.Row{Key: relay.Key{Topic: "mails", Key: "a"}}) })
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(3800*time.Millisecond, cancel) // before the next round
+			if drains {
+				_, _ = newRelay().Drain(ctx)
+			} else {
+				testutil.Must(t, newRelay().Run(ctx))
+			}
+			if slices.ContainsFunc(w.db.Pending(), func(r relay.Row) bool { return r.Topic == "mails" }) {
+				t.Fatal("the mail was not sent")
+			}
+			time.Sleep(time.Minute)
+			server.room.Store(1000)
+			w.start(newRelay())
+			time.Sleep(time.Minute)
+			if gaps := w.gaps(); len(gaps) != 1 || gaps[0].Topic == "orders" {
+				t.Errorf("a drain: %t. The server has dropped a mail, and the gaps are %+v", drains, gaps)
+			}
+		})
+	}
+}
+
+// slowQueue makes a small backlog last for some seconds.
+type slowQueue struct{ *queueServer }
+
+func (s slowQueue) Publish(ctx context.Context, events []relay.Event) []error {
+	time.Sleep(time.Second)
+	return s.queueServer.Publish(ctx, events)
 }
 
 // A standby sends nothing, so the drops around its death are those of other publishers.

@@ -100,11 +100,16 @@ func (g *Group) Start(ctx context.Context) (stop func() error) {
 		if g.Loop.IsDrain() {
 			return lastRounds(ctx, all)
 		}
-		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(g.cfg.PublishTimeout, g.cfg.DrainTimeout))
+		last, cancel := g.afterStop(ctx)
 		defer cancel()
 		_ = lastRounds(last, all) // they have logged their errors
 		return nil
 	}
+}
+
+// afterStop returns the context for the last round of a run that was told to stop.
+func (g *Group) afterStop(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), min(g.cfg.PublishTimeout, g.cfg.DrainTimeout))
 }
 
 func lastRounds(ctx context.Context, all []*guard) error {

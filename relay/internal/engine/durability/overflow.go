@@ -163,9 +163,14 @@ func (o *overflowWatch) last(ctx context.Context) error {
 
 // saveLast repeats a round that fails, because a relay that stops leaves no sign of its unsaved events.
 func (o *overflowWatch) saveLast(ctx context.Context) error {
+	if o.Loop.IsDrain() && ctx.Err() != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = o.afterStop(ctx)
+		defer cancel()
+	}
 	for began := time.Now(); ; {
-		err := o.round(ctx, demand{}, false)
-		if err == nil || len(o.unsaved.Counted) == 0 {
+		err := o.round(ctx, demand{crashed: o.gate.takeDemand().crashed}, false)
+		if err == nil || len(o.unsaved.Counted) == 0 && !o.sawCrash {
 			return err
 		}
 		if time.Since(began) >= patience || !xtime.Sleep(ctx, waitStep) {
