@@ -81,6 +81,12 @@ func (c *Competitor) writeUnwritten(ctx context.Context) error {
 	return err
 }
 
+// forgetDeliveries is for a relay that makes no further claim. Another sends those events again.
+func (c *Competitor) forgetDeliveries() {
+	c.unwritten.deliveries = settle.Outcomes{}
+	c.closeClaim()
+}
+
 func (c *Competitor) write(ctx context.Context, o *settle.Outcomes) error {
 	if o.Len() == 0 {
 		return nil
