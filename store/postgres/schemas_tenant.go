@@ -237,6 +237,12 @@ func (s *Schemas) AnyLocked() bool {
 	return len(s.where(func(t *tenant) bool { return t.down && errclass.IsLockTimeout(t.err) })) > 0
 }
 
+// OwesDeliveries implements storeapi.MultiSchema.
+func (s *Schemas) OwesDeliveries() bool {
+	delivers := func(batch storeapi.Settlement) bool { return len(batch.Delivered) > 0 }
+	return len(s.where(func(t *tenant) bool { return slices.ContainsFunc(t.owed, delivers) })) > 0
+}
+
 // trouble is the worst that is wrong with a tenant.
 func (t *tenant) trouble() driver.Finding {
 	switch {

@@ -158,8 +158,12 @@ func TestSchemas_ALockedOneHoldsNobodyAndRepeatsNothing(t *testing.T) {
 	if report, err := s.Report(t.Context()); err != nil || !report.Estimated {
 		t.Errorf("%+v, %v", report, err)
 	}
+	owedDuringLock := s.OwesDeliveries()
 	unlock()
 	eventually(t, "served again", func() bool { rows = ask(t, s, storeapi.FetchQuery{}).Rows; return len(rows) > 0 })
+	if !owedDuringLock || s.OwesDeliveries() {
+		t.Errorf("deliveries are owed during the lock: %t, and after it: %t", owedDuringLock, s.OwesDeliveries())
+	}
 	if got := payloadsOf(rows); !slices.Equal(got, []string{"a2"}) || len(a.Look(t).Delivered) != 1 || troubleOf(s, a).Problem != "" {
 		t.Errorf("fetched %v, troubles %v", got, s.Troubles())
 	}

@@ -151,4 +151,7 @@ type MultiSchema interface {
 	// AnyLocked reports whether a schema is left out because another session held a lock
 	// in it. A later fetch tries it again. It does not ask the database.
 	AnyLocked() bool
+	// OwesDeliveries reports whether Settle has kept deliveries that are not written yet, so
+	// that the history lacks them. It does not ask the database.
+	OwesDeliveries() bool
 }

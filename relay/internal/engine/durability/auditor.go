@@ -181,7 +181,7 @@ func isNews(p checkpoint.Audited) bool { return p.Inherited || p.Known() && p.Fa
 // only the copy in memory, because a write would read the record without the unsaved periods.
 //
 // Any read of the record drops the verdicts that are not written. Their topics are therefore in doubt,
-// so that a batch which is no longer held audits first.
+// so that their next batch audits first, even if that read has ended the hold.
 func (a *auditor) judge(ctx context.Context, audited []checkpoint.Audited, inMemory bool) {
 	now := a.clock()
 	answered := !slices.ContainsFunc(audited, func(p checkpoint.Audited) bool { return !p.Known() })

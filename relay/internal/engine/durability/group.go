@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/errclass"
 	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/relay/driver"
 	"github.com/postrider/postrider/relay/internal/adapter"
@@ -56,18 +57,20 @@ type Settings struct {
 	Outbox                              routing.Outbox
 }
 
-// Events are called in the loop.
+// Events are called in the loop, unless they say otherwise.
 type Events interface {
 	// Flush reports whether a broker's batches from before a time have returned. It then arranges
 	// for done to be called when their outcomes have committed.
 	Flush(broker string, before time.Time, done func()) bool
-	// HasSetAside reports whether deliveries to a broker wait for a locked row, which Flush does
-	// not. SendAgain forgets those deliveries.
+	// HasSetAside reports whether deliveries to a broker wait for a locked row. Flush does not wait
+	// for those, and SendAgain forgets them.
 	HasSetAside(broker string) bool
 	SendAgain(broker string)
 	// OpenClaim returns a channel that is closed when the deliveries of the present competing claim
-	// are recorded or forgotten, or nil.
+	// are recorded or forgotten, or nil. Any goroutine may call it.
 	OpenClaim() <-chan struct{}
+	// StoreOwesDeliveries is [storeapi.MultiSchema.OwesDeliveries]. Any goroutine may call it.
+	StoreOwesDeliveries() bool
 	// Resending is called during a repetition of a Drain, which must not give up on the events that wait for it.
 	Resending()
 }
@@ -171,8 +174,15 @@ func (g *Group) Publish(ctx context.Context, rt *routing.Route, b driver.Broker,
 func (g *Group) settled(ctx context.Context, broker string) error {
 	ctx, cancel := context.WithTimeout(ctx, eventloop.SettleTimeout)
 	defer cancel()
-	return g.afterOutcomes(ctx, broker, func() { g.events.SendAgain(broker) })
+	err := g.afterOutcomes(ctx, broker, func() { g.events.SendAgain(broker) })
+	if err == nil && g.events.StoreOwesDeliveries() {
+		return errOwed
+	}
+	return err
 }
+
+var errOwed = errclass.Unavailable(errclass.Hint(
+	errors.New("earlier events must be sent again, and a schema in trouble has not recorded some of them"), "repair that schema, or restart the relay"))
 
 // isSettled reports whether the history has each event that a broker has got so far. It waits only briefly.
 func (g *Group) isSettled(ctx context.Context, broker string) bool {
@@ -180,12 +190,12 @@ func (g *Group) isSettled(ctx context.Context, broker string) bool {
 	defer cancel()
 	var setAside atomic.Bool
 	err := g.afterOutcomes(ctx, broker, func() { setAside.Store(g.events.HasSetAside(broker)) })
-	return err == nil && !setAside.Load()
+	return err == nil && !setAside.Load() && !g.events.StoreOwesDeliveries()
 }
 
 // afterOutcomes waits until the outcomes of a broker's batches so far have committed. The loop, if
-// there is one, calls then at that moment, even if the wait has ended before.
-func (g *Group) afterOutcomes(ctx context.Context, broker string, then func()) error {
+// there is one, calls onCommit at that moment, even if the wait has ended before.
+func (g *Group) afterOutcomes(ctx context.Context, broker string, onCommit func()) error {
 	if ended := g.events.OpenClaim(); ended != nil {
 		select {
 		case <-ended:
@@ -196,7 +206,7 @@ func (g *Group) afterOutcomes(ctx context.Context, broker string, then func()) e
 	}
 	before, done := time.Now(), make(chan struct{})
 	committed := func() {
-		then()
+		onCommit()
 		close(done)
 	}
 	for asked := false; g.Loop.Serving(); {

@@ -29,8 +29,11 @@ func (a *auditor) sendForgotten(ctx context.Context, routes []*routing.Route) {
 		a.holding = err == nil
 		a.behind = true // the last receipts need an audit
 		a.openGate(a.epoch)
+		if !a.holding { // the next periodic round tries again, because each try stops the other topics
+			return
+		}
 		a.gate.nudge()
-		if a.Loop.Serving() || !a.holding {
+		if a.Loop.Serving() {
 			return
 		}
 	}
