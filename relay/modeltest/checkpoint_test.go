@@ -14,7 +14,7 @@ type trouble struct {
 	delay   time.Duration
 	failing int  // one of so many calls fails, on average
 	replies bool // the call has had its effect by then
-	// lateOutcomes makes one of so many commits of outcomes take up to two rounds.
+	// lateOutcomes makes one of so many commits of outcomes take up to 25 s.
 	lateOutcomes int
 }
 
@@ -48,7 +48,7 @@ func (tr trouble) hook(seed uint64) func(context.Context, string, bool) error {
 	return func(_ context.Context, method string, done bool) error {
 		recordsOutcomes := (method == "Settle" || method == "Commit") && !done
 		if recordsOutcomes && tr.lateOutcomes > 0 && draw(tr.lateOutcomes) == 0 {
-			time.Sleep(time.Duration(draw(10_000)) * time.Millisecond)
+			time.Sleep(time.Duration(draw(25_000)) * time.Millisecond)
 		}
 		if method != "Update" || done != tr.replies {
 			return nil

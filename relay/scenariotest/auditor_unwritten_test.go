@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/contract/brokerapi"
+	"github.com/postrider/postrider/internal/contract/storeapi"
 	"github.com/postrider/postrider/internal/test/lockstore"
+	"github.com/postrider/postrider/internal/test/testutil"
 	"github.com/postrider/postrider/internal/test/tier"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/memory"
@@ -145,7 +147,7 @@ func TestAuditor_ARepetitionWaitsForTheOutcomesOfAnotherRelay(t *testing.T) {
 				time.Sleep(3 * time.Second)
 				w.server.restart(0)
 				run()
-				time.Sleep(7 * time.Second)
+				time.Sleep(22 * time.Second) // longer than an entry lasts
 				close(commits)
 				time.Sleep(2 * time.Minute)
 				if w.server.count() == 0 {
@@ -224,5 +226,51 @@ func TestAuditor_FailuresBeforeABatchDoNotEndItsWaitForTheRecord(t *testing.T) {
 		if record := w.record(); len(record.Senders) == 0 {
 			t.Errorf("%d events are recorded as delivered, and no sender", len(w.db.Delivered()))
 		}
+	})
+}
+
+// deliversWithoutSpace is one relay's store. It renews the lease, but has no space for a delivery.
+type deliversWithoutSpace struct{ *memory.Store }
+
+func (s deliversWithoutSpace) Compete(ctx context.Context, q storeapi.ClaimQuery, publish func(context.Context, []storeapi.Row) storeapi.Settlement) (storeapi.Claimed, error) {
+	claimed, _ := s.Store.Compete(ctx, q, func(ctx context.Context, rows []storeapi.Row) storeapi.Settlement {
+		publish(ctx, rows)
+		return storeapi.Settlement{}
+	})
+	return claimed, lockstore.ErrNoSpace
+}
+
+func (deliversWithoutSpace) Settle(context.Context, storeapi.Settlement) (storeapi.Settled, error) {
+	return storeapi.Settled{}, lockstore.ErrNoSpace
+}
+
+// A relay that stands by does not try to write its deliveries, so they must keep no repetition waiting.
+func TestAuditor_ARepetitionDoesNotWaitForACompetitorThatStandsBy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{})
+		var cfg relay.Config
+		compete := func(store relay.Store) *relay.Relay {
+			r := w.relay(func(c *relay.Config) {
+				c.Databases[0].Store, c.Databases[0].Claim, c.Active = store, relay.ClaimCompeting, 0
+				c.Brokers["default"] = &logClient{logServer: &w.server}
+				c.Targets = map[string]relay.Target{"default": {Kind: "redis"}}
+				cfg = *c
+			})
+			w.start(r)
+			return r
+		}
+		first := compete(deliversWithoutSpace{w.db.Connect()})
+		conflicting := cfg
+		conflicting.Targets = map[string]relay.Target{"default": {Kind: "nats"}}
+		w.write("mails", 1, 2*time.Second)
+		compete(w.db.Connect())
+		time.Sleep(time.Minute)
+		_, err := first.Reload(func() (relay.Config, error) { return conflicting, nil })
+		testutil.Must(t, err)
+		time.Sleep(time.Minute)
+		w.server.restart(0)
+		time.Sleep(5 * time.Minute)
+		w.want("mails", 0)
 	})
 }

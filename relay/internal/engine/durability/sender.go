@@ -110,21 +110,29 @@ func (a *auditor) onRecord(periods []checkpoint.Period, now time.Time) []checkpo
 }
 
 // announceDuring waits for work that can take seconds, such as the audit of a slow server. Batches pass
-// meanwhile, and must not wait that long for the announcement.
+// meanwhile, and must not wait that long for the announcement. Nor may this relay's entry expire.
 func (a *auditor) announceDuring(ctx context.Context, work func()) {
 	working, finish := context.WithCancel(context.Background())
 	go func() {
 		defer finish()
 		work()
 	}()
+	save := func() {
+		saving, cancel := context.WithTimeout(ctx, patience) // the gate may be closed
+		defer cancel()
+		a.save(saving, true, false)
+	}
+	renewals := time.Tick(a.spanLength() / 3)
 	for working.Err() == nil { // no save begins after the work, because the next round saves with the gate open
 		select {
 		case <-working.Done():
+		case <-renewals:
+			if !a.sender.Until.IsZero() {
+				save()
+			}
 		case <-a.announcement.asked:
 			if a.announcement.isWanted() || a.saveFailed {
-				saving, cancel := context.WithTimeout(ctx, patience) // the gate may be closed
-				a.save(saving, false, false)
-				cancel()
+				save()
 			}
 		}
 	}
