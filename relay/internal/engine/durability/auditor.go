@@ -175,7 +175,10 @@ func (a *auditor) audit(ctx context.Context, broker brokerapi.Auditable, restart
 	a.judge(ctx, audited, fromMemory || a.saveFailed)
 }
 
-func isNews(p checkpoint.Audited) bool { return p.Inherited || p.Known() && p.Fate != brokerapi.Present }
+// isNews reports whether a verdict changes the record.
+func isNews(p checkpoint.Audited) bool {
+	return p.Inherited || p.Known() && p.Fate != brokerapi.Present
+}
 
 // judge records the verdicts of an audit, and removes the dead senders. After a failed save, it must change
 // only the copy in memory, because a write would read the record without the unsaved periods.
