@@ -55,6 +55,12 @@ func (o *owingSchema) OwesDeliveries() bool {
 	return len(o.owed) > 0
 }
 
+func (o *owingSchema) ForgetOwed() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.owed = nil
+}
+
 func (*owingSchema) Troubles() []relay.SchemaTrouble { return nil }
 
 // The history lacks the deliveries of a locked schema although their settlement has returned.
@@ -95,5 +101,32 @@ func TestResender_ACatchUpWaitsForTheDeliveriesOfALockedSchema(t *testing.T) {
 		}
 		time.Sleep(3 * time.Minute)
 		green.want([]string{"a"}, 2)
+	})
+}
+
+// Only a fetch writes what is owed, and a standby does not fetch.
+func TestAuditor_AStandbyThatOwesDeliveriesBlocksNoRepetition(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{})
+		start := func(active int, store relay.Store) {
+			w.start(w.relay(func(c *relay.Config) {
+				c.Databases[0].Store, c.Brokers["default"], c.Active = store, &logClient{logServer: &w.server}, active
+			}))
+			time.Sleep(20 * time.Second)
+		}
+		start(2, w.db.Connect())
+		start(2, &owingSchema{Store: w.db.Connect(), until: time.Now().Add(time.Minute)})
+		for _, k := range keys(10) {
+			w.db.Insert(schemaRow("x", k))
+		}
+		time.Sleep(2 * time.Second)
+		start(1, w.db.Connect())    // the second relay stands by
+		time.Sleep(5 * time.Minute) // the lock is long gone
+		w.server.restart(0)
+		time.Sleep(10 * time.Minute)
+		if n := w.server.count(); n < 10 {
+			t.Errorf("the server has %d of 10 events, and the gaps are %+v", n, w.gaps())
+		}
 	})
 }

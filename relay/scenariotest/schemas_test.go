@@ -32,6 +32,8 @@ func (manySchemas) AnyLocked() bool { return false }
 
 func (manySchemas) OwesDeliveries() bool { return false }
 
+func (manySchemas) ForgetOwed() {}
+
 // lockedSchema is a store whose one schema is locked until a time. As in PostgreSQL, only a fetch
 // finds that the lock has ended.
 type lockedSchema struct {
@@ -51,6 +53,8 @@ func (l *lockedSchema) Fetch(ctx context.Context, q storeapi.FetchQuery) (storea
 func (l *lockedSchema) AnyLocked() bool { return !l.served.Load() }
 
 func (*lockedSchema) OwesDeliveries() bool { return false }
+
+func (*lockedSchema) ForgetOwed() {}
 
 func (l *lockedSchema) Troubles() []relay.SchemaTrouble {
 	if l.AnyLocked() {

@@ -29,8 +29,8 @@ import (
 //	 └───────────────────────────────────────┘
 //
 // No row of it is read while something is owed, so nothing is sent twice or passes a
-// held event. What is owed when the process ends is lost as in any crash: those events
-// are sent again.
+// held event. What is owed when the process ends, or the relay has no lanes left, is lost
+// as in any crash: those events are sent again.
 
 // tenant is the outbox of one schema. One that is dropped and made again, or renamed, is
 // another tenant: its ids say nothing of the rows in flight.
@@ -241,6 +241,15 @@ func (s *Schemas) AnyLocked() bool {
 func (s *Schemas) OwesDeliveries() bool {
 	delivers := func(batch storeapi.Settlement) bool { return len(batch.Delivered) > 0 }
 	return len(s.where(func(t *tenant) bool { return slices.ContainsFunc(t.owed, delivers) })) > 0
+}
+
+// ForgetOwed implements storeapi.MultiSchema.
+func (s *Schemas) ForgetOwed() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.tenants {
+		t.owed = nil
+	}
 }
 
 // trouble is the worst that is wrong with a tenant.

@@ -406,3 +406,18 @@ func TestSchemas_ARelayDoesNotLockItselfOutOfASchema(t *testing.T) {
 	}
 	calls.Wait()
 }
+
+func TestSchemas_WhatIsForgottenIsFetchedAgain(t *testing.T) {
+	e, a, _ := twoTenants(t)
+	s := e.open(t, impatient)
+	a.put(t, "a1")
+	rows := await(t, s, "a1")
+	unlock := a.lockOutbox(t)
+	deliver(t, s, rows)
+	s.ForgetOwed()
+	if s.OwesDeliveries() {
+		t.Error("it still owes the delivery")
+	}
+	unlock()
+	await(t, s, "a1")
+}

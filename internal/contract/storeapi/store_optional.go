@@ -154,4 +154,7 @@ type MultiSchema interface {
 	// OwesDeliveries reports whether Settle has kept deliveries that are not written yet, so
 	// that the history lacks them. It does not ask the database.
 	OwesDeliveries() bool
+	// ForgetOwed drops the outcomes that Settle has kept, as a crash would. No Fetch or Settle
+	// may run meanwhile. It does not ask the database.
+	ForgetOwed()
 }
