@@ -130,3 +130,26 @@ func TestAuditor_AStandbyThatOwesDeliveriesBlocksNoRepetition(t *testing.T) {
 		}
 	})
 }
+
+// Another relay owes deliveries to a locked schema, and the broker has forgotten events.
+func TestAuditor_ADrainGivesUpBesideARelayThatOwesDeliveries(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newLogWorld(t, memory.Config{})
+		store := &owingSchema{Store: w.db.Connect(), until: time.Now().Add(time.Hour)}
+		w.db.Insert(schemaRow("x", "k"))
+		w.start(w.relay(func(c *relay.Config) {
+			c.Databases[0].Store, c.Brokers["default"] = store, &logClient{logServer: &w.server}
+		}))
+		time.Sleep(10 * time.Second)
+		w.server.restart(0)
+		time.Sleep(10 * time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		defer cancel()
+		began := time.Now()
+		_, err := w.relay(func(c *relay.Config) { c.Brokers["default"] = &logClient{logServer: &w.server} }).Drain(ctx)
+		if took := time.Since(began); took > 3*time.Minute || err == nil {
+			t.Errorf("the drain took %s: %v", took, err)
+		}
+	})
+}

@@ -257,7 +257,8 @@ func (a *auditor) last(ctx context.Context) error {
 		_ = a.round(ctx, d, true)
 		forgotten := a.record.Forgotten(a.hosts)
 		waits := a.admission.KnowsPauses() && slices.ContainsFunc(forgotten, func(p checkpoint.Period) bool { return !p.Refused })
-		awaitsOthers := waits && !a.record.MayRepeat(a.sender.ID, a.now)
+		stalled := a.awaitsHold() && time.Since(began) > 2*a.spanLength()
+		awaitsOthers := waits && !stalled && !a.record.MayRepeat(a.sender.ID, a.now)
 		awaitsWrite := a.unjudged && time.Since(began) < patience
 		if !awaitsOthers && !awaitsWrite || !xtime.Sleep(ctx, waitStep) {
 			break

@@ -43,7 +43,9 @@ func (a *auditor) sendForgotten(ctx context.Context, routes []*routing.Route) {
 	}
 	if slices.ContainsFunc(a.record.Forgotten(a.hosts), func(p checkpoint.Period) bool { return !p.Refused }) {
 		time.AfterFunc(waitStep, a.gate.nudge)
-		a.Loop.Call(ctx, a.events.Resending)
+		if !a.awaitsHold() {
+			a.Loop.Call(ctx, a.events.Resending)
+		}
 	}
 	if a.unjudged || a.awaitsEarlier() {
 		a.behind = true
@@ -71,6 +73,13 @@ func (a *auditor) sendForgotten(ctx context.Context, routes []*routing.Route) {
 	}
 	a.conclude(ctx, b)
 	a.follow()
+}
+
+// awaitsHold reports whether no repetition can begin because another relay has yet to record its outcomes.
+// That is no progress, and may last as long as a schema is locked.
+func (a *auditor) awaitsHold() bool {
+	repeats := func(s checkpoint.Sender) bool { return s.Repeating && s.Until.After(a.now) }
+	return !a.record.MayRepeat(a.sender.ID, a.now) && !slices.ContainsFunc(a.record.Senders, repeats)
 }
 
 // awaitsEarlier reports whether a forgotten topic has a period whose audit was not answered. If that
