@@ -2,7 +2,9 @@ package scenariotest
 
 import (
 	"context"
+	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -71,12 +73,18 @@ func TestAuditor_ARepetitionCoversTheDeliveriesOfALockedSchema(t *testing.T) {
 			w := newLogWorld(t, memory.Config{})
 			store := &owingSchema{Store: w.db.Connect(), until: time.Now().Add(lock)}
 			w.db.Insert(schemaRow("x", "k"))
-			w.start(w.relay(func(c *relay.Config) {
+			var log strings.Builder
+			stop := w.start(w.relay(func(c *relay.Config) {
 				c.Databases[0].Store, c.Brokers["default"] = store, &logClient{logServer: &w.server}
+				c.Logger = slog.New(slog.NewTextHandler(&log, nil))
 			}))
 			time.Sleep(2 * time.Second)
 			w.server.restart(0)
 			time.Sleep(2 * time.Minute)
+			stop()
+			if lock > 0 && strings.Count(log.String(), "repair that schema") != 1 {
+				t.Errorf("the log does not say once what the repetition waits for:\n%s", &log)
+			}
 			if w.server.count() == 0 {
 				t.Errorf("a lock of %s: the server lacks the event, with %d pending and the gaps %+v", lock, len(w.db.Pending()), w.gaps())
 			}

@@ -43,6 +43,8 @@ type auditor struct {
 	sawCrash time.Time
 	// holding says that this relay sends no event of a forgotten topic, and has recorded those that it has sent.
 	holding bool
+	// unsettled says that the last wait for those records has failed.
+	unsettled bool
 	// inherits says that the record has not been read yet, and may be that of another database.
 	inherits bool
 	// unanswered are the periods that the last audit has left open.

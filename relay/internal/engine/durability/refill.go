@@ -29,6 +29,7 @@ func (a *auditor) sendForgotten(ctx context.Context, routes []*routing.Route) {
 		a.holding = err == nil
 		a.behind = true // the last receipts need an audit
 		a.openGate(a.epoch)
+		a.noteUnsettled(ctx, err)
 		if !a.holding { // the next periodic round tries again, because each try stops the other topics
 			return
 		}
@@ -73,6 +74,14 @@ func (a *auditor) sendForgotten(ctx context.Context, routes []*routing.Route) {
 	}
 	a.conclude(ctx, b)
 	a.follow()
+}
+
+// noteUnsettled takes the result of a wait for this relay's outcomes, and logs the first of a run of failures.
+func (a *auditor) noteUnsettled(ctx context.Context, err error) {
+	if err != nil && !a.unsettled && ctx.Err() == nil {
+		a.logger.Warn("forgotten events wait until this relay has recorded its deliveries", "error", errclass.SafeError(err), errclass.HintAttr(errclass.HintOf(err)))
+	}
+	a.unsettled = err != nil
 }
 
 // awaitsHold reports whether no repetition can begin because another relay has yet to record its outcomes.
