@@ -12,8 +12,8 @@ import (
 // So an event moves up to just before the next one of its key, if the origin has it before that one.
 // All other events keep their places among the other keys.
 //
-// On SQLite and MongoDB, an entry's time has only milliseconds. Events that were applied within one
-// millisecond therefore come in the origin's order, which need not be the original one.
+// On SQLite and MongoDB, an entry's time has only milliseconds, and SQLite's can be one too low. Events
+// with the same time come in the origin's order, which need not be the original one.
 
 // Rank is a place in a sequence. Its numbers are compared in turn.
 type Rank [2]int64

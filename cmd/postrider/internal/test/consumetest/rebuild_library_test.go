@@ -145,7 +145,7 @@ func (h *libraryHistory) consume(ctx context.Context, name string) {
 	var calls atomic.Uint64
 	handler := consumer.SQL(h.d.Connect(t), func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
 		id := strings.TrimPrefix(e.ID, "urn:shop ")
-		xtime.Sleep(ctx, time.Millisecond) // on SQLite, the entries of one millisecond have no order
+		xtime.Sleep(ctx, 2*time.Millisecond) // SQLite's rounding can give the entries of two milliseconds one time
 		if _, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO %s (id) VALUES (%s)", name, id)); err != nil || name == "mail" {
 			return err
 		}
