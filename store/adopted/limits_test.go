@@ -66,7 +66,7 @@ func TestCompete_AfterARefusalClaimsAreCareful(t *testing.T) {
 		t.Errorf("claimed %d, careful %v, %v", n.Rows, next.careful(), err)
 	}
 	n, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 5}, deliverAll)
-	if n.Rows != 5 || err == nil || !strings.Contains(err.Error(), "row 7 ") || strings.Contains(err.Error(), "p7") || !next.careful() {
+	if n.Rows != 5 || err == nil || !strings.Contains(err.Error(), "row 7 ") || seventhPayload.MatchString(err.Error()) || !next.careful() {
 		t.Errorf("claimed %d, careful %v, %v", n.Rows, next.careful(), err)
 	}
 	if n, err := s.Compete(t.Context(), storeapi.ClaimQuery{Rows: 5}, deliverAll); n.Rows != 0 || err != nil {

@@ -3,6 +3,7 @@ package adopted
 import (
 	"database/sql"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -32,6 +33,9 @@ func (d *database) insert(t testing.TB, table string, n int) {
 	}
 }
 
+// seventhPayload matches no part of a database's random name.
+var seventhPayload = regexp.MustCompile(`\bp7\b`)
+
 // triggers refuse the mark on rows 7 and 8, the first with an error that quotes the
 // payload, the second without a word.
 var triggers = map[outbox.Dialect]string{
@@ -57,7 +61,7 @@ func TestSettle_ARowThatCannotBeMarkedIsSentOnce(t *testing.T) {
 		s := d.open(t, Config{Table: "events", Mapping: plainMapping})
 		all := fetch(t, s, storeapi.FetchQuery{}).Rows
 		_, err := s.Settle(t.Context(), storeapi.Settlement{Delivered: refs(all)})
-		if err == nil || !strings.Contains(err.Error(), "row 7 ") || !strings.Contains(err.Error(), "row 8 ") || strings.Contains(err.Error(), "p7") {
+		if err == nil || !strings.Contains(err.Error(), "row 7 ") || !strings.Contains(err.Error(), "row 8 ") || seventhPayload.MatchString(err.Error()) {
 			t.Errorf("S69 error: %v", err)
 		}
 		// The relay repeats it.
@@ -73,7 +77,7 @@ func TestSettle_ARowThatCannotBeMarkedIsSentOnce(t *testing.T) {
 		if err != nil || report.HeldEvents != 2 || report.PendingEvents != 3 {
 			t.Errorf("%+v, %v", report, err)
 		}
-		if n := d.count(t, fmt.Sprintf(`SELECT count(*) FROM %s WHERE last_error LIKE '%%p7%%'`, d.table("postrider_hold"))); n != 0 {
+		if n := d.count(t, fmt.Sprintf(`SELECT count(*) FROM %s WHERE replace(last_error, '%s', '') LIKE '%%p7%%'`, d.table("postrider_hold"), d.names.Schema)); n != 0 {
 			t.Error("S69 the payload stands in last_error")
 		}
 		// Mended by hand, they are forgotten.
